@@ -473,14 +473,10 @@ impl Arguments {
             command = command.mut_args(|arg| arg.env(Resettable::Reset));
         }
         let variables: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
-        apexkv_client::input::misspelt_variables(&variables).iter().for_each(|text| warn(text));
-        let parsed = input::parse(&command, &std::env::args_os().collect::<Vec<_>>()).and_then(|(matches, warnings)| {
-            warnings.iter().for_each(|text| warn(text));
-            let mut arguments = Arguments::from_arg_matches(&matches)?;
-            arguments.cluster.endpoints.retain(|endpoint| !endpoint.is_empty());
-            Ok(arguments)
-        });
-        parsed.unwrap_or_else(|mut error| {
+        for warning in input::misspelt_variables(&variables) {
+            warn(&warning);
+        }
+        Arguments::parse_with(&command).unwrap_or_else(|mut error| {
             let word = error.get(ContextKind::InvalidSubcommand).map(|word| word.to_string().to_lowercase());
             if let Some((_, hint)) = ETCD_HINTS.iter().find(|(name, _)| Some(*name) == word.as_deref()) {
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*hint).into()]));
@@ -488,14 +484,28 @@ impl Arguments {
             error.exit()
         })
     }
+
+    fn parse_with(command: &clap::Command) -> Result<Arguments, clap::Error> {
+        let words: Vec<OsString> = std::env::args_os().collect();
+        let (matches, warnings) = input::parse(command, &words)?;
+        for warning in &warnings {
+            warn(warning);
+        }
+        let mut arguments = Arguments::from_arg_matches(&matches)?;
+        arguments.cluster.endpoints.retain(|endpoint| !endpoint.is_empty());
+        Ok(arguments)
+    }
 }
 
 impl Command {
     /// Whether the command streams a backup or an export to standard output.
     pub(crate) fn streams_to_stdout(&self) -> bool {
         let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new);
-        matches!(self, Command::Export(_))
-            || matches!(self, Command::Backup(BackupArguments { file: Some(file), keep: None, .. }) if names.contains(&file.as_path()))
+        match self {
+            Command::Export(_) => true,
+            Command::Backup(BackupArguments { file: Some(file), keep: None, .. }) => names.contains(&file.as_path()),
+            _ => false,
+        }
     }
 
     /// Whether the command runs another program.

@@ -32,16 +32,16 @@ struct StoredBackup {
 }
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments, to_stdout: bool) -> Result<Exit, CliError> {
-    match (&arguments.file, arguments.keep) {
-        (None, _) => record(client, output),
-        (Some(dir), Some(keep)) => run_in_dir(client, output, dir, keep as usize),
-        (Some(name), None) if to_stdout => run_to_stdout(client, output, name),
-        (Some(path), None) => {
-            BackupFile::check(path, arguments.force).map_err(Error::Usage)?;
-            let stored = store(client, output, |_| path.clone(), arguments.force)?;
-            print(output, &stored.path, &stored.header, &stored.summary)
-        }
+    let Some(path) = &arguments.file else { return record(client, output) };
+    if let Some(keep) = arguments.keep {
+        return run_in_dir(client, output, path, keep as usize);
     }
+    if to_stdout {
+        return run_to_stdout(client, output, path);
+    }
+    BackupFile::check(path, arguments.force).map_err(Error::Usage)?;
+    let stored = store(client, output, |_| path.clone(), arguments.force)?;
+    print(output, &stored.path, &stored.header, &stored.summary)
 }
 
 /// Runs `backup --record`.
@@ -74,7 +74,8 @@ fn run_in_dir(client: &mut Client, output: &mut Output, path: &Path, keep: usize
     })?;
     let cluster = stored.header.cluster;
     dir.delete_oldest(cluster, keep - 1).map_err(|error| CliError::LocalIo("delete an old backup after storing the new one", error))?;
-    if let count @ 1.. = dir.count_of_others(cluster) {
+    let count = dir.count_of_others(cluster);
+    if count > 0 {
         warn(&format!("{} also has backups of other clusters ({count}), which --keep does not delete", path.display()));
     }
     if !output.is_json() {
@@ -140,8 +141,10 @@ fn write_to_file(
     let began = Instant::now();
     let mut backup = client.backup()?;
     *started = true;
-    let (bar, header) = (progress_bar(backup.bytes()), backup.header());
-    let (path, mut is_recordable) = (path_for(&header), false);
+    let bar = progress_bar(backup.bytes());
+    let header = backup.header();
+    let path = path_for(&header);
+    let mut is_recordable = false;
     let mut file = BackupFile::create(&path, replace, &header).map_err(write_error)?;
     while let Some((count, records)) = backup.next_records()? {
         is_recordable |= level_of(records).is_some();
@@ -172,7 +175,8 @@ impl StdoutSink {
 fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut bool) -> Result<(Header, BackupSummary), CliError> {
     let mut backup = client.backup()?;
     *started = true;
-    let (bar, header) = (progress_bar(backup.bytes()), backup.header());
+    let bar = progress_bar(backup.bytes());
+    let header = backup.header();
     let mut next = backup.next_records()?;
     let front = header.encode_before(next.map_or(&[], |(_, records)| records));
     let mut trailer = Trailer::behind(&front);
@@ -188,7 +192,8 @@ fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut boo
         sink.file.sync_all().map_err(write_error)?;
     }
     bar.finish_and_clear();
-    Ok((header, BackupSummary { records: trailer.records, bytes: sink.bytes, sha256: hex(&sink.sha256.finalize_reset()) }))
+    let sha256 = hex(&sink.sha256.finalize_reset());
+    Ok((header, BackupSummary { records: trailer.records, bytes: sink.bytes, sha256 }))
 }
 
 /// Builds the error for a backup that failed after partial output. Keeps the exit code of the cause.

@@ -52,7 +52,10 @@ impl BackupDir {
         let mut backups = Vec::new();
         for entry in fs::read_dir(path).map_err(naming(path))? {
             let entry = entry.map_err(naming(path))?;
-            let (Ok(name), Ok(true)) = (entry.file_name().into_string(), entry.file_type().map(|kind| kind.is_file())) else { continue };
+            let Ok(name) = entry.file_name().into_string() else { continue };
+            if !entry.file_type().is_ok_and(|kind| kind.is_file()) {
+                continue;
+            }
             if name.strip_suffix(".tmp").and_then(KeptBackup::parse).is_some() {
                 remove(&entry.path())?;
             }
@@ -71,7 +74,10 @@ impl BackupDir {
 
     /// Deletes all but the newest `keep` of the backups that a cluster had when the directory was opened.
     pub(crate) fn delete_oldest(&self, cluster: u128, keep: usize) -> io::Result<()> {
-        self.series(cluster).rev().skip(keep).try_for_each(|backup| remove(&self.path.join(&backup.name)))
+        for backup in self.series(cluster).rev().skip(keep) {
+            remove(&self.path.join(&backup.name))?;
+        }
+        Ok(())
     }
 
     /// Returns the number of backups of other clusters.

@@ -75,7 +75,9 @@ impl ConnectionOptions {
         let Some(user) = &self.user else { return Ok(()) };
         let from_file = self.secret_file.take().map(|secret| secret.0);
         let (secret, warning) = input::login_secret(&self.settings(), user, from_file).map_err(Error::Usage)?;
-        warning.iter().for_each(|text| warn(text));
+        if let Some(warning) = warning {
+            warn(&warning);
+        }
         self.secret_file = Some(Secret(secret));
         Ok(())
     }

@@ -22,20 +22,35 @@ pub(crate) fn keys(client: &mut Client, output: &mut Output, keys: &[OsString]) 
     }
     // Nothing is printed before the end, so that a closed pipe cannot leave keys behind.
     let mut versions = Vec::new();
-    let result = keys.iter().try_for_each(|key| client.delete(bytes(key)).map(|version| versions.push(version)));
-    let printed = keys.iter().zip(&versions).try_for_each(|(key, version)| {
-        match version {
-            Some(version) => return print_version(client, output, key, *version).map(drop),
-            None => output.print_error(&CliError::NotFound, Some(bytes(key))),
-        }
-        Ok(())
-    });
+    let result = delete_each(client, keys, &mut versions);
+    let printed = print_versions(client, output, keys, &versions);
     if result.is_err() && keys.len() > 1 {
         let _ = output.flush();
         complain(&format!("stopped at key {} of {}: {}", versions.len() + 1, keys.len(), escape(bytes(&keys[versions.len()]))));
     }
     result?;
-    printed.map(|()| if versions.contains(&None) { Exit::NotFound } else { Exit::Success })
+    printed?;
+    Ok(if versions.contains(&None) { Exit::NotFound } else { Exit::Success })
+}
+
+/// Adds the version of each deletion to `versions`, or `None` for an absent key.
+fn delete_each(client: &mut Client, keys: &[OsString], versions: &mut Vec<Option<u64>>) -> Result<(), Error> {
+    for key in keys {
+        let version = client.delete(bytes(key))?;
+        versions.push(version);
+    }
+    Ok(())
+}
+
+fn print_versions(client: &Client, output: &mut Output, keys: &[OsString], versions: &[Option<u64>]) -> Result<(), CliError> {
+    for (key, version) in keys.iter().zip(versions) {
+        if let Some(version) = version {
+            print_version(client, output, key, *version)?;
+        } else {
+            output.print_error(&CliError::NotFound, Some(bytes(key)));
+        }
+    }
+    Ok(())
 }
 
 /// Runs `del --prefix`.
@@ -55,12 +70,14 @@ pub(crate) fn prefix(client: &mut Client, output: &mut Output, arguments: &[OsSt
         return print_count(output, prefix, "deleted", 0);
     }
     if !is_confirmed {
-        confirm(&format!("This deletes {count} {} with the prefix '{}'", if count == 1 { "key" } else { "keys" }, escape(prefix)))?;
+        let noun = if count == 1 { "key" } else { "keys" };
+        confirm(&format!("This deletes {count} {noun} with the prefix '{}'", escape(prefix)))?;
     }
     // The bar is hidden unless standard error is a terminal.
     let style = ProgressStyle::with_template("{bar:40} {pos} of {len} keys").unwrap_or_else(|_| ProgressStyle::default_bar());
-    let (bar, interrupt) = (ProgressBar::new(count).with_style(style), Interruptible::new());
-    let result = delete_pages(client, prefix, &bar, &interrupt.0);
+    let bar = ProgressBar::new(count).with_style(style);
+    let interrupt = Interruptible::new();
+    let result = delete_pages(client, prefix, &bar, &interrupt.cancel);
     let deleted = bar.position();
     bar.finish_and_clear();
     if result.is_err() && deleted > 0 {
@@ -73,7 +90,8 @@ pub(crate) fn prefix(client: &mut Client, output: &mut Output, arguments: &[OsSt
 /// Walks through the prefix once, deletes the keys in transactions, and counts them in `progress`.
 fn delete_pages(client: &mut Client, prefix: &[u8], progress: &ProgressBar, cancel: &Cancel) -> Result<(), Error> {
     let mut options = ScanOptions { page_limit: SCAN_DEFAULT_LIMIT, keys_only: true, max_age: None };
-    let (mut after, mut limit_max) = (Vec::new(), SCAN_DEFAULT_LIMIT);
+    let mut after = Vec::new();
+    let mut limit_max = SCAN_DEFAULT_LIMIT;
     while !cancel.is_cancelled() {
         let page = client.scan_page(prefix, options, &after)?;
         let Some(last) = page.pairs.last() else { return Ok(()) };

@@ -118,6 +118,7 @@ impl CliError {
     /// The message for the user: the cause and the remedy.
     pub(crate) fn message(&self) -> String {
         let lacks_leader = |attempt: &FailedAttempt| attempt.failure == Failure::NotLeader { leader: None };
+        // `Failure` is public and has only a text for the reason, which `tls::diagnosis` writes.
         let has_unknown_ca =
             |attempt: &FailedAttempt| matches!(&attempt.failure, Failure::NotConnected(reason) if reason.contains("not in ca.pem"));
         let remedy = match self {
@@ -132,6 +133,7 @@ impl CliError {
                 "; check that the nodes are running and that --endpoints names their client ports, or raise --timeout"
             }
             CliError::Client(Error::Unknown { .. }) => "; read the key before writing it again",
+            // An older node has no other way to say that it does not know a command.
             CliError::Client(Error::Refused { status: Status::BadRequest, message, .. }) if message.starts_with("command 0x") => {
                 "; it is too old for this: restart every node with the new release, and run `apexkv-client upgrade`"
             }

@@ -15,18 +15,22 @@ use std::time::Duration;
 
 pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArguments) -> Result<Exit, CliError> {
     let SetArguments { key, value, ttl, lease, keep_ttl, if_absent, if_version } = arguments;
-    let (name, value) = (bytes(key), read_value(value)?);
+    let name = bytes(key);
+    let value = read_value(value)?;
     if *keep_ttl {
         client.set_keeping_life(name, &value)?;
         return finish(client, output, key);
     }
     let expected = if *if_absent { Some(0) } else { *if_version };
     let condition = expected.map_or_else(Transaction::new, |expected| Transaction::new().check(name, expected));
-    let version = match (expected, ttl, lease) {
-        (_, _, Some(lease)) => write(client, &condition.set_leased(name, &value, *lease))?,
-        (_, Some(ttl), None) => write(client, &condition.set_for(name, &value, *ttl))?,
-        (Some(expected), None, None) => client.compare_and_set(name, expected, &value)?,
-        (None, None, None) => client.set(name, &value)?,
+    let version = if let Some(lease) = lease {
+        write(client, &condition.set_leased(name, &value, *lease))?
+    } else if let Some(ttl) = ttl {
+        write(client, &condition.set_for(name, &value, *ttl))?
+    } else if let Some(expected) = expected {
+        client.compare_and_set(name, expected, &value)?
+    } else {
+        client.set(name, &value)?
     };
     print_version(client, output, key, version)
 }
@@ -47,7 +51,8 @@ pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, ttl:
         Some("earlier") => When::Earlier,
         _ => When::Always,
     };
-    if client.expire_if(bytes(key), ttl.0, when)? { finish(client, output, key) } else { Err(CliError::NotFound) }
+    let exists = client.expire_if(bytes(key), ttl.0, when)?;
+    if exists { finish(client, output, key) } else { Err(CliError::NotFound) }
 }
 
 /// Finishes a command that prints nothing in text mode.

@@ -20,17 +20,21 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &LeaseComma
     let (id, ttl) = match *command {
         LeaseCommand::Grant { ttl } => (client.grant_lease(ttl)?, Some(ttl)),
         LeaseCommand::Renew { id } => (id, Some(client.renew_lease(id)?)),
-        LeaseCommand::Revoke { id } => client.revoke_lease(id).map(|()| (id, None))?,
-    };
-    match command {
-        _ if output.is_json() => {
-            let mut object = json::object(true, "OK");
-            object.insert("lease".to_owned(), json!(id.to_string()));
-            if ttl.is_some() {
-                json::put_ttl(&mut object, ttl);
-            }
-            output.object(object)?;
+        LeaseCommand::Revoke { id } => {
+            client.revoke_lease(id)?;
+            (id, None)
         }
+    };
+    if output.is_json() {
+        let mut object = json::object(true, "OK");
+        object.insert("lease".to_owned(), json!(id.to_string()));
+        if ttl.is_some() {
+            json::put_ttl(&mut object, ttl);
+        }
+        output.object(object)?;
+        return Ok(Exit::Success);
+    }
+    match command {
         LeaseCommand::Grant { .. } => output.line(&id.to_string())?,
         LeaseCommand::Renew { .. } => output.line(&Ttl(ttl).to_string())?,
         LeaseCommand::Revoke { .. } => {}
@@ -53,7 +57,7 @@ pub(crate) fn register(client: &Client, output: &mut Output, arguments: &Registe
             output.line(&format!("registered {}", reporter.key))?;
         }
         output.flush()?;
-        while !interruptible.0.is_cancelled() {
+        while !interruptible.cancel.is_cancelled() {
             registration.check()?;
             reporter.report();
             thread::sleep(TICK);
@@ -61,8 +65,9 @@ pub(crate) fn register(client: &Client, output: &mut Output, arguments: &Registe
         Exit::Success
     } else {
         // A service that is missing from the registry does no harm, so it keeps running.
-        let job = Job { command, variables: &[], lease: None, whole_group: true, cancel: &interruptible.0 };
-        Exit::Command(job.run(|| reporter.report())?.code)
+        let job = Job { command, variables: &[], lease: None, whole_group: true, cancel: &interruptible.cancel };
+        let ended = job.run(|| reporter.report())?;
+        Exit::Command(ended.code)
     };
     if let Err(error) = registration.deregister() {
         warn(&format!("the key stays until its TTL ends: {error}"));
@@ -80,18 +85,20 @@ struct Reporter<'a> {
 
 impl Reporter<'_> {
     fn report(&mut self) {
+        if self.has_failed {
+            return;
+        }
         let key = &self.key;
-        match (self.registration.check(), self.registration.is_registered()) {
-            _ if self.has_failed => {}
-            (Err(error), _) => {
-                self.has_failed = true;
-                warn(&format!("{key} is no longer registered: {error}"));
-            }
-            (Ok(()), now) if now == self.is_registered => {}
-            (Ok(()), now) => {
-                self.is_registered = now;
-                warn(&if now { format!("{key} is registered again") } else { format!("{key} is not registered now; still trying") });
-            }
+        if let Err(error) = self.registration.check() {
+            self.has_failed = true;
+            warn(&format!("{key} is no longer registered: {error}"));
+            return;
+        }
+        let is_registered = self.registration.is_registered();
+        if is_registered != self.is_registered {
+            self.is_registered = is_registered;
+            let state = if is_registered { "is registered again" } else { "is not registered now; still trying" };
+            warn(&format!("{key} {state}"));
         }
     }
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 const TICK: Duration = Duration::from_millis(50);
 
 /// What `lock` and `elect` have in common.
-struct Request<'a> {
+struct LockRequest<'a> {
     name: &'a [u8],
     options: LockOptions,
     ttl: Duration,
@@ -28,7 +28,7 @@ struct Request<'a> {
 pub(crate) fn lock(client: &Client, output: &mut Output, arguments: &LockArguments) -> Result<Exit, CliError> {
     let LockArguments { name, ttl, wait, slots, or_skip, command } = arguments;
     let options = LockOptions::new(bytes(name)).slots(*slots as usize);
-    match run(client, output, Request { name: bytes(name), options, ttl: *ttl, wait: wait.0, command }) {
+    match run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command }) {
         Err(CliError::NotAcquired(_)) if *or_skip => Ok(Exit::Success),
         result => result,
     }
@@ -37,7 +37,7 @@ pub(crate) fn lock(client: &Client, output: &mut Output, arguments: &LockArgumen
 pub(crate) fn elect(client: &Client, output: &mut Output, arguments: &ElectArguments) -> Result<Exit, CliError> {
     let ElectArguments { name, value, ttl, wait, command } = arguments;
     let options = LockOptions::new(bytes(name)).value(bytes(value));
-    run(client, output, Request { name: bytes(name), options, ttl: *ttl, wait: wait.0, command })
+    run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command })
 }
 
 pub(crate) fn leader(client: &mut Client, output: &mut Output, name: &OsStr) -> Result<Exit, CliError> {
@@ -60,33 +60,28 @@ fn holder(key: &[u8], token: u64) -> json::Object {
     object
 }
 
-fn run(client: &Client, output: &mut Output, request: Request<'_>) -> Result<Exit, CliError> {
-    let Request { name, options, ttl, wait, command } = request;
+fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result<Exit, CliError> {
+    let LockRequest { name, options, ttl, wait, command } = request;
     let name = String::from_utf8_lossy(name);
     let interruptible = Interruptible::new();
-    let lock = acquire(client, options, ttl, wait, &interruptible.0).map_err(|error| match (error, wait) {
-        (Error::NotAcquired { .. }, Some(Duration::ZERO)) => CliError::NotAcquired(format!("{name} is held by another client")),
-        (Error::NotAcquired { .. }, Some(wait)) => {
-            let wait = humantime::format_duration(wait);
-            CliError::NotAcquired(format!("{name} is still held by another client after {wait}; raise --wait, or use --wait forever"))
-        }
-        // Nothing has run, so the exit code must not be that of a lost lock.
-        (error @ Error::LeaseLost { .. }, _) => CliError::Unavailable(format!("gave up waiting for {name}: {error}")),
-        (error, _) => error.into(),
-    })?;
+    let lock = acquire(client, options, ttl, wait, &interruptible.cancel).map_err(|error| acquire_error(error, &name, wait))?;
     let lost = |reason: String| CliError::LockLost(format!("lost {name}: {reason}"));
     let exit = if command.is_empty() {
-        hold(output, &lock, &interruptible.0)?;
+        hold(output, &lock, &interruptible.cancel)?;
         Ok(Exit::Success)
     } else {
         let token = lock.token().to_string();
         let variables = [("APEXKV_LOCK_TOKEN", token.as_ref()), ("APEXKV_LOCK_KEY", OsStr::from_bytes(lock.key()))];
-        let job = Job { command, variables: &variables, lease: Some(&lock.monitor()), whole_group: true, cancel: &interruptible.0 };
+        let job = Job { command, variables: &variables, lease: Some(&lock.monitor()), whole_group: true, cancel: &interruptible.cancel };
         let ended = job.run(|| {})?;
-        let cause = lock.check().map_or_else(|error| error.to_string(), |()| "its lease was not renewed for half of --ttl".to_owned());
-        match ended.was_stopped {
-            true => Err(lost(format!("{cause}; the command was stopped, and ended with code {}", ended.code))),
-            false => Ok(Exit::Command(ended.code)),
+        let cause = match lock.check() {
+            Ok(()) => "its lease was not renewed for half of --ttl".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        if ended.was_stopped {
+            Err(lost(format!("{cause}; the command was stopped, and ended with code {}", ended.code)))
+        } else {
+            Ok(Exit::Command(ended.code))
         }
     };
     let released = match lock.check() {
@@ -109,9 +104,24 @@ fn run(client: &Client, output: &mut Output, request: Request<'_>) -> Result<Exi
     }
 }
 
+/// Explains why the wait for the lock `name` failed.
+fn acquire_error(error: Error, name: &str, wait: Option<Duration>) -> CliError {
+    match error {
+        Error::NotAcquired { .. } if wait == Some(Duration::ZERO) => CliError::NotAcquired(format!("{name} is held by another client")),
+        Error::NotAcquired { .. } if let Some(wait) = wait => {
+            let wait = humantime::format_duration(wait);
+            CliError::NotAcquired(format!("{name} is still held by another client after {wait}; raise --wait, or use --wait forever"))
+        }
+        // Nothing has run, so the exit code must not be that of a lost lock.
+        Error::LeaseLost { .. } => CliError::Unavailable(format!("gave up waiting for {name}: {error}")),
+        _ => error.into(),
+    }
+}
+
 /// Waits for the lock. A waiter that loses its lease, as in an outage, takes a new one and joins the queue again.
 fn acquire(client: &Client, options: LockOptions, ttl: Duration, wait: Option<Duration>, cancel: &Cancel) -> Result<Lock, Error> {
-    let (began, options) = (Instant::now(), options.cancel(cancel));
+    let began = Instant::now();
+    let options = options.cancel(cancel);
     let left = || wait.map_or(Duration::MAX, |wait| wait.saturating_sub(began.elapsed()));
     let mut has_queued = false;
     loop {
@@ -136,6 +146,10 @@ fn hold(output: &mut Output, lock: &Lock, cancel: &Cancel) -> Result<(), CliErro
     }
     output.flush()?;
     let monitor = lock.monitor();
-    while !cancel.is_cancelled() && monitor.wait_lost(TICK).is_none() {}
+    while !cancel.is_cancelled() {
+        if monitor.wait_lost(TICK).is_some() {
+            break;
+        }
+    }
     Ok(())
 }

@@ -9,8 +9,9 @@ use std::path::Path;
 
 /// Writes one man page for the binary and one for each subcommand.
 pub(crate) fn pages(dir: &Path) -> Result<Exit, CliError> {
-    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Arguments::command(), dir));
-    written.map_err(|error| CliError::LocalIo("write the man pages", error))?;
+    let failed = |error| CliError::LocalIo("write the man pages", error);
+    std::fs::create_dir_all(dir).map_err(failed)?;
+    clap_mangen::generate_to(Arguments::command(), dir).map_err(failed)?;
     Ok(Exit::Success)
 }
 

@@ -22,14 +22,21 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberComm
         MemberCommand::List => return list(client, output),
         MemberCommand::Add { ids, learner } => {
             let nodes = fetch_statuses(client);
-            let add = |name: &String| Ok(MemberRequest::Add { id: id_of(&nodes, output, name, NodeKind::NewNode)?, learner: *learner });
-            ids.iter().map(add).collect::<Result<_, CliError>>()?
+            let mut requests = Vec::new();
+            for name in ids {
+                let id = id_of(&nodes, output, name, NodeKind::NewNode)?;
+                requests.push(MemberRequest::Add { id, learner: *learner });
+            }
+            requests
         }
         MemberCommand::Remove { id, yes } => vec![MemberRequest::Remove { number: number_of(client, output, id)?, consent: *yes }],
         MemberCommand::Promote { id } => vec![MemberRequest::Promote(number_of(client, output, id)?)],
         MemberCommand::Replace { id, new } => {
-            let new = new.as_deref().map(|name| id_of(&fetch_statuses(client), output, name, NodeKind::NewNode)).transpose()?;
-            vec![MemberRequest::Replace { number: number_of(client, output, id)?, id: new.unwrap_or_default() }]
+            let new_id = match new {
+                Some(name) => id_of(&fetch_statuses(client), output, name, NodeKind::NewNode)?,
+                None => String::new(),
+            };
+            vec![MemberRequest::Replace { number: number_of(client, output, id)?, id: new_id }]
         }
     };
     run_until_done(output, requests, timeout, |request| client.member(request), confirm)
@@ -95,12 +102,14 @@ fn run_until_done<R>(
     loop {
         let mut done = true;
         for (request, last_text) in requests.iter_mut().zip(&mut last_progress) {
-            // A busy leader cannot evaluate the request yet. The client has already retried for a full operation timeout.
-            let under_way = |error: Error| match busy(&error) {
-                Some((_, reason)) => Ok(MemberProgress::UnderWay(reason.to_owned())),
-                None => Err(error),
+            let progress = match send(request) {
+                Ok(progress) => progress,
+                Err(error) => match busy(&error) {
+                    // A busy leader cannot evaluate the request yet. The client has already retried for a full operation timeout.
+                    Some((_, reason)) => MemberProgress::UnderWay(reason.to_owned()),
+                    None => return Err(error.into()),
+                },
             };
-            let progress = send(request).or_else(under_way)?;
             let (is_done, text) = match progress {
                 MemberProgress::Done(text) => (true, text),
                 MemberProgress::UnderWay(text) => (false, text),
@@ -137,7 +146,9 @@ fn run_until_done<R>(
 /// Asks the user on the terminal to confirm that the cluster will tolerate fewer failures.
 fn confirm(request: &mut MemberRequest, text: &str) -> Result<(), CliError> {
     let MemberRequest::Remove { consent, .. } = request else { return Err(Error::Usage(format!("{text}. Nothing was changed")).into()) };
-    output::confirm(text).map(|()| *consent = true)
+    output::confirm(text)?;
+    *consent = true;
+    Ok(())
 }
 
 fn member_number(member: &Value) -> u32 {
@@ -229,7 +240,7 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         // Without a leader, every node still knows the members.
         Err(error) => {
             let known = client.endpoints().iter().find_map(|node| serde_json::from_str::<Value>(&client.status(node).ok()?).ok());
-            known.filter(|status| status["members"].as_array().is_some_and(|members| !members.is_empty())).ok_or(error)?
+            known.filter(|status| !entries(status, "members").is_empty()).ok_or(error)?
         }
     };
     if output.is_json() {
@@ -240,13 +251,15 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         output.object(object)?;
         return Ok(Exit::Success);
     }
-    table(&status).iter().try_for_each(|line| output.line(line))?;
+    for line in table(&status) {
+        output.line(&line)?;
+    }
     Ok(Exit::Success)
 }
 
 fn table(status: &Value) -> Vec<String> {
     let mut rows = vec![["MEMBER", "NO", "STATE", "LOG", "HEARD"].map(str::to_owned)];
-    for member in status["members"].as_array().into_iter().flatten() {
+    for member in entries(status, "members") {
         let text = |field: &str| member[field].as_str().unwrap_or("-").to_owned();
         let count = |field: &str| member[field].as_u64().map_or_else(|| "-".to_owned(), |count| count.to_string());
         let heard = match member["heard_ms"].as_u64() {
@@ -257,7 +270,7 @@ fn table(status: &Value) -> Vec<String> {
         rows.push([text("id"), count("number"), text("reason"), count("match_index"), heard]);
     }
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let (id, no, state, log, heard) = (width(0), width(1), width(2), width(3), width(4));
+    let [id, no, state, log, heard] = std::array::from_fn(width);
     let line = |row: &[String; 5]| {
         let [a, b, c, d, e] = row.each_ref().map(|cell| apexkv_client::text::escape(cell.as_bytes()).to_string());
         format!("{a:id$}  {b:>no$}  {c:state$}  {d:>log$}  {e:>heard$}").trim_end().to_owned()

@@ -81,8 +81,10 @@ fn output_of(arguments: &Arguments, command: &Command) -> Output {
 /// Runs one command and reports its error.
 fn perform(arguments: &Arguments, command: &Command, client: &mut Client) -> Exit {
     let mut output = output_of(arguments, command);
-    let result = execute(arguments, command, client, &mut output).and_then(|exit| output.flush().map(|()| exit));
-    let result = result.map_err(|error| explain_lost_quorum(command, client, &error).unwrap_or(error));
+    let result = match execute(arguments, command, client, &mut output) {
+        Ok(exit) => output.flush().map(|()| exit),
+        Err(error) => Err(explain_lost_quorum(command, client, &error).unwrap_or(error)),
+    };
     report(&mut output, command.key(), result)
 }
 
@@ -92,20 +94,27 @@ fn explain_lost_quorum(command: &Command, client: &Client, error: &CliError) -> 
     let node = attempts.iter().find(|attempt| attempt.failure == Failure::NotLeader { leader: None })?;
     let status: Value = serde_json::from_str(&client.status(&node.endpoint).ok()?).ok()?;
     let quorum = &status["quorum"];
-    let text = quorum["text"].as_str().filter(|_| quorum["live"].as_u64() < quorum["needed"].as_u64())?;
+    if quorum["live"].as_u64() >= quorum["needed"].as_u64() {
+        return None;
+    }
+    let text = quorum["text"].as_str()?;
     let reads = matches!(command, Command::Get { .. } | Command::Scan(_));
     let remedy = if reads { "; --max-age 1h allows a stale read" } else { "; `apexkv-client member list` shows which nodes are missing" };
     Some(CliError::Unavailable(format!("no leader: {text}{remedy}")))
 }
 
 fn report(output: &mut Output, key: Option<&[u8]>, result: Result<Exit, CliError>) -> Exit {
-    result.unwrap_or_else(|error| {
-        output.print_error(&error, key);
-        error.exit()
-    })
+    match result {
+        Ok(exit) => exit,
+        Err(error) => {
+            output.print_error(&error, key);
+            error.exit()
+        }
+    }
 }
 
 fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+    let change_timeout = arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT);
     match command {
         Command::Check => check::run(client, output),
         Command::Set(options) => keys::set(client, output, options),
@@ -129,13 +138,11 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Lease(command) => lease::run(client, output, command),
         Command::Status(options) => status::run(client, output, options),
         Command::Ping => status::ping(client, output),
-        Command::Member(command) => member::run(client, output, command, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
-        Command::Transfer { id } => member::transfer(client, output, id.as_deref(), arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
-        Command::Upgrade => member::upgrade(client, output, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
+        Command::Member(command) => member::run(client, output, command, change_timeout),
+        Command::Transfer { id } => member::transfer(client, output, id.as_deref(), change_timeout),
+        Command::Upgrade => member::upgrade(client, output, change_timeout),
         Command::ReadLeases { switch: None } => member::show_read_leases(client, output),
-        Command::ReadLeases { switch: Some(switch) } => {
-            member::switch_read_leases(client, output, switch, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT))
-        }
+        Command::ReadLeases { switch: Some(switch) } => member::switch_read_leases(client, output, switch, change_timeout),
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
         Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),

@@ -117,14 +117,20 @@ impl Output {
         if matches!(error, CliError::BrokenPipe | CliError::Client(Error::Cancelled)) {
             return;
         }
-        if self.is_json() && self.object(error_object(error, key)).and_then(|()| self.flush()).is_ok() {
-            return;
+        if self.is_json() {
+            let printed = self.object(error_object(error, key)).and_then(|()| self.flush());
+            if printed.is_ok() {
+                return;
+            }
         }
         // Flush earlier results first. Ignore errors: the error being reported matters more.
         let _ = self.flush();
         // A node's message may contain control characters, which must not reach the terminal.
         let message = escape(error.message().as_bytes());
-        let absent = key.filter(|_| matches!(error, CliError::NotFound)).map(|key| format!(": {}", escape(key))).unwrap_or_default();
+        let absent = match key {
+            Some(key) if matches!(error, CliError::NotFound) => format!(": {}", escape(key)),
+            _ => String::new(),
+        };
         let style = if coloured(&io::stderr()) { AnsiColor::Red.on_default().bold() } else { Style::new() };
         let _ = writeln!(io::stderr(), "{style}apexkv-client:{style:#} {message}{absent}");
     }
@@ -142,14 +148,21 @@ pub(crate) fn confirm(text: &str) -> Result<(), CliError> {
         return Err(refused("Use --yes to confirm"));
     }
     let failed = |error| CliError::LocalIo("ask on the terminal", error);
-    let (interrupt, stdin, mut line) = (Interruptible::new(), io::stdin(), String::new());
+    let interrupt = Interruptible::new();
+    let stdin = io::stdin();
     write!(io::stderr(), "{text}. Continue? [y/N] ").map_err(failed)?;
     // A read would not notice Ctrl-C, which must end the question without ending a shell.
-    while poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&INTERRUPT_POLL_INTERVAL)) == Ok(0) && !interrupt.0.is_cancelled() {}
-    if interrupt.0.is_cancelled() {
+    loop {
+        let polled = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&INTERRUPT_POLL_INTERVAL));
+        if polled != Ok(0) || interrupt.cancel.is_cancelled() {
+            break;
+        }
+    }
+    if interrupt.cancel.is_cancelled() {
         writeln!(io::stderr()).map_err(failed)?;
         return Err(Error::Cancelled.into());
     }
+    let mut line = String::new();
     stdin.read_line(&mut line).map_err(failed)?;
     if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") { Ok(()) } else { Err(refused("Nothing was changed")) }
 }

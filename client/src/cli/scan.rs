@@ -53,7 +53,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArgu
 
 /// Runs `scan --ttl`. Scan pages carry no TTLs, so they are read with a transaction after each page. Keys deleted in between are skipped.
 fn scan_with_ttl(client: &mut Client, output: &mut Output, arguments: &ScanArguments, options: ScanOptions) -> Result<Exit, CliError> {
-    let (mut remaining, mut after, prefix) = (arguments.limit.unwrap_or(u64::MAX), Vec::new(), bytes(&arguments.prefix));
+    let prefix = bytes(&arguments.prefix);
+    let mut remaining = arguments.limit.unwrap_or(u64::MAX);
+    let mut after = Vec::new();
     loop {
         let mut page = client.scan_page(prefix, options, &after)?;
         let looks = page.pairs.iter().fold(Transaction::new(), |looks, pair| looks.look(&pair.key));
@@ -66,7 +68,8 @@ fn scan_with_ttl(client: &mut Client, output: &mut Output, arguments: &ScanArgum
                 state = client.state(&pair.key)?;
                 // A node omits a value that it cannot read. A GET reports the reason.
                 let value = if state.version > 0 && state.value.is_none() { client.get(&pair.key)? } else { state.value };
-                (pair.version, pair.value) = (state.version, value.unwrap_or_default());
+                pair.version = state.version;
+                pair.value = value.unwrap_or_default();
             }
             if pair.version == 0 {
                 continue;

@@ -23,9 +23,18 @@ pub(crate) fn write(path: &Path, secret: &str) -> Result<(), CliError> {
         }
         opened => opened.map_err(failed)?,
     };
+    if let Err(error) = write_durably(&mut file, path, secret) {
+        discard(path);
+        return Err(failed(error));
+    }
+    Ok(())
+}
+
+fn write_durably(file: &mut File, path: &Path, secret: &str) -> io::Result<()> {
+    writeln!(file, "{secret}")?;
+    file.sync_all()?;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let written = writeln!(file, "{secret}").and_then(|()| file.sync_all()).and_then(|()| File::open(dir)?.sync_all());
-    written.inspect_err(|_| discard(path)).map_err(failed)
+    File::open(dir)?.sync_all()
 }
 
 /// Removes the file. Call it only if the cluster has definitely not stored the secret.

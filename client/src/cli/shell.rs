@@ -42,7 +42,11 @@ enum ShellCommand {
 
 /// The grammar of a line. Commands that make no sense in a shell are hidden from the help.
 fn grammar() -> clap::Command {
-    ["shell", "man", "completions"].iter().fold(ShellLine::command(), |line, name| line.mut_subcommand(name, |command| command.hide(true)))
+    let mut grammar = ShellLine::command();
+    for name in ["shell", "man", "completions"] {
+        grammar = grammar.mut_subcommand(name, |command| command.hide(true));
+    }
+    grammar
 }
 
 /// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script, returns the exit
@@ -74,7 +78,8 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             }
             Err(error) => return report_error(arguments, CliError::LocalIo("read standard input", io::Error::other(error))),
         };
-        if let (Ok(true), Some(path)) = (editor.add_history_entry(line.trim_end()), &history) {
+        let is_added = editor.add_history_entry(line.trim_end()).unwrap_or(false);
+        if is_added && let Some(path) = &history {
             // Ignore errors: the shell works without a history.
             let _ = editor.append_history(path);
         }
@@ -84,7 +89,8 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             None => break,
         }
         // On a terminal, Ctrl-C ends only a command that waits for it, such as `watch`.
-        if signals::take_interrupt().is_some_and(|signal| !interactive || signal != Signal::SIGINT) {
+        let interrupt = signals::take_interrupt();
+        if interrupt.is_some_and(|signal| !interactive || signal != Signal::SIGINT) {
             return Exit::Interrupted;
         }
     }
@@ -97,31 +103,43 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
         Ok(split) => split,
         Err(reason) => return Some(report_error(arguments, Error::Usage(reason.to_owned()).into())),
     };
-    warnings.iter().for_each(|text| warn(text));
+    for warning in &warnings {
+        warn(warning);
+    }
     let Some((name, rest)) = words.split_first() else { return Some(Exit::Success) };
     let words: Vec<OsString> = [name.to_lowercase()].iter().chain(rest).map(OsString::from).collect();
-    let parsed = input::parse(&grammar(), &words).and_then(|(matches, warnings)| {
-        warnings.iter().for_each(|text| warn(text));
-        <ShellLine as clap::FromArgMatches>::from_arg_matches(&matches)
-    });
-    match parsed {
-        Ok(ShellLine { word: ShellCommand::Exit }) => None,
-        Ok(ShellLine { word: ShellCommand::Command(command) }) if reads_input(&command) => {
-            let reason = "the shell reads its lines from standard input; give the value or the operations as quoted arguments";
-            Some(report_error(arguments, Error::Usage(reason.to_owned()).into()))
-        }
-        Ok(ShellLine { word: ShellCommand::Command(command) }) if command.streams_to_stdout() => {
-            Some(report_error(arguments, Error::Usage("the shell prints its results to standard output; name a file".to_owned()).into()))
-        }
-        Ok(ShellLine { word: ShellCommand::Command(command) }) if command.runs_command() => {
-            let reason = "this shell starts no programs; leave out -- COMMAND, or run apexkv-client from your system's shell";
-            Some(report_error(arguments, Error::Usage(reason.to_owned()).into()))
-        }
-        Ok(ShellLine { word: ShellCommand::Command(command) }) => Some(perform(arguments, &command, client)),
+    let command = match parse(&words) {
+        Ok(ShellCommand::Command(command)) => command,
+        Ok(ShellCommand::Exit) => return None,
         Err(error) => {
             let _ = error.print();
-            Some(if error.use_stderr() { Exit::Usage } else { Exit::Success })
+            return Some(if error.use_stderr() { Exit::Usage } else { Exit::Success });
         }
+    };
+    if let Some(reason) = refusal(&command) {
+        return Some(report_error(arguments, Error::Usage(reason.to_owned()).into()));
+    }
+    Some(perform(arguments, &command, client))
+}
+
+fn parse(words: &[OsString]) -> Result<ShellCommand, clap::Error> {
+    let (matches, warnings) = input::parse(&grammar(), words)?;
+    for warning in &warnings {
+        warn(warning);
+    }
+    Ok(<ShellLine as clap::FromArgMatches>::from_arg_matches(&matches)?.word)
+}
+
+/// Returns the reason if the command cannot run in the shell.
+fn refusal(command: &Command) -> Option<&'static str> {
+    if reads_input(command) {
+        Some("the shell reads its lines from standard input; give the value or the operations as quoted arguments")
+    } else if command.streams_to_stdout() {
+        Some("the shell prints its results to standard output; name a file")
+    } else if command.runs_command() {
+        Some("this shell starts no programs; leave out -- COMMAND, or run apexkv-client from your system's shell")
+    } else {
+        None
     }
 }
 

@@ -28,7 +28,10 @@ fn receivers() -> MutexGuard<'static, Receivers> {
 
 /// Starts the thread. No other thread may exist yet, because each must inherit the blocked signals.
 pub(crate) fn start(runs_command: bool) {
-    let mut signals: SigSet = INTERRUPTS.into_iter().chain(FOR_COMMAND.into_iter().filter(|_| runs_command)).collect();
+    let mut signals: SigSet = INTERRUPTS.into_iter().collect();
+    if runs_command {
+        signals.extend(FOR_COMMAND);
+    }
     if ignores_hangup() {
         signals.remove(SIGHUP);
     }
@@ -38,8 +41,12 @@ pub(crate) fn start(runs_command: bool) {
         // Otherwise taking the terminal back from COMMAND would stop this process.
         let _ = SigSet::from(SIGTTOU).thread_block();
     }
-    let receive = move || std::iter::from_fn(|| signals.wait().ok()).for_each(deliver);
-    if thread::Builder::new().name("signals".to_owned()).spawn(receive).is_err() {
+    let spawned = thread::Builder::new().name("signals".to_owned()).spawn(move || {
+        while let Ok(signal) = signals.wait() {
+            deliver(signal);
+        }
+    });
+    if spawned.is_err() {
         let _ = signals.thread_unblock();
     }
 }
@@ -48,7 +55,8 @@ pub(crate) fn start(runs_command: bool) {
 fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    ignored.is_some_and(|mask| mask >> (SIGHUP as i32 - 1) & 1 == 1)
+    let hangup_bit = 1 << (SIGHUP as i32 - 1);
+    ignored.is_some_and(|mask| mask & hangup_bit != 0)
 }
 
 fn deliver(signal: Signal) {
@@ -61,12 +69,17 @@ fn deliver(signal: Signal) {
         receivers.last_interrupt = Some(signal);
         cancel.cancel();
     }
-    is_handled |= receivers.all.as_ref().is_some_and(|all| all.send(signal).is_ok());
-    match signal {
-        _ if is_handled => {}
-        _ if is_interrupt => std::process::exit(Exit::Interrupted.code()),
-        SIGCHLD | SIGWINCH => {}
-        _ => act_by_default(signal),
+    if let Some(all) = &receivers.all {
+        is_handled |= all.send(signal).is_ok();
+    }
+    if is_handled {
+        return;
+    }
+    if is_interrupt {
+        std::process::exit(Exit::Interrupted.code());
+    }
+    if !matches!(signal, SIGCHLD | SIGWINCH) {
+        act_by_default(signal);
     }
 }
 
@@ -74,7 +87,9 @@ fn deliver(signal: Signal) {
 pub(crate) fn act_by_default(signal: Signal) {
     // Ignore errors: these calls fail only for an invalid signal.
     if let Ok(blocked) = SigSet::thread_get_mask() {
-        let _ = SigSet::from(signal).thread_unblock().and_then(|()| raise(signal));
+        if SigSet::from(signal).thread_unblock().is_ok() {
+            let _ = raise(signal);
+        }
         let _ = blocked.thread_set_mask();
     }
 }
@@ -92,11 +107,15 @@ pub(crate) fn receive_all() -> Receiver<Signal> {
 }
 
 /// While it exists, the first interrupt cancels instead of exiting.
-pub(crate) struct Interruptible(pub(crate) Cancel);
+pub(crate) struct Interruptible {
+    pub(crate) cancel: Cancel,
+}
 
 impl Interruptible {
     pub(crate) fn new() -> Interruptible {
-        Interruptible(receivers().cancel.insert(Cancel::new()).clone())
+        let cancel = Cancel::new();
+        receivers().cancel = Some(cancel.clone());
+        Interruptible { cancel }
     }
 }
 

@@ -36,7 +36,9 @@ pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArgume
     }
     let nodes = fetch_statuses(client);
     if output.is_json() {
-        nodes.iter().try_for_each(|(endpoint, status)| print_object(output, endpoint, status))?;
+        for (endpoint, status) in &nodes {
+            print_object(output, endpoint, status)?;
+        }
     } else {
         print_table(output, &nodes)?;
     }
@@ -59,25 +61,26 @@ pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
         if nodes.len() > peers.len() || nodes.iter().any(is_this_peer) {
             continue;
         }
-        nodes.push(match (peer["client_addr"].as_str(), peer["id"].as_str()) {
-            (Some(address), _) => fetch(address),
-            (None, id) => {
-                let endpoint = id.unwrap_or("?").to_owned();
-                let failure = Failure::NotConnected("the other nodes do not know its client address".to_owned());
-                let attempts = vec![FailedAttempt { endpoint: endpoint.clone(), failure }];
-                (endpoint, Err(Error::Unavailable { waited: Duration::ZERO, attempts }))
-            }
-        });
+        if let Some(address) = peer["client_addr"].as_str() {
+            nodes.push(fetch(address));
+        } else {
+            let endpoint = peer["id"].as_str().unwrap_or("?").to_owned();
+            let failure = Failure::NotConnected("the other nodes do not know its client address".to_owned());
+            let attempts = vec![FailedAttempt { endpoint: endpoint.clone(), failure }];
+            nodes.push((endpoint, Err(Error::Unavailable { waited: Duration::ZERO, attempts })));
+        }
     }
     nodes
 }
 
 /// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node believes.
 fn wait_leader(client: &Client, timeout: Duration) -> Result<(), Error> {
-    let (mut reader, deadline) = (client.settings().timeout(timeout).build()?, Instant::now() + timeout);
+    let mut reader = client.settings().timeout(timeout).build()?;
+    let deadline = Instant::now() + timeout;
     let denied = match reader.get(b"any key will do") {
+        Ok(_) => return Ok(()),
         Err(error @ Error::Refused { status: Status::Denied, .. }) => error,
-        result => return result.map(drop),
+        Err(error) => return Err(error),
     };
     // This client may not read the key. Fall back to STATUS, which needs no permission.
     let knows_leader = |(_, status): &EndpointStatus| status.as_ref().is_ok_and(|status| !status["leader"].is_null());
@@ -103,7 +106,7 @@ fn print_object(output: &mut Output, endpoint: &str, status: &Result<Value, Erro
     output.object(object)
 }
 
-fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) -> Result<(), CliError> {
+fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliError> {
     for row in table(nodes, output.columns()) {
         let style = match row.role {
             Some("leader") => Style::new().bold(),
@@ -135,7 +138,8 @@ fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) ->
 /// Describes the read leases in a node's STATUS. Returns `None` if they are off.
 pub(super) fn describe_read_leases(node: &Value) -> Option<String> {
     let leases = &node["read_leases"];
-    let (promise_ms, reads) = (leases["promise_ms"].as_u64().filter(|ms| *ms > 0)?, leases["reads"].as_u64().unwrap_or(0));
+    let promise_ms = leases["promise_ms"].as_u64().filter(|ms| *ms > 0)?;
+    let reads = leases["reads"].as_u64().unwrap_or(0);
     let setting = format!("read leases are on, with a promise time of {promise_ms} ms");
     let holds = if leases["held"] == true { "holds one" } else { "holds none now" };
     Some(if node["role"] == "leader" { format!("{setting}; the leader {holds}, and has served {reads} reads by lease") } else { setting })
@@ -148,7 +152,7 @@ struct StatusRow<'a> {
 }
 
 /// Formats the table, dropping columns until it fits in `width`.
-fn table(nodes: &[(String, Result<Value, Error>)], width: usize) -> Vec<StatusRow<'_>> {
+fn table(nodes: &[EndpointStatus], width: usize) -> Vec<StatusRow<'_>> {
     let mut columns = COLUMNS.to_vec();
     loop {
         let rows = lines(nodes, &columns);
@@ -162,7 +166,7 @@ fn table(nodes: &[(String, Result<Value, Error>)], width: usize) -> Vec<StatusRo
     }
 }
 
-fn lines<'a>(nodes: &'a [(String, Result<Value, Error>)], columns: &[(&str, &str, u8)]) -> Vec<StatusRow<'a>> {
+fn lines<'a>(nodes: &'a [EndpointStatus], columns: &[(&str, &str, u8)]) -> Vec<StatusRow<'a>> {
     let head = ["ENDPOINT"].into_iter().chain(columns.iter().map(|(head, ..)| *head)).map(str::to_owned).collect();
     let mut cells: Vec<Vec<String>> = vec![head];
     let mut roles = vec![Some("head")];

@@ -15,9 +15,8 @@ const OPERATION_SYNTAX: &str = "check KEY VERSION, present KEY, set KEY VALUE [T
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) -> Result<Exit, CliError> {
     let lines = if parts.is_empty() {
-        let mut bytes = Vec::new();
-        let text = io::stdin().read_to_end(&mut bytes).and_then(|_| input::decode(&bytes).map_err(io::Error::other));
-        text.map_err(|error| CliError::LocalIo("read standard input", error))?.lines().map(str::to_owned).collect()
+        let text = read_standard_input().map_err(|error| CliError::LocalIo("read standard input", error))?;
+        text.lines().map(str::to_owned).collect()
     } else {
         let text = |part: &OsString| part.to_str().map(str::to_owned).ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")));
         parts.iter().map(text).collect::<Result<Vec<_>, _>>()?
@@ -48,6 +47,12 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
     }
 }
 
+fn read_standard_input() -> io::Result<String> {
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    input::decode(&bytes).map_err(io::Error::other)
+}
+
 /// A transaction, with the keys of its reads. The response does not repeat the keys.
 #[derive(Debug, Default)]
 struct ParsedTransaction {
@@ -59,7 +64,9 @@ struct ParsedTransaction {
 impl ParsedTransaction {
     fn add(mut self, line: &str) -> Result<ParsedTransaction, String> {
         let (mut words, warnings) = words::split(line)?;
-        warnings.iter().for_each(|text| warn(text));
+        for warning in &warnings {
+            warn(warning);
+        }
         let Some(name) = words.first_mut() else { return Ok(self) };
         name.make_ascii_lowercase();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -73,7 +80,9 @@ impl ParsedTransaction {
             ["set" | "put", key, value] => transaction.set(key.as_bytes(), value.as_bytes()),
             ["set" | "put", key, value, ttl] => {
                 let parsed = duration(ttl).map_err(|reason| format!("{ttl} is not a TTL: {reason}; a value with spaces needs quotes"))?;
-                input::duration_warning(ttl).iter().for_each(|text| warn(text));
+                if let Some(warning) = input::duration_warning(ttl) {
+                    warn(&warning);
+                }
                 transaction.set_for(key.as_bytes(), value.as_bytes(), parsed)
             }
             ["remove" | "del" | "delete", key] => transaction.remove(key.as_bytes()),

@@ -102,7 +102,10 @@ fn parse_permission(text: &str) -> Result<Grant, String> {
 /// Adds a permission to a user, merging it with an existing grant on the same prefix.
 fn add_grant(user: &mut User, new: &Grant) {
     match user.grants.iter_mut().find(|held| held.prefix == new.prefix) {
-        Some(held) => (held.read, held.write) = (held.read || new.read, held.write || new.write),
+        Some(held) => {
+            held.read |= new.read;
+            held.write |= new.write;
+        }
         None => user.grants.push(new.clone()),
     }
 }
@@ -111,14 +114,25 @@ fn add_grant(user: &mut User, new: &Grant) {
 fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     // The prefix may be given raw, or escaped as `user list` prints it.
     let is_match = |held: &&mut Grant| held.prefix == old.prefix || escape(&held.prefix).as_bytes() == old.prefix;
-    let mut matching: Vec<&mut Grant> = user.grants.iter_mut().filter(is_match).collect();
-    if old.read && !matching.iter().any(|held| held.read) || old.write && !matching.iter().any(|held| held.write) {
+    let matching: Vec<&mut Grant> = user.grants.iter_mut().filter(is_match).collect();
+    let lacks_read = old.read && !matching.iter().any(|held| held.read);
+    let lacks_write = old.write && !matching.iter().any(|held| held.write);
+    if lacks_read || lacks_write {
         let text = format!("the user has no permission {}:{}; see user list", old.may(), escape(&old.prefix));
         return Err(Error::Usage(text).into());
     }
-    matching.iter_mut().for_each(|held| (held.read, held.write) = (held.read && !old.read, held.write && !old.write));
+    for held in matching {
+        held.read &= !old.read;
+        held.write &= !old.write;
+    }
     user.grants.retain(|held| held.read || held.write);
     Ok(())
+}
+
+/// Drops all but the newest `count` secrets.
+fn keep_secrets(user: &mut User, count: usize) {
+    let excess = user.secrets.len().saturating_sub(count);
+    user.secrets.drain(..excess);
 }
 
 fn existing_secret(path: &str) -> Result<Hash, String> {
@@ -146,23 +160,29 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             let secret = if *no_secret || secret_from.is_some() { None } else { Some(generate_secret()?) };
             let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(*secret_from).collect();
             let mut user = User { secrets, grants: Vec::new(), admin: *admin, disabled: false };
-            grants.iter().for_each(|new| add_grant(&mut user, new));
+            for new in grants {
+                add_grant(&mut user, new);
+            }
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
             store(client, output, name, former.map_or(0, |entry| entry.version), &user, secret)
         }
-        UserCommand::Grant { name, grants } => change(client, output, name, |user| grants.iter().for_each(|new| add_grant(user, new))),
+        UserCommand::Grant { name, grants } => change(client, output, name, |user| {
+            for new in grants {
+                add_grant(user, new);
+            }
+        }),
         UserCommand::Revoke { name, grants } => {
             let (version, mut user) = find(client, name)?;
-            grants.iter().try_for_each(|old| revoke_grant(&mut user, old))?;
+            for old in grants {
+                revoke_grant(&mut user, old)?;
+            }
             store(client, output, name, version, &user, None)
         }
-        UserCommand::Secret { name, only: true, .. } => {
-            change(client, output, name, |user| drop(user.secrets.drain(..user.secrets.len().saturating_sub(1))))
-        }
+        UserCommand::Secret { name, only: true, .. } => change(client, output, name, |user| keep_secrets(user, 1)),
         UserCommand::Secret { name, only: false, secret_to } => {
             let secret = generate_secret()?;
             let (version, mut user) = find(client, name)?;
-            user.secrets.drain(..user.secrets.len().saturating_sub(SECRETS_MAX - 1));
+            keep_secrets(&mut user, SECRETS_MAX - 1);
             user.secrets.push(Hash::of(secret.as_bytes()));
             store(client, output, name, version, &user, Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
         }
@@ -200,7 +220,8 @@ fn find(client: &mut Client, name: &str) -> Result<(u64, User), CliError> {
     }
     let entry = client.users()?.into_iter().find(|entry| entry.name == name && !entry.removed);
     let entry = entry.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
-    Ok((entry.version, entry.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?))
+    let user = entry.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?;
+    Ok((entry.version, user))
 }
 
 /// Stores a user and outputs its new secret, if there is one.
@@ -216,14 +237,16 @@ fn store(
         secret_file::write(file, text)?;
     }
     let stored = client.put_user(name, version, user);
-    match (&stored, secret) {
-        (Err(Error::Unknown { .. }), Some(NewSecret { text, file })) => {
+    if let Err(error) = &stored
+        && let Some(NewSecret { text, file }) = secret
+    {
+        if matches!(error, Error::Unknown { .. }) {
             let secret = file.map_or(text.to_owned(), |file| format!("the content of {}", file.display()));
             // Repeating the command could drop the secret that applications currently use.
             output.note(&format!("{secret} may now be a valid secret of {name}: try to log in with it before you repeat the command"))?;
+        } else if let Some(file) = file {
+            secret_file::discard(file);
         }
-        (Err(_), Some(NewSecret { file: Some(file), .. })) => secret_file::discard(file),
-        _ => {}
     }
     stored?;
     print_result(output, name, secret)
@@ -238,20 +261,29 @@ fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnO
 /// Prints the result, including the new secret unless it was written to a file.
 fn print_result(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Result<Exit, CliError> {
     let file = secret.and_then(|secret| secret.file);
-    let printed = secret.filter(|_| file.is_none()).map(|secret| secret.text);
+    let printed = if file.is_none() { secret.map(|secret| secret.text) } else { None };
     if output.is_json() {
         let mut object = json::object(true, "OK");
         object.insert("user".to_owned(), json!(name));
-        object.extend(printed.map(|secret| ("secret".to_owned(), json!(secret))));
-        object.extend(file.map(|file| ("secret_file".to_owned(), json!(file.display().to_string()))));
+        if let Some(secret) = printed {
+            object.insert("secret".to_owned(), json!(secret));
+        }
+        if let Some(file) = file {
+            object.insert("secret_file".to_owned(), json!(file.display().to_string()));
+        }
         output.object(object)?;
     } else if let Some(secret) = printed {
         output.line(secret)?;
     }
-    if printed.is_some() && output.file().and_then(|file| file.metadata()).is_ok_and(|file| file.is_file() && file.mode() & 0o004 != 0) {
+    if printed.is_some() && is_world_readable_file(output) {
         warn("the file with the secret is world-readable: chmod 600 it; --secret-to FILE writes such a file safely");
     }
     Ok(Exit::Success)
+}
+
+fn is_world_readable_file(output: &Output) -> bool {
+    let metadata = output.file().and_then(|file| file.metadata());
+    metadata.is_ok_and(|metadata| metadata.is_file() && metadata.mode() & 0o004 != 0)
 }
 
 fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
@@ -265,10 +297,12 @@ fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
         object.insert("grants".to_owned(), json!(grants.collect::<Vec<_>>()));
         return output.object(object);
     }
-    let state = match (user.disabled, user.admin) {
-        (true, _) => "disabled",
-        (false, true) => "admin",
-        (false, false) => "user",
+    let state = if user.disabled {
+        "disabled"
+    } else if user.admin {
+        "admin"
+    } else {
+        "user"
     };
     output.line(&format!("{name}\t{state}\t{}", grants.collect::<Vec<_>>().join(" ")))
 }

@@ -7,7 +7,10 @@ use std::time::Duration;
 /// Parses `host:port`. Accepts the empty entry that follows a trailing comma.
 pub(crate) fn endpoint(text: &str) -> Result<String, String> {
     let endpoint = apexkv_client::input::address(text)?;
-    if endpoint.is_empty() { Ok(endpoint) } else { apexkv_client::check_endpoint(&endpoint).map(|()| endpoint) }
+    if !endpoint.is_empty() {
+        apexkv_client::check_endpoint(&endpoint)?;
+    }
+    Ok(endpoint)
 }
 
 /// A duration above zero, with its unit.

@@ -19,21 +19,24 @@ const COLLECT_MAX: Duration = Duration::from_millis(200);
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &WatchArguments, in_shell: bool) -> Result<Exit, CliError> {
     // Otherwise there is nothing to clean up, and an interrupt also ends a blocked write.
-    let interruptible = (in_shell || !arguments.command.is_empty()).then(Interruptible::new);
-    let cancel = interruptible.as_ref().map_or_else(Cancel::new, |interruptible| interruptible.0.clone());
+    let interruptible = if in_shell || !arguments.command.is_empty() { Some(Interruptible::new()) } else { None };
+    let cancel = interruptible.as_ref().map_or_else(Cancel::new, |interruptible| interruptible.cancel.clone());
     let watch = client.watch(&options(arguments).cancel(&cancel))?;
     let mut watcher = Watcher { watch, output, arguments, printed: 0, is_unavailable: false };
     while !watcher.is_done() {
-        if !watcher.print_next(TICK)? {
+        let has_printed = watcher.print_next(TICK)?;
+        if !has_printed {
             watcher.output.check_reader()?;
         } else if !arguments.command.is_empty() {
-            let started = Instant::now();
-            while !watcher.is_done() && started.elapsed() < COLLECT_MAX && watcher.print_next(QUIET)? {}
+            watcher.print_until_quiet()?;
             let revision = watcher.watch.revision().to_string();
             let variables = [("APEXKV_WATCH_REVISION", revision.as_ref())];
             let job = Job { command: &arguments.command, variables: &variables, lease: None, whole_group: false, cancel: &cancel };
-            match job.run(|| {})?.code {
-                _ if cancel.is_cancelled() => return Ok(Exit::Interrupted),
+            let ended = job.run(|| {})?;
+            if cancel.is_cancelled() {
+                return Ok(Exit::Interrupted);
+            }
+            match ended.code {
                 0 => {}
                 // Ctrl-C reaches only the command while that has the terminal.
                 code if watcher.is_done() || [job::NOT_EXECUTABLE, job::NOT_FOUND, Exit::Interrupted.code()].contains(&code) => {
@@ -71,6 +74,18 @@ impl Watcher<'_> {
         self.arguments.limit.is_some_and(|limit| self.printed >= limit)
     }
 
+    /// Prints the changes that follow closely, so that COMMAND runs once for all of them.
+    fn print_until_quiet(&mut self) -> Result<(), CliError> {
+        let started = Instant::now();
+        while !self.is_done() && started.elapsed() < COLLECT_MAX {
+            let has_printed = self.print_next(QUIET)?;
+            if !has_printed {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Prints the changes that arrive within `timeout`, and returns whether there were any.
     fn print_next(&mut self, timeout: Duration) -> Result<bool, CliError> {
         let before = self.watch.revision();
@@ -78,17 +93,21 @@ impl Watcher<'_> {
             Ok(changes) => changes,
             // Until a node has answered, an unavailable cluster is an error: the flags may be wrong.
             Err(error @ Error::Unavailable { .. }) if self.arguments.from.is_none() || self.watch.is_established() => {
-                if !std::mem::replace(&mut self.is_unavailable, true) {
+                if !self.is_unavailable {
+                    self.is_unavailable = true;
                     warn(&format!("still trying to continue the watch: {error}"));
                 }
                 return Ok(false);
             }
             Err(error) => return Err(error.into()),
         };
-        if (changes.is_some() || self.watch.revision() != before) && std::mem::take(&mut self.is_unavailable) {
+        if self.is_unavailable && (changes.is_some() || self.watch.revision() != before) {
+            self.is_unavailable = false;
             warn("the watch continues");
         }
-        changes.map_or(Ok(false), |changes| self.print(&changes).map(|()| true))
+        let Some(changes) = changes else { return Ok(false) };
+        self.print(&changes)?;
+        Ok(true)
     }
 
     fn print(&mut self, changes: &Changes) -> Result<(), CliError> {
@@ -100,7 +119,9 @@ impl Watcher<'_> {
             if self.is_done() {
                 break;
             }
-            revision.iter().try_for_each(|event| self.print_event(event))?;
+            for event in revision {
+                self.print_event(event)?;
+            }
             self.printed += revision.len() as u64;
         }
         self.output.flush()
@@ -109,7 +130,8 @@ impl Watcher<'_> {
     fn announce_resynchronization(&mut self, revision: u64) -> Result<(), CliError> {
         if self.output.is_json() {
             let mut object = json::object(true, "OK");
-            object.extend([("event".to_owned(), json!("resync")), ("version".to_owned(), json!(revision))]);
+            object.insert("event".to_owned(), json!("resync"));
+            object.insert("version".to_owned(), json!(revision));
             return self.output.object(object);
         }
         let limit = if self.arguments.initial { "" } else { "; without --initial, deletions may be missing" };
@@ -120,16 +142,21 @@ impl Watcher<'_> {
     fn print_event(&mut self, event: &Event) -> Result<(), CliError> {
         let kind = if event.value.is_some() { "put" } else { "delete" };
         if !self.output.is_json() {
-            let value = event.value.as_ref().filter(|_| !self.arguments.keys_only).map(|value| format!("\t{}", escape(value)));
-            return self.output.line(&format!("{kind}\t{}\t{}{}", escape(&event.key), event.version, value.unwrap_or_default()));
+            let value = match &event.value {
+                Some(value) if !self.arguments.keys_only => format!("\t{}", escape(value)),
+                _ => String::new(),
+            };
+            return self.output.line(&format!("{kind}\t{}\t{}{value}", escape(&event.key), event.version));
         }
         let mut object = json::object(true, "OK");
         object.insert("event".to_owned(), json!(kind));
         json::put_bytes(&mut object, "key", &event.key);
-        match &event.value {
-            _ if self.arguments.keys_only => {}
-            Some(value) => json::put_bytes(&mut object, "value", value),
-            None => drop(object.insert("value".to_owned(), Value::Null)),
+        if !self.arguments.keys_only {
+            if let Some(value) = &event.value {
+                json::put_bytes(&mut object, "value", value);
+            } else {
+                object.insert("value".to_owned(), Value::Null);
+            }
         }
         object.insert("version".to_owned(), json!(event.version));
         self.output.object(object)

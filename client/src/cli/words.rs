@@ -10,7 +10,8 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
     let line = line.trim_start_matches('\u{feff}');
     let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of the other kind";
     let words = shlex::split(line).ok_or(unclosed)?;
-    let (mut chars, mut warnings) = (line.char_indices().peekable(), Vec::new());
+    let mut chars = line.char_indices().peekable();
+    let mut warnings = Vec::new();
     if line.trim_end().contains('\r') {
         warnings.push("a CR without LF does not end a line, and is read as part of a word: save the file with LF or CRLF".to_owned());
     }
@@ -42,11 +43,14 @@ fn is_special(ch: char) -> bool {
 /// Consumes one word and returns what it unexpectedly loses: backslashes that escape nothing, or quotes in the middle of the word. Quotes
 /// around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
 fn scan_word(chars: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
-    let (mut lost, mut has_bare, mut has_quotes) = (None, false, false);
+    let mut lost = None;
+    let mut has_bare = false;
+    let mut has_quotes = false;
     while let Some((_, ch)) = chars.next_if(|(_, ch)| !is_blank(*ch)) {
         match ch {
             '\\' => {
-                if chars.next().is_some_and(|(_, escaped)| !is_special(escaped)) {
+                let escaped = chars.next();
+                if escaped.is_some_and(|(_, escaped)| !is_special(escaped)) {
                     lost = lost.or(Some("backslashes"));
                 }
             }
@@ -59,11 +63,15 @@ fn scan_word(chars: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'s
                     }
                 }
                 has_quotes = true;
-                lost = lost.or((!is_needed).then_some("quotes"));
+                if !is_needed {
+                    lost = lost.or(Some("quotes"));
+                }
             }
             _ => {
                 has_bare = true;
-                lost = lost.or(has_quotes.then_some("quotes"));
+                if has_quotes {
+                    lost = lost.or(Some("quotes"));
+                }
             }
         }
     }

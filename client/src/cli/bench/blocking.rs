@@ -35,19 +35,24 @@ impl<'a> BlockingWorker<'a> {
 
     /// Connects, drops `ready`, waits to receive the window, and sends one request after another until the window ends.
     pub(crate) fn run(mut self, ready: Sender<()>, window: &Receiver<Window>) -> BenchStats {
-        let (mut stats, keys, mut rng) = (BenchStats::new(), KeyPicker::new(self.options), Rng::new((u64::from(self.number) << 32) | 1));
+        let mut stats = BenchStats::new();
+        let keys = KeyPicker::new(self.options);
+        let mut rng = Rng::new((u64::from(self.number) << 32) | 1);
         // Finds the leader. Ignore errors: the requests below count them.
         let _ = self.client.get(b"bench:");
         drop(ready);
         let Ok(window) = window.recv() else { return stats };
         let mut now = Instant::now();
         while now < window.end {
-            let (kind, sent) = (self.load.next(&mut rng), now);
+            let sent = now;
+            let kind = self.load.next(&mut rng);
             let result = self.request(kind, keys.pick(&mut rng));
             now = Instant::now();
             self.responses.add(1);
+            if now < window.begin || now >= window.end {
+                continue;
+            }
             match result {
-                _ if now < window.begin || now >= window.end => {}
                 Ok(()) => stats.record(kind, Status::Ok, now - sent),
                 Err(name) => stats.fail(name, 1),
             }
@@ -60,7 +65,10 @@ impl<'a> BlockingWorker<'a> {
         let (key, value) = self.load.frame(kind, number)[REQUEST_HEADER..].split_at(self.options.key_size as usize);
         let name = |error| CliError::Client(error).status();
         if kind == RequestKind::Get {
-            return self.client.get(key).map_err(name)?.map(drop).ok_or(Status::NotFound.name());
+            return match self.client.get(key).map_err(name)? {
+                Some(_) => Ok(()),
+                None => Err(Status::NotFound.name()),
+            };
         }
         self.client.set(key, value).map_err(name)?;
         // Without a session the client falls back to plain writes, which must not pass for exactly-once ones.

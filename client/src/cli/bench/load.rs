@@ -40,7 +40,7 @@ impl RequestGenerator {
     pub(crate) fn new(options: &BenchOptions) -> Result<RequestGenerator, Error> {
         let digits = (options.keys - 1).checked_ilog10().unwrap_or(0) as usize + 1;
         let key_min = PREFIX.len() + digits;
-        let (key_size, value_size) = (options.key_size, options.value_size);
+        let BenchOptions { key_size, value_size, .. } = *options;
         if key_size < key_min as u64 || key_size > LARGEST_KEY as u64 {
             let reason = format!("--key-size {key_size} does not fit; {} keys need {key_min} to {LARGEST_KEY} bytes each", options.keys);
             return Err(Error::Usage(reason));
@@ -104,16 +104,20 @@ impl FrameTemplate {
 
 /// Encodes a TXN that sets `--keys-per-txn` keys.
 fn transaction(options: &BenchOptions, key: &[u8], value: &[u8]) -> Result<Vec<u8>, Error> {
-    let (count, bytes) = (options.keys_per_txn(), 17 + key.len() + value.len());
-    if count as u64 > options.keys || count > 1 && count * bytes > TXN_BYTES_MAX {
+    let count = options.keys_per_txn();
+    let bytes = 17 + key.len() + value.len();
+    if count as u64 > options.keys || (count > 1 && count * bytes > TXN_BYTES_MAX) {
         let reason = format!("a transaction cannot write {count} of {} keys with {bytes} bytes for each", options.keys);
         return Err(Error::Usage(format!("{reason}; lower --keys-per-txn or --value-size, or raise --keys")));
     }
-    let set = |transaction: Transaction, _| match options.ttl {
-        Some(ttl) => transaction.set_for(key, value, ttl),
-        None => transaction.set(key, value),
-    };
-    Ok((0..count).fold(Transaction::new(), set).encode())
+    let mut transaction = Transaction::new();
+    for _ in 0..count {
+        transaction = match options.ttl {
+            Some(ttl) => transaction.set_for(key, value, ttl),
+            None => transaction.set(key, value),
+        };
+    }
+    Ok(transaction.encode())
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use options::{BenchOptions, ClientKind};
 use progress::BenchProgress;
 use schedule::Window;
 use stats::BenchStats;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Instant;
 use worker::BenchWorker;
@@ -66,10 +66,12 @@ fn measure(
         let mut workers = Vec::new();
         for number in 0..options.connections {
             // If a later thread cannot be started, this worker never receives a window and exits.
-            let (start, window): (Sender<Window>, Receiver<Window>) = channel();
-            let (ready, leader, responses) = (ready.clone(), leader.to_owned(), progress.counter(number));
+            let (start, window) = channel::<Window>();
+            let ready = ready.clone();
+            let responses = progress.counter(number);
             let work: Box<dyn FnOnce() -> BenchStats + Send> = if options.client == ClientKind::Pipeline {
                 let worker = BenchWorker::new(cluster, options, load.clone(), number, responses);
+                let leader = leader.to_owned();
                 Box::new(move || worker.run(leader, ready, &window))
             } else {
                 let worker = BlockingWorker::new(cluster, options, load.clone(), number, responses)?;
@@ -92,7 +94,8 @@ fn measure(
         progress.watch(&window);
         let mut total = BenchStats::new();
         for (_, thread) in workers {
-            total.add(&thread.join().map_err(|_| CliError::WrongResult("a benchmark thread panicked".to_owned()))?);
+            let stats = thread.join().map_err(|_| CliError::WrongResult("a benchmark thread panicked".to_owned()))?;
+            total.add(&stats);
         }
         Ok(total)
     })

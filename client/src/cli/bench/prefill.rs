@@ -36,7 +36,8 @@ pub(crate) fn fill(
         PrefillState { load: load.clone(), keys, depth, next_key: 0, sent: VecDeque::new(), retry: Vec::new(), timeout, deadline };
     while let Err(error) = fill.write_keys(cluster, &leader, progress) {
         fill.retry.extend(fill.sent.drain(..));
-        if matches!(&error, Error::Refused { status, .. } if *status != Status::NotLeader) || Instant::now() >= fill.deadline {
+        let is_permanent = matches!(&error, Error::Refused { status, .. } if *status != Status::NotLeader);
+        if is_permanent || Instant::now() >= fill.deadline {
             return Err(error);
         }
         thread::sleep(RECONNECT_PAUSE);
@@ -82,10 +83,6 @@ impl PrefillState {
                 pipeline.flush(self.deadline).map_err(|error| lost(&error))?;
             }
             let response = pipeline.receive(self.deadline).map_err(|error| lost(&error))?;
-            let refused = |status| {
-                let message = format!("writing the keys before the measurement: {}", String::from_utf8_lossy(response.payload));
-                Err(Error::Refused { status, endpoint: leader.to_owned(), message })
-            };
             match response.status {
                 Status::Ok => {
                     self.sent.pop_front();
@@ -95,17 +92,24 @@ impl PrefillState {
                     self.retry.extend(self.sent.pop_front());
                     thread::sleep(BUSY_PAUSE);
                 }
-                status => return refused(status),
+                status => {
+                    let message = format!("writing the keys before the measurement: {}", String::from_utf8_lossy(response.payload));
+                    return Err(Error::Refused { status, endpoint: leader.to_owned(), message });
+                }
             }
             progress.show_prefill(self.next_key, self.keys);
         }
     }
 
     fn next(&mut self) -> Option<u64> {
-        self.retry.pop().or_else(|| {
-            let number = self.next_key;
-            self.next_key += u64::from(number < self.keys);
-            (number < self.keys).then_some(number)
-        })
+        if let Some(number) = self.retry.pop() {
+            return Some(number);
+        }
+        let number = self.next_key;
+        if number >= self.keys {
+            return None;
+        }
+        self.next_key += 1;
+        Some(number)
     }
 }

@@ -57,13 +57,17 @@ impl BenchProgress {
     /// Shows the current rate until the window ends. Returns immediately if there is no terminal.
     pub(crate) fn watch(&self, window: &Window) {
         let Some(bar) = &self.bar else { return };
-        let (mut seen, mut at) = (self.total(), Instant::now());
+        let mut seen = self.total();
+        let mut at = Instant::now();
         while at < window.end {
             thread::sleep(REDRAW_INTERVAL.min(window.end - at));
-            let (total, now) = (self.total(), Instant::now());
-            bar.set_message(message(window, now, (total - seen) as f64 / (now - at).as_secs_f64()));
+            let total = self.total();
+            let now = Instant::now();
+            let rate = (total - seen) as f64 / (now - at).as_secs_f64();
+            bar.set_message(message(window, now, rate));
             bar.tick();
-            (seen, at) = (total, now);
+            seen = total;
+            at = now;
         }
         bar.finish_and_clear();
     }
@@ -75,9 +79,10 @@ impl BenchProgress {
 
 fn message(window: &Window, now: Instant, rate: f64) -> String {
     let seconds = |from: Instant, to: Instant| to.saturating_duration_since(from).as_secs_f64();
-    match now < window.begin {
-        true => format!("warming up, {:.1} s left: {rate:.0} responses/s", seconds(now, window.begin)),
-        false => format!("{:.1} of {:.1} s: {rate:.0} responses/s", seconds(window.begin, now), seconds(window.begin, window.end)),
+    if now < window.begin {
+        format!("warming up, {:.1} s left: {rate:.0} responses/s", seconds(now, window.begin))
+    } else {
+        format!("{:.1} of {:.1} s: {rate:.0} responses/s", seconds(window.begin, now), seconds(window.begin, window.end))
     }
 }
 

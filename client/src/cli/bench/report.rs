@@ -19,7 +19,10 @@ pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, s
         output.line(CSV_HEADER)?;
         return output.line(&csv(options, leader, stats));
     }
-    text(options, leader, stats).iter().try_for_each(|line| output.line(line))
+    for line in text(options, leader, stats) {
+        output.line(&line)?;
+    }
+    Ok(())
 }
 
 fn per_second(options: &BenchOptions, operations: u64) -> f64 {
@@ -57,7 +60,9 @@ fn text(options: &BenchOptions, leader: &str, stats: &BenchStats) -> Vec<String>
     }
     let errors: Vec<String> = stats.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     lines.push(format!("  errors: {}", if errors.is_empty() { "none".to_owned() } else { errors.join(", ") }));
-    if let (Some(rate), Some(unsent)) = (options.rate, stats.errors.get("unsent")) {
+    if let Some(rate) = options.rate
+        && let Some(unsent) = stats.errors.get("unsent")
+    {
         lines.push(format!("  {rate} requests/s not reached: {unsent} due requests were not sent and are not in the latencies"));
     }
     lines
@@ -88,7 +93,9 @@ fn object(options: &BenchOptions, leader: &str, stats: &BenchStats) -> json::Obj
     put("endpoint", json!(leader));
     put("operations", json!(stats.operations()));
     put("operations_per_second", json!(per_second(options, stats.operations()).round()));
-    stats.latencies().named().into_iter().for_each(|(name, value)| drop(put(name, json!(value))));
+    for (name, value) in stats.latencies().named() {
+        put(name, json!(value));
+    }
     for (name, operation) in kinds(options) {
         put(name, kind_object(options, &stats.latencies_of(*operation)));
     }

@@ -47,10 +47,11 @@ impl BenchStats {
     }
 
     pub(crate) fn add(&mut self, other: &BenchStats) {
-        for (sum, part) in [(&mut self.set, &other.set), (&mut self.get, &other.get)] {
-            sum.add(part).expect("all histograms have the same bounds");
+        self.set.add(&other.set).expect("all histograms have the same bounds");
+        self.get.add(&other.get).expect("all histograms have the same bounds");
+        for (kind, count) in &other.errors {
+            self.fail(kind, *count);
         }
-        other.errors.iter().for_each(|(kind, count)| self.fail(kind, *count));
     }
 
     /// The number of successful requests.

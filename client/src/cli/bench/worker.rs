@@ -153,10 +153,7 @@ impl<'a> BenchWorker<'a> {
             now = match next {
                 Some(due) if due > now && !pipeline.has_response() => {
                     self.flush(pipeline, now)?;
-                    match wait_readable(pipeline, due - now)? {
-                        true => self.collect_if_any(pipeline, now)?,
-                        false => Instant::now(),
-                    }
+                    if wait_readable(pipeline, due - now)? { self.collect_if_any(pipeline, now)? } else { Instant::now() }
                 }
                 None if pipeline.outstanding() == 0 => return self.finish(),
                 // `--depth` is reached, or there is nothing more to send: wait for a response.

@@ -59,8 +59,12 @@ impl Guard {
     pub(super) fn set(&mut self, deadlines: Deadlines) {
         // The same deadline varies by a rounding error from call to call.
         let has_moved = deadlines.kill.abs_diff(self.sent.kill) > 2 || deadlines.terminate.abs_diff(self.sent.terminate) > 2;
+        if !has_moved {
+            return;
+        }
+        let message = [deadlines.terminate, deadlines.kill].map(u64::to_le_bytes);
         // Ignore errors: while the client runs, it keeps the deadlines itself. A pipe takes so short a message whole or not at all.
-        if has_moved && self.pipe.write_all([deadlines.terminate, deadlines.kill].map(u64::to_le_bytes).as_flattened()).is_ok() {
+        if self.pipe.write_all(message.as_flattened()).is_ok() {
             self.sent = deadlines;
         }
     }
@@ -83,12 +87,15 @@ pub(super) fn main(arguments: &[OsString]) -> Exit {
     let _ = SigSet::all().thread_block();
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_name(c"apexkv-job");
-    let (input, mut deadlines) = (io::stdin(), Deadlines { terminate: NEVER, kill: NEVER });
+    let input = io::stdin();
+    let mut deadlines = Deadlines { terminate: NEVER, kill: NEVER };
     loop {
         // The clock is read before the pipe, so that a pause of this process cannot make it act on an old message.
         let time = now();
-        let wait = Duration::from_millis(deadlines.terminate.min(deadlines.kill).saturating_sub(time).min(WAIT_MAX));
-        if poll(&mut [PollFd::new(&input, PollFlags::IN)], Timespec::try_from(wait).ok().as_ref()) != Ok(0) {
+        let next_deadline = deadlines.terminate.min(deadlines.kill);
+        let wait = Duration::from_millis(next_deadline.saturating_sub(time).min(WAIT_MAX));
+        let polled = poll(&mut [PollFd::new(&input, PollFlags::IN)], Timespec::try_from(wait).ok().as_ref());
+        if polled != Ok(0) {
             let mut message = [[0; 8]; 2];
             if rustix::io::read(&input, message.as_flattened_mut()) != Ok(16) {
                 break;

@@ -12,8 +12,12 @@ pub(super) const GUARD: &str = "--run-as-guard";
 /// Returns the command that starts a helper in a new process group.
 pub(super) fn command(role: &str) -> Command {
     // This path stays valid when an upgrade replaces the binary.
-    let running = Some(Path::new("/proc/self/exe")).filter(|path| path.exists()).map(Path::to_owned);
-    let program = running.or_else(|| std::env::current_exe().ok()).or_else(|| std::env::args_os().next().map(PathBuf::from));
+    let running = Path::new("/proc/self/exe");
+    let program = if running.exists() {
+        Some(running.to_owned())
+    } else {
+        std::env::current_exe().ok().or_else(|| std::env::args_os().next().map(PathBuf::from))
+    };
     let mut command = Command::new(program.unwrap_or_default());
     // Under another name, the guard survives a kill of every apexkv-client.
     command.arg0("apexkv-job").arg(role).process_group(0);

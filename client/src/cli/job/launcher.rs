@@ -30,7 +30,11 @@ pub(super) fn main(arguments: &[OsString]) -> Exit {
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     let has_parent = || *parent == *parent_id().to_string();
-    if !(has_parent() && raise(Signal::SIGSTOP).is_ok() && has_parent() && SigSet::empty().thread_set_mask().is_ok()) {
+    if !has_parent() || raise(Signal::SIGSTOP).is_err() {
+        return Exit::Local;
+    }
+    // The parent may have died while this process was stopped.
+    if !has_parent() || SigSet::empty().thread_set_mask().is_err() {
         return Exit::Local;
     }
     let error = Command::new(program).args(arguments).exec();

@@ -94,7 +94,8 @@ impl Job<'_> {
                 if supervisor.is_interrupted || status.signaled() {
                     supervisor.terminate();
                 }
-                if ended_at.elapsed() > LINGER && !std::mem::replace(&mut has_warned, true) {
+                if ended_at.elapsed() > LINGER && !has_warned {
+                    has_warned = true;
                     warn(&format!("the command has ended; waiting for the processes that it left in its group {}", supervisor.group));
                 }
             }
@@ -114,9 +115,16 @@ impl Supervisor {
         if !stopped.is_some_and(|(_, status)| status.stopped()) {
             return Err(io::Error::other("its process ended before it could run"));
         }
+        let guard = match Guard::start(group) {
+            Ok(guard) => guard,
+            Err(error) => {
+                let _ = killpg(group, SIGKILL);
+                return Err(error);
+            }
+        };
         Ok(Supervisor {
             group,
-            guard: Guard::start(group).inspect_err(|_| _ = killpg(group, SIGKILL))?,
+            guard,
             terminal: Terminal::open(group),
             // Any other job gets the terminal when it first uses it.
             wants_terminal: job.whole_group && terminal::is_interactive(),
@@ -135,7 +143,8 @@ impl Supervisor {
 
     /// Sends SIGTERM once: many programs take a second one as an order to skip their clean-up.
     fn terminate(&mut self) {
-        if !std::mem::replace(&mut self.is_terminated, true) {
+        if !self.is_terminated {
+            self.is_terminated = true;
             self.send(SIGTERM);
             self.pause = Some(Pause::Ready);
         }
@@ -146,16 +155,19 @@ impl Supervisor {
     fn enforce(&mut self, lease: &LeaseMonitor) {
         if lease.check().is_err() {
             self.was_stopped = true;
-            return self.send(SIGKILL);
+            self.send(SIGKILL);
+            return;
         }
         // If this process was stopped past the guard's deadline, the group has had its SIGTERM, even if a renewal has succeeded since.
         if self.guard.is_overdue() {
-            (self.was_stopped, self.is_terminated) = (true, true);
+            self.was_stopped = true;
+            self.is_terminated = true;
         } else if lease.remaining() <= lease.ttl() / 2 {
             self.was_stopped = true;
             self.terminate();
         }
-        let (expiry, ttl) = (guard::now() + lease.remaining().as_millis() as u64, lease.ttl().as_millis() as u64);
+        let expiry = guard::now() + lease.remaining().as_millis() as u64;
+        let ttl = lease.ttl().as_millis() as u64;
         // The guard's SIGTERM is due a little later than ours, so that COMMAND gets only one.
         let terminate = if self.was_stopped { NEVER } else { expiry.saturating_sub(ttl / 2 - ttl / 20) };
         self.guard.set(Deadlines { terminate, kill: expiry.saturating_sub(ttl / 10) });
@@ -163,7 +175,8 @@ impl Supervisor {
 
     fn resume(&mut self) {
         let Some(pause) = self.pause else { return };
-        if self.wants_terminal && self.terminal.lend() || pause == Pause::Ready {
+        let has_terminal = if self.wants_terminal { self.terminal.lend() } else { false };
+        if has_terminal || pause == Pause::Ready {
             self.pause = None;
             self.send(SIGCONT);
         }
@@ -196,18 +209,24 @@ impl Supervisor {
                 Err(_) if self.status.is_some() => return Ok(()),
                 Err(error) => return Err(error.into()),
             };
+            if pid.as_raw_nonzero().get() != self.group.as_raw() {
+                continue;
+            }
             match status.stopping_signal().map(Signal::try_from) {
-                _ if pid.as_raw_nonzero().get() != self.group.as_raw() => {}
                 None => self.status = Some((status, Instant::now())),
                 Some(Ok(SIGTTIN | SIGTTOU)) => {
-                    (self.wants_terminal, self.pause) = (true, Some(Pause::NeedsTerminal));
-                    if !self.terminal.lend() {
+                    self.wants_terminal = true;
+                    self.pause = Some(Pause::NeedsTerminal);
+                    let has_terminal = self.terminal.lend();
+                    if !has_terminal {
                         // The user's shell then shows that the job waits for the terminal.
                         signals::act_by_default(SIGTTIN);
                     }
                 }
                 // Ctrl-Z has reached only COMMAND. Pass it on to the job that the user's shell waits for, which includes this process.
-                Some(_) if self.terminal.is_lent() => _ = killpg(getpgrp(), SIGTSTP),
+                Some(_) if self.terminal.is_lent() => {
+                    let _ = killpg(getpgrp(), SIGTSTP);
+                }
                 Some(_) => {}
             }
         }

@@ -36,7 +36,9 @@ impl Terminal {
         if let Some(file) = self.owned_by(getpgrp()) {
             let settings = tcgetattr(file).ok();
             let _ = tcsetpgrp(file, self.group);
-            self.settings = self.settings.take().or(settings);
+            if self.settings.is_none() {
+                self.settings = settings;
+            }
         }
         self.is_lent()
     }
@@ -45,7 +47,7 @@ impl Terminal {
     pub(super) fn take_back(&self, reset: bool) {
         let Some(file) = self.owned_by(self.group) else { return };
         let _ = tcsetpgrp(file, getpgrp());
-        if let Some(settings) = self.settings.as_ref().filter(|_| reset) {
+        if reset && let Some(settings) = &self.settings {
             let _ = tcsetattr(file, SetArg::TCSANOW, settings);
         }
     }
