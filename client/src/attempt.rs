@@ -75,9 +75,12 @@ pub(crate) fn attempt<T>(
 ) -> (AttemptOutcome<T>, bool) {
     let endpoint = connection.endpoint().to_owned();
     let is_write = request.kind.effect == Effect::Write;
-    let lost = |reason: String| match is_write {
-        true => AttemptOutcome::Fail(Error::Unknown { endpoint: endpoint.clone(), reason }),
-        false => AttemptOutcome::Retry(Failure::NoAnswer(reason)),
+    let lost = |reason: String| {
+        if is_write {
+            AttemptOutcome::Fail(Error::Unknown { endpoint: endpoint.clone(), reason })
+        } else {
+            AttemptOutcome::Retry(Failure::NoAnswer(reason))
+        }
     };
     if let Err(send_error) = connection.send(request.frame, request.deadline) {
         let reason = send_error.to_string();
@@ -85,8 +88,11 @@ pub(crate) fn attempt<T>(
             return (AttemptOutcome::Retry(Failure::NoAnswer(reason)), false);
         }
         // A node rejects an oversized frame from its header: it responds and closes while the rest is still being sent.
-        let early = connection.receive(Instant::now() + EARLY_RESPONSE_TIMEOUT).ok().filter(is_rejection);
-        return (early.map_or_else(|| lost(reason), |response| classify(&endpoint, request.kind, &response, decode)), false);
+        let outcome = match connection.receive(Instant::now() + EARLY_RESPONSE_TIMEOUT) {
+            Ok(response) if is_rejection(&response) => classify(&endpoint, request.kind, &response, decode),
+            _ => lost(reason),
+        };
+        return (outcome, false);
     }
     let idle_timeout = if is_write { Duration::MAX } else { request.idle_timeout };
     match connection.receive_while_alive(request.deadline, idle_timeout) {
@@ -116,7 +122,9 @@ pub(crate) fn classify<T>(endpoint: &str, kind: Kind, response: &Response<'_>, d
         Effect::Harmless | Effect::Idempotent => AttemptOutcome::Retry(Failure::NoAnswer(format!("sent to the node, {reason}"))),
         Effect::Read | Effect::Write => AttemptOutcome::Fail(Error::Unknown { endpoint: endpoint.to_owned(), reason }),
     };
-    if let (GONE, Some(lease)) = (response.status_byte, kind.lease) {
+    if response.status_byte == GONE
+        && let Some(lease) = kind.lease
+    {
         return AttemptOutcome::Fail(Error::LeaseLost { lease, reason: text() });
     }
     let is_result = match response.status {
@@ -124,12 +132,14 @@ pub(crate) fn classify<T>(endpoint: &str, kind: Kind, response: &Response<'_>, d
         Status::Conflict => command == Some(Command::Txn),
         _ => false,
     };
-    match response.status {
-        _ if is_result => match decode(response.status, response.payload) {
+    if is_result {
+        return match decode(response.status, response.payload) {
             Ok(result) => AttemptOutcome::Done(result),
             Err(reason) if response.status == Status::Ok && kind.effect != Effect::Read => unknown(format!("which returned {reason}")),
             Err(reason) => AttemptOutcome::Retry(Failure::Malformed(reason)),
-        },
+        };
+    }
+    match response.status {
         Status::Ok | Status::NotFound | Status::Conflict => match decode_u64(response.payload) {
             Some(current) if matches!(command, Some(Command::Cas | Command::Update | Command::Auth)) => {
                 AttemptOutcome::Fail(Error::Conflict { current })

@@ -244,12 +244,13 @@ impl Backup {
         let (header, records) = response.payload.split_at_checked(13).ok_or_else(malformed)?;
         let next = decode_u64(&header[1..9]).ok_or_else(malformed)?;
         let count = u64::from(LE::read_u32(&header[9..]));
-        let valid = header[0] <= 1 && next == self.position + 1 && (count == 0) == records.is_empty() && (header[0] == 0 || count > 0);
-        if !valid {
+        let has_more = header[0] == 1;
+        let count_fits = if records.is_empty() { count == 0 && !has_more } else { count > 0 };
+        if header[0] > 1 || next != self.position + 1 || !count_fits {
             return Err(malformed());
         }
         self.position = next;
-        self.finished = header[0] == 0;
+        self.finished = !has_more;
         Ok((count > 0).then_some((count, records)))
     }
 }

@@ -56,13 +56,21 @@ impl BackupFile {
         temporary.push(".tmp");
         let temporary = PathBuf::from(temporary);
         let file = create(&temporary).map_err(|error| with_path(&temporary, error))?;
-        let (file, trailer) = (BufWriter::with_capacity(1 << 20, file), Trailer::behind(&header.encode()));
-        Ok(BackupFile { target: target.to_owned(), temporary, replace, file, sha256: Sha256::new(), header: Some(*header), trailer })
+        Ok(BackupFile {
+            target: target.to_owned(),
+            temporary,
+            replace,
+            file: BufWriter::with_capacity(1 << 20, file),
+            sha256: Sha256::new(),
+            header: Some(*header),
+            trailer: Trailer::behind(&header.encode()),
+        })
     }
 
     /// Writes the header, unless it has been written.
     fn begin(&mut self, records: &[u8]) -> io::Result<()> {
-        let Some(header) = self.header.take().map(|header| header.encode_before(records)) else { return Ok(()) };
+        let Some(header) = self.header.take() else { return Ok(()) };
+        let header = header.encode_before(records);
         self.trailer = Trailer::behind(&header);
         self.write(&header)
     }
@@ -88,14 +96,20 @@ impl BackupFile {
     pub fn finish(mut self) -> io::Result<BackupSummary> {
         self.begin(&[])?;
         self.write(&self.trailer.encode())?;
-        let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_all()).and_then(|()| self.file.get_ref().metadata());
-        let bytes = synced.map_err(|error| with_path(&self.temporary, error))?.len();
+        let bytes = self.sync().map_err(|error| with_path(&self.temporary, error))?;
         BackupFile::check(&self.target, self.replace).map_err(|reason| io::Error::new(io::ErrorKind::AlreadyExists, reason))?;
-        fs::rename(&self.temporary, &self.target)
-            .and_then(|()| sync_directory(&self.target))
-            .map_err(|error| with_path(&self.target, error))?;
+        fs::rename(&self.temporary, &self.target).map_err(|error| with_path(&self.target, error))?;
+        sync_directory(&self.target).map_err(|error| with_path(&self.target, error))?;
         self.temporary = PathBuf::new();
         Ok(BackupSummary { records: self.trailer.records, bytes, sha256: hex(&self.sha256.finalize_reset()) })
+    }
+
+    /// Syncs the file and returns its size.
+    fn sync(&mut self) -> io::Result<u64> {
+        self.file.flush()?;
+        let file = self.file.get_ref();
+        file.sync_all()?;
+        Ok(file.metadata()?.len())
     }
 }
 
@@ -128,7 +142,10 @@ pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
 fn create(path: &Path) -> io::Result<File> {
     let found = fs::symlink_metadata(path).ok();
     // Keep the old file locked until the new one is locked.
-    let _old = found.as_ref().filter(|found| found.is_file()).map(|_| claim(path, File::open(path)?)).transpose()?;
+    let _old = match &found {
+        Some(found) if found.is_file() => Some(claim(path, File::open(path)?)?),
+        _ => None,
+    };
     if found.is_some() {
         fs::remove_file(path)?;
     }

@@ -150,7 +150,8 @@ impl Builder {
             None => return AttemptOutcome::Done(connection),
         };
         let request = EncodedRequest { kind: Kind::read(command), frame, deadline, idle_timeout: self.read_attempt };
-        match attempt(&mut connection, &request, |_, _| Ok(())).0 {
+        let (outcome, _) = attempt(&mut connection, &request, |_, _| Ok(()));
+        match outcome {
             AttemptOutcome::Done(()) => AttemptOutcome::Done(connection),
             AttemptOutcome::Fail(error) => AttemptOutcome::Fail(error),
             AttemptOutcome::Retry(failure) => AttemptOutcome::Retry(failure),
@@ -188,14 +189,18 @@ impl Builder {
         if self.endpoints.is_empty() {
             return Err(Error::Usage("no endpoint is given; name at least one node as host:port".to_owned()));
         }
-        self.endpoints.iter().try_for_each(|endpoint| crate::check_endpoint(endpoint)).map_err(Error::Usage)?;
+        for endpoint in &self.endpoints {
+            crate::check_endpoint(endpoint).map_err(Error::Usage)?;
+        }
         if self.timeout.is_zero() || self.connect_timeout.is_zero() || self.read_attempt.is_zero() {
             return Err(Error::Usage("a timeout is zero; give at least 1ms".to_owned()));
         }
         if !(Duration::from_secs(1)..=Duration::from_secs(u16::MAX.into())).contains(&self.session_ttl) {
             return Err(Error::Usage(format!("the session TTL is {:?}; give 1s to {}s", self.session_ttl, u16::MAX)));
         }
-        self.session_ttl = Duration::from_secs(self.session_ttl.as_secs() + u64::from(self.session_ttl.subsec_nanos() > 0));
+        if self.session_ttl.subsec_nanos() > 0 {
+            self.session_ttl = Duration::from_secs(self.session_ttl.as_secs() + 1);
+        }
         self.timeout = self.timeout.min(TIMEOUT_MAX);
         self.read_attempt = self.read_attempt.min(TIMEOUT_MAX);
         Ok(self)

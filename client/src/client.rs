@@ -50,7 +50,9 @@ impl Client {
 
     /// Stores a value and returns its version. The write is then committed and durable on a majority.
     pub fn set(&mut self, key: &[u8], value: &[u8]) -> Result<u64, Error> {
-        self.perform(Command::Set, key, &[value], decode_version).inspect(|version| self.observe_version(*version))
+        let version = self.perform(Command::Set, key, &[value], decode_version)?;
+        self.observe_version(version);
+        Ok(version)
     }
 
     /// Reads a value; `None` if the key is absent. Linearizable: the result reflects every write that completed before the call.
@@ -64,19 +66,28 @@ impl Client {
             Some((version, value)) => Ok((u64::from_le_bytes(*version), value.to_vec())),
             None => Err(format!("a GETV response of {} bytes, too short for a version", payload.len())),
         };
-        self.perform(Command::Getv, key, &[], optional(decode))
-            .inspect(|found| self.observe_version(found.as_ref().map_or(0, |(version, _)| *version)))
+        let found = self.perform(Command::Getv, key, &[], optional(decode))?;
+        if let Some((version, _)) = &found {
+            self.observe_version(*version);
+        }
+        Ok(found)
     }
 
     /// Deletes a key and returns the version of the deletion; `None` if the key was absent.
     pub fn delete(&mut self, key: &[u8]) -> Result<Option<u64>, Error> {
-        self.perform(Command::Del, key, &[], optional(decode_version)).inspect(|version| self.observe_version(version.unwrap_or(0)))
+        let version = self.perform(Command::Del, key, &[], optional(decode_version))?;
+        if let Some(version) = version {
+            self.observe_version(version);
+        }
+        Ok(version)
     }
 
     /// Stores a value if the key's version is `expected` (0: if the key is absent). Returns the new version, or [`Error::Conflict`] with
     /// the current one.
     pub fn compare_and_set(&mut self, key: &[u8], expected: u64, value: &[u8]) -> Result<u64, Error> {
-        self.perform(Command::Cas, key, &[&expected.to_le_bytes(), value], decode_version).inspect(|version| self.observe_version(*version))
+        let version = self.perform(Command::Cas, key, &[&expected.to_le_bytes(), value], decode_version)?;
+        self.observe_version(version);
+        Ok(version)
     }
 
     /// Checks, writes and reads several keys atomically. A failed condition is not an error: it returns [`Transacted::Refused`].
@@ -163,9 +174,10 @@ impl Client {
     }
 
     fn send<T>(&mut self, request: &Request<'_>, decode: impl DecodeResponse<T>) -> Result<T, Error> {
-        let result = match request.kind.effect == Effect::Write && self.transport.settings.exactly_once {
-            true => self.writer.write(&mut self.transport, request, decode),
-            false => self.transport.perform(request, decode),
+        let result = if request.kind.effect == Effect::Write && self.transport.settings.exactly_once {
+            self.writer.write(&mut self.transport, request, decode)
+        } else {
+            self.transport.perform(request, decode)
         };
         if let Err(Error::Conflict { current }) = result {
             self.observe_version(current);
@@ -190,7 +202,8 @@ impl Client {
         let mut frame = Vec::new();
         encode_request(&mut frame, command, &[], value);
         let started = Instant::now();
-        let (deadline, idle_timeout) = (started + self.transport.settings.timeout, self.transport.settings.read_attempt);
+        let deadline = started + self.transport.settings.timeout;
+        let idle_timeout = self.transport.settings.read_attempt;
         let request = EncodedRequest { kind: Kind::read(command), frame: &frame, deadline, idle_timeout };
         let mut sent = started;
         // A node without a leader may reject the login, but it serves PING and STATUS without one.
@@ -207,7 +220,8 @@ impl Client {
             AttemptOutcome::Fail(error) => AttemptOutcome::Fail(error),
             AttemptOutcome::Done(mut connection) => {
                 sent = Instant::now();
-                attempt(&mut connection, &request, decode).0
+                let (outcome, _) = attempt(&mut connection, &request, decode);
+                outcome
             }
         };
         match outcome {
@@ -223,9 +237,8 @@ impl Client {
 
 /// Rejects sizes that no node accepts. A node's flags may set lower limits.
 fn check_sizes(command: Command, key: &[u8], value: &[&[u8]]) -> Result<(), Error> {
-    if key.is_empty()
-        && !matches!(command, Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Auth | Command::Member)
-    {
+    let may_lack_key = matches!(command, Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Auth | Command::Member);
+    if key.is_empty() && !may_lack_key {
         return Err(Error::Usage("the key is empty; a key has at least 1 byte".to_owned()));
     }
     if key.len() > LARGEST_KEY {

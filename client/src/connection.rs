@@ -110,13 +110,25 @@ impl Connection {
     /// Like [`Connection::open`], but over TLS if `tls` is given. The node's certificate must be valid for the host of `endpoint`.
     pub(crate) fn open_with(tls: Option<&Tls>, endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
         let stream = endpoint::connect(endpoint, per_address, deadline)?;
-        let session = tls.map(|tls| ClientSession::handshake(tls, endpoint, &stream, deadline)).transpose();
-        let session = session.map_err(|error| explain_handshake(endpoint, error))?;
+        let session = match tls {
+            Some(tls) => {
+                Some(ClientSession::handshake(tls, endpoint, &stream, deadline).map_err(|error| explain_handshake(endpoint, error))?)
+            }
+            None => None,
+        };
         stream.set_write_timeout(Some(SEND_POLL_INTERVAL))?;
         let read_timeout = Duration::from_millis(1);
         stream.set_read_timeout(Some(read_timeout))?;
-        let (endpoint, input) = (endpoint.to_owned(), vec![0; INPUT_BYTES]);
-        Ok(Connection { stream, session, endpoint, input, start: 0, end: 0, read_timeout, awaits_first_response: true })
+        Ok(Connection {
+            stream,
+            session,
+            endpoint: endpoint.to_owned(),
+            input: vec![0; INPUT_BYTES],
+            start: 0,
+            end: 0,
+            read_timeout,
+            awaits_first_response: true,
+        })
     }
 
     /// Whether the node's address is a loopback address.
@@ -248,7 +260,8 @@ impl Connection {
             match self.fill(deadline, idle_timeout) {
                 Ok(()) => {}
                 Err(error) if is_timeout(&error) => {
-                    if !self.read_available()? {
+                    let is_open = self.read_available()?;
+                    if !is_open {
                         return Err(self.explain(closed()));
                     }
                     if self.buffered() == before {
@@ -312,7 +325,8 @@ impl Connection {
     /// Ensures free space after `end` for one read, by moving the buffered bytes to the front or doubling the buffer.
     fn reserve_input(&mut self) -> io::Result<()> {
         if self.start == self.end {
-            (self.start, self.end) = (0, 0);
+            self.start = 0;
+            self.end = 0;
             if self.input.len() > INPUT_BYTES_KEPT {
                 self.input = vec![0; INPUT_BYTES];
             }
@@ -323,7 +337,8 @@ impl Connection {
         }
         if self.start > 0 {
             self.input.copy_within(self.start..self.end, 0);
-            (self.start, self.end) = (0, self.end - self.start);
+            self.end -= self.start;
+            self.start = 0;
         }
         let size_max = 2 * (MAX_RESPONSE_PAYLOAD + EXTENDED_RESPONSE_HEADER);
         if self.end > self.input.len() / 2 || self.input.len() - self.end < min_free {
@@ -344,7 +359,8 @@ impl Connection {
         let peeked = self.stream.peek(&mut [0]);
         // Unexpected bytes, the end of the stream and errors all make the connection unusable.
         let quiet = peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-        self.stream.set_nonblocking(false).is_ok() && quiet
+        let is_blocking_again = self.stream.set_nonblocking(false).is_ok();
+        quiet && is_blocking_again
     }
 }
 

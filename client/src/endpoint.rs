@@ -52,8 +52,17 @@ fn split(endpoint: &str) -> Result<(&str, u16), String> {
 
 /// Returns a hint that names the client port, assuming that `endpoint` is a node's port `offset` above its client port.
 pub(crate) fn client_port_hint(endpoint: &str, offset: i32) -> String {
-    let shifted = endpoint.rsplit_once(':').and_then(|(host, port)| Some((host, u16::try_from(port.parse::<i32>().ok()? - offset).ok()?)));
-    shifted.map_or("clients connect to its peer port + 1000".to_owned(), |(host, port)| format!("clients connect to {host}:{port}"))
+    match shifted(endpoint, offset) {
+        Some((host, port)) => format!("clients connect to {host}:{port}"),
+        None => "clients connect to its peer port + 1000".to_owned(),
+    }
+}
+
+/// Returns the host of an endpoint as written, and its port minus `offset`.
+fn shifted(endpoint: &str, offset: i32) -> Option<(&str, u16)> {
+    let (host, port) = endpoint.rsplit_once(':')?;
+    let port: i32 = port.parse().ok()?;
+    Some((host, u16::try_from(port - offset).ok()?))
 }
 
 /// The host of an endpoint, without brackets.

@@ -1,6 +1,6 @@
 //! What several unit tests share: the exhaustive search of a model, and the items of a watch.
 
-use crate::watch::Item;
+use crate::watch::WatchItem;
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -27,10 +27,10 @@ pub(crate) fn search<S: Debug + Eq + Hash>(
 }
 
 /// A key with the value `v`.
-pub(crate) fn put(key: &str, version: u64) -> Item {
-    Item { key: key.into(), value: Some(b"v".to_vec()), version, created: version }
+pub(crate) fn put(key: &str, version: u64) -> WatchItem {
+    WatchItem { key: key.into(), value: Some(b"v".to_vec()), version, created: version }
 }
 
-pub(crate) fn deletion(key: &str, version: u64) -> Item {
-    Item { value: None, ..put(key, version) }
+pub(crate) fn deletion(key: &str, version: u64) -> WatchItem {
+    WatchItem { value: None, ..put(key, version) }
 }

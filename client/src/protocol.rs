@@ -404,7 +404,9 @@ pub fn encode_request(out: &mut Vec<u8>, command: Command, key: &[u8], value: &[
     out.extend_from_slice(&(key.len() as u32).to_le_bytes());
     out.extend_from_slice(&(value_length as u32).to_le_bytes());
     out.extend_from_slice(key);
-    value.iter().for_each(|part| out.extend_from_slice(part));
+    for part in value {
+        out.extend_from_slice(part);
+    }
 }
 
 /// Appends an extended request to `out`. Computes the CRC, ignoring the one in `extension`.
@@ -425,7 +427,9 @@ pub fn encode_raw_request(out: &mut Vec<u8>, command: u8, key: &[u8], value: &[&
     out.extend_from_slice(&extension.deadline_ms.to_le_bytes());
     out.extend_from_slice(&[0; 4]);
     out.extend_from_slice(key);
-    value.iter().for_each(|part| out.extend_from_slice(part));
+    for part in value {
+        out.extend_from_slice(part);
+    }
     let crc = request_crc(&out[start..]);
     LE::write_u32(&mut out[start + 37..], crc);
 }
@@ -439,13 +443,15 @@ pub fn encode_response(out: &mut Vec<u8>, status: Status, payload: &[&[u8]], req
 pub fn encode_raw_response(out: &mut Vec<u8>, status: u8, payload: &[&[u8]], request_id: Option<u64>) {
     let start = out.len();
     let length: usize = payload.iter().map(|part| part.len()).sum();
-    out.push(status | if request_id.is_some() { EXTENDED } else { 0 });
+    out.push(if request_id.is_some() { status | EXTENDED } else { status });
     out.extend_from_slice(&(length as u32).to_le_bytes());
     if let Some(id) = request_id {
         out.extend_from_slice(&id.to_le_bytes());
         out.extend_from_slice(&[0; 4]);
     }
-    payload.iter().for_each(|part| out.extend_from_slice(part));
+    for part in payload {
+        out.extend_from_slice(part);
+    }
     if request_id.is_some() {
         let crc = response_crc(&out[start..]);
         LE::write_u32(&mut out[start + 13..], crc);

@@ -59,17 +59,12 @@ impl Router {
 
     /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next attempt.
     pub(crate) fn redirected(&mut self, leader: Option<&str>) -> Duration {
-        let untried =
-            leader.filter(|leader| *leader != self.target() && !self.tried.iter().any(|tried| tried == leader)).map(str::to_owned);
-        match untried {
-            Some(leader) => {
-                self.tried.push(self.target().to_owned());
-                self.leader = Some(leader);
-                self.busy_in_a_row = 0;
-                Duration::ZERO
-            }
-            None => self.failed(),
-        }
+        let is_untried = |leader: &&str| *leader != self.target() && !self.tried.iter().any(|tried| tried == leader);
+        let Some(leader) = leader.filter(is_untried) else { return self.failed() };
+        self.tried.push(self.target().to_owned());
+        self.leader = Some(leader.to_owned());
+        self.busy_in_a_row = 0;
+        Duration::ZERO
     }
 
     /// Records that the target failed. Returns the pause before the next attempt.
@@ -98,7 +93,8 @@ impl Router {
             return self.end_round();
         }
         self.tried.clear();
-        self.failed().max(self.pause)
+        let pause = self.failed();
+        pause.max(self.pause)
     }
 
     fn end_round(&mut self) -> Duration {

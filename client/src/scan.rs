@@ -56,11 +56,12 @@ impl Client {
         let flags = if options.keys_only { SCAN_KEYS_ONLY } else { 0 };
         let value = [&options.page_limit.to_le_bytes(), &[flags][..], after].concat();
         let decode = |_, payload: &[u8]| decode_page(payload, prefix, after);
-        match options.max_age {
-            Some(max_age) => self.peek(prefix, max_age, &value, decode),
-            None => self.perform(Command::Scan, prefix, &[&value], decode),
-        }
-        .inspect(|page| self.observe_version(page.pairs.iter().map(|pair| pair.version).max().unwrap_or(0)))
+        let page = match options.max_age {
+            Some(max_age) => self.peek(prefix, max_age, &value, decode)?,
+            None => self.perform(Command::Scan, prefix, &[&value], decode)?,
+        };
+        self.observe_version(page.pairs.iter().map(|pair| pair.version).max().unwrap_or(0));
+        Ok(page)
     }
 
     /// Iterates over all keys that start with `prefix`. Pages are fetched on demand, and the timeout applies to each page separately.
@@ -90,7 +91,12 @@ impl Client {
             // If the node has rejected the prefix rather than the flag, the scan fails for the same reason.
             Err(Error::Refused { status: Status::BadRequest, .. }) => {
                 let options = ScanOptions { page_limit: SCAN_MAX_LIMIT, keys_only: true, max_age: None };
-                self.scan(prefix, options).try_fold(0, |count, pair| pair.map(|_| count + 1))
+                let mut count = 0;
+                for pair in self.scan(prefix, options) {
+                    pair?;
+                    count += 1;
+                }
+                Ok(count)
             }
             result => result,
         }

@@ -28,7 +28,9 @@ pub fn escape(bytes: &[u8]) -> String {
 }
 
 fn push_hexadecimal(line: &mut String, bytes: &[u8]) {
-    bytes.iter().for_each(|byte| line.push_str(&format!("\\x{byte:02x}")));
+    for byte in bytes {
+        line.push_str(&format!("\\x{byte:02x}"));
+    }
 }
 
 /// Encodes bytes as lower-case hex.

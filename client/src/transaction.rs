@@ -35,7 +35,9 @@ impl Parts {
     /// Adds one part. The count saturates at 65,535, far above what the server accepts.
     fn push(&mut self, parts: &[&[u8]]) {
         self.count = self.count.saturating_add(1);
-        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        for part in parts {
+            self.bytes.extend_from_slice(part);
+        }
     }
 }
 
@@ -173,12 +175,12 @@ impl Transaction {
 
     /// Encodes the value field of the TXN request.
     pub fn encode(&self) -> Vec<u8> {
-        let parts = [&self.conditions, &self.writes, &self.reads, &self.otherwise];
-        let counts: Vec<u8> = parts.iter().flat_map(|parts| parts.count.to_le_bytes()).collect();
-        parts.iter().fold(counts, |mut value, parts| {
+        let groups = [&self.conditions, &self.writes, &self.reads, &self.otherwise];
+        let mut value: Vec<u8> = groups.iter().flat_map(|parts| parts.count.to_le_bytes()).collect();
+        for parts in groups {
             value.extend_from_slice(&parts.bytes);
-            value
-        })
+        }
+        value
     }
 }
 
@@ -202,8 +204,11 @@ pub fn decode_transacted(status: Status, payload: &[u8]) -> Result<Transacted, S
         Status::Conflict => {
             let (current, rest) = payload.split_first_chunk().ok_or_else(short)?;
             let (condition, rest) = rest.split_first_chunk().ok_or_else(short)?;
-            let (condition, current) = (u16::from_le_bytes(*condition), u64::from_le_bytes(*current));
-            Ok(Transacted::Refused { condition, current, keys: key_states(rest).ok_or_else(short)? })
+            Ok(Transacted::Refused {
+                condition: u16::from_le_bytes(*condition),
+                current: u64::from_le_bytes(*current),
+                keys: key_states(rest).ok_or_else(short)?,
+            })
         }
         _ => Err(short()),
     }
@@ -212,15 +217,12 @@ pub fn decode_transacted(status: Status, payload: &[u8]) -> Result<Transacted, S
 fn key_states(mut bytes: &[u8]) -> Option<Vec<KeyState>> {
     let mut keys = Vec::new();
     while !bytes.is_empty() {
-        let (header, rest) = bytes.split_at_checked(20)?;
-        let (version, ttl_ms, length) = (LE::read_u64(header), LE::read_u64(&header[8..]), LE::read_u32(&header[16..]));
-        let (value, rest) = if length == NOT_SENT {
-            (None, rest)
-        } else {
-            rest.split_at_checked(length as usize).map(|(value, rest)| (Some(value), rest))?
-        };
-        keys.push(KeyState { version, life: (ttl_ms > 0).then(|| Duration::from_millis(ttl_ms)), value: value.map(<[u8]>::to_vec) });
-        bytes = rest;
+        let header = bytes.split_off(..20)?;
+        let version = LE::read_u64(header);
+        let ttl_ms = LE::read_u64(&header[8..]);
+        let length = LE::read_u32(&header[16..]);
+        let value = if length == NOT_SENT { None } else { Some(bytes.split_off(..length as usize)?.to_vec()) };
+        keys.push(KeyState { version, life: (ttl_ms > 0).then(|| Duration::from_millis(ttl_ms)), value });
     }
     Some(keys)
 }

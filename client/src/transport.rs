@@ -76,8 +76,15 @@ pub(crate) struct Transport {
 impl Transport {
     /// `settings` must be validated.
     pub(crate) fn new(settings: Builder) -> Transport {
-        let (route, frame) = (Router::new(settings.endpoints.clone()), Vec::new());
-        Transport { settings, route, connection: None, frame, last_endpoint: None, left_doubt: false, last_sent: Duration::ZERO }
+        Transport {
+            route: Router::new(settings.endpoints.clone()),
+            settings,
+            connection: None,
+            frame: Vec::new(),
+            last_endpoint: None,
+            left_doubt: false,
+            last_sent: Duration::ZERO,
+        }
     }
 
     /// Returns a transport with the same settings that starts at the same node, on a connection of its own.
@@ -89,9 +96,12 @@ impl Transport {
     pub(crate) fn perform<T>(&mut self, request: &Request<'_>, decode: impl DecodeResponse<T>) -> Result<T, Error> {
         let mut operation = self.begin();
         request.encode(&mut operation.frame);
-        let (effect, mut idle_timeout, mut unknown) = (request.kind.effect, self.settings.read_attempt, None);
+        let effect = request.kind.effect;
+        let mut idle_timeout = self.settings.read_attempt;
+        let mut unknown = None;
         let result = loop {
-            let (endpoint, began) = (self.route.target().to_owned(), Instant::now());
+            let endpoint = self.route.target().to_owned();
+            let began = Instant::now();
             let encoded = EncodedRequest { kind: request.kind, frame: &operation.frame, deadline: operation.deadline, idle_timeout };
             // A new connection is pinged first, so that a hung node costs one short timeout rather than the doubled one below.
             let failure = match self.connect(&endpoint, effect != Effect::Read, operation.deadline) {
@@ -102,7 +112,7 @@ impl Transport {
                     AttemptOutcome::Fail(error @ Error::Refused { .. }) => break Err(unknown.clone().unwrap_or(error)),
                     AttemptOutcome::Fail(error) => break Err(error),
                     AttemptOutcome::Retry(failure) => {
-                        if let (Effect::Idempotent, Failure::NoAnswer(_)) = (effect, &failure) {
+                        if effect == Effect::Idempotent && matches!(failure, Failure::NoAnswer(_)) {
                             unknown = Some(Error::Unknown { endpoint: endpoint.clone(), reason: format!("but got {failure}") });
                         }
                         // The node may be waiting for a slow disk, so the next attempt waits longer.
@@ -113,7 +123,8 @@ impl Transport {
                     }
                 },
             };
-            if !self.back_off(&mut operation, endpoint, failure) {
+            let has_time = self.back_off(&mut operation, endpoint, failure);
+            if !has_time {
                 break Err(unknown.clone().unwrap_or_else(|| operation.unavailable()));
             }
         };
@@ -124,7 +135,9 @@ impl Transport {
 
     pub(crate) fn begin(&mut self) -> Operation {
         self.route.begin();
-        let (started, timeout, frame) = (Instant::now(), self.settings.timeout, std::mem::take(&mut self.frame));
+        let started = Instant::now();
+        let timeout = self.settings.timeout;
+        let frame = std::mem::take(&mut self.frame);
         Operation { started, deadline: started + timeout, reserve: (timeout / 10).min(RESERVE_MAX), attempts: Vec::new(), frame }
     }
 
@@ -152,7 +165,10 @@ impl Transport {
     /// Takes the idle connection if it goes to `endpoint`, or else opens one.
     pub(crate) fn connect(&mut self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         let reused = self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_reusable());
-        reused.map_or_else(|| self.settings.open(endpoint, is_write, deadline), AttemptOutcome::Done)
+        match reused {
+            Some(connection) => AttemptOutcome::Done(connection),
+            None => self.settings.open(endpoint, is_write, deadline),
+        }
     }
 
     /// Makes one attempt with a plain frame, and keeps the connection if it can be reused.

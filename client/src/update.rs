@@ -1,6 +1,6 @@
 //! Counters, append and TTLs. Encodes and decodes them; `client.rs` sends them.
 
-use crate::attempt::{decode_version, optional};
+use crate::attempt::{decode_u64, decode_version, optional};
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
@@ -66,7 +66,9 @@ impl Client {
 
     /// Stores a value and keeps the key's expiry time, like Redis's `KEEPTTL`. A new key gets no TTL.
     pub fn set_keeping_life(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        self.perform(Command::Update, key, &[&[SET_KEEP_TTL], value], decode_version).map(|version| self.observe_version(version))
+        let version = self.perform(Command::Update, key, &[&[SET_KEEP_TTL], value], decode_version)?;
+        self.observe_version(version);
+        Ok(())
     }
 
     /// Stores a value that expires after `ttl`, never earlier, and returns its version. The resolution is one millisecond.
@@ -94,10 +96,11 @@ impl Client {
 
 /// Decodes the version and the result of an UPDATE.
 fn decode_computed(status: Status, payload: &[u8]) -> Result<(u64, u64), String> {
-    match payload.split_first_chunk() {
-        Some((version, number)) if status == Status::Ok && number.len() == 8 => {
-            Ok((u64::from_le_bytes(*version), number.iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte))))
-        }
-        _ => Err(format!("{} with a payload of {} bytes instead of 16 (version and result)", status.name(), payload.len())),
+    if status == Status::Ok
+        && let Some((version, rest)) = payload.split_first_chunk()
+        && let Some(number) = decode_u64(rest)
+    {
+        return Ok((u64::from_le_bytes(*version), number));
     }
+    Err(format!("{} with a payload of {} bytes instead of 16 (version and result)", status.name(), payload.len()))
 }

@@ -21,13 +21,18 @@ pub fn parse(command: &Command, arguments: &[OsString]) -> Result<(ArgMatches, V
         ["APEXKV_CONFIG", "APEXKV_DATA_DIR", "APEXKV_ENDPOINTS", "APEXKV_PEERS", "APEXKV_ROOT_SECRET_FILE", "APEXKV_TLS_DIR"];
     let parsed = lenient_command(command.clone()).try_get_matches_from(arguments);
     let parsed = parsed.map_err(|error| name_variable(error, command, arguments))?;
-    let (mut warnings, mut level) = (Vec::new(), Some((command, &parsed)));
+    let mut warnings = Vec::new();
+    let mut level = Some((command, &parsed));
     while let Some((command, matches)) = level {
         for arg in command.get_arguments() {
             let id = arg.get_id().as_str();
             let is_given = matches.value_source(id) == Some(ValueSource::CommandLine);
             let is_empty = |name: &str| std::env::var_os(name).is_some() && variable(name.as_ref()).is_none();
-            if let Some(name) = NEVER_EMPTY.iter().find(|name| !is_given && arg.get_env() == Some(name.as_ref()) && is_empty(name)) {
+            let never_empty = NEVER_EMPTY.iter().find(|name| arg.get_env() == Some(name.as_ref()));
+            if !is_given
+                && let Some(name) = never_empty
+                && is_empty(name)
+            {
                 let text = format!("{name} is set, but empty: give it a value, or unset it\n");
                 return Err(clap::Error::raw(ErrorKind::InvalidValue, text));
             }
@@ -50,7 +55,10 @@ pub fn name_variable(mut error: clap::Error, command: &Command, arguments: &[OsS
     let is_given = arguments.iter().map(|argument| argument.to_string_lossy()).any(|argument| {
         argument.split('=').next() == Some(&flag) || arg.get_short().is_some_and(|short| argument.starts_with(&format!("-{short}")))
     });
-    if let Some(name) = arg.get_env().filter(|name| !is_given && std::env::var_os(name).is_some()) {
+    if !is_given
+        && let Some(name) = arg.get_env()
+        && std::env::var_os(name).is_some()
+    {
         let tip = format!("the value comes from {} in the environment", name.display());
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
@@ -91,13 +99,17 @@ fn is_path(arg: &Arg) -> bool {
 
 fn value_warning(arg: &Arg, value: &OsStr) -> Option<String> {
     let is_boolean = || BoolishValueParser::new().parse_ref(&Command::new(""), None, value).is_ok();
-    let warning = match arg.get_value_names() {
-        _ if is_path(arg) => path_warning(value.as_ref()),
-        _ if !arg.get_action().takes_values() && !value.is_empty() && !is_boolean() => {
-            Some(format!("{value:?} counts as true: write true or false"))
-        }
-        Some([name]) if name == "DURATION" => duration_warning(value.to_str()?),
-        _ => None,
-    }?;
-    Some(arg.get_long().map_or(warning.clone(), |long| format!("--{long}: {warning}")))
+    let warning = if is_path(arg) {
+        path_warning(value.as_ref())?
+    } else if !arg.get_action().takes_values() && !value.is_empty() && !is_boolean() {
+        format!("{value:?} counts as true: write true or false")
+    } else if matches!(arg.get_value_names(), Some([name]) if name == "DURATION") {
+        duration_warning(value.to_str()?)?
+    } else {
+        return None;
+    };
+    match arg.get_long() {
+        Some(long) => Some(format!("--{long}: {warning}")),
+        None => Some(warning),
+    }
 }

@@ -3,6 +3,7 @@
 
 use super::text::{decode, unquote};
 use crate::builder::Builder;
+use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{AUTH_LOGIN, Command, Status};
 use crate::user::SECRET_BYTES_MIN;
@@ -38,8 +39,9 @@ pub fn login_secret(settings: &Builder, user: &str, from_file: Option<Vec<u8>>) 
         let warning = written.is_empty().then(|| "APEXKV_SECRET is set, but empty".to_owned());
         return Ok((written, warning));
     };
-    let tried = settings.clone().login(user, &clean).build();
-    Ok(match tried.and_then(|mut client| client.perform(Command::Auth, user.as_bytes(), &[&[AUTH_LOGIN], &clean], |_, _: &[u8]| Ok(()))) {
+    let login = |mut client: Client| client.perform(Command::Auth, user.as_bytes(), &[&[AUTH_LOGIN], &clean], |_, _: &[u8]| Ok(()));
+    let tried = settings.clone().login(user, &clean).build().and_then(login);
+    Ok(match tried {
         Ok(()) => (clean, None),
         // The stripped form was denied: either the form as written is correct, or the denial has another cause.
         Err(Error::Refused { status: Status::Denied, .. }) => (written, None),

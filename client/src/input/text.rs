@@ -33,7 +33,11 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 /// Returns an environment variable without surrounding whitespace and quotes; `None` if it is unset or nothing is left.
 pub fn variable(name: &std::ffi::OsStr) -> Option<OsString> {
     let value = std::env::var_os(name)?;
-    Some(value.to_str().map_or_else(|| value.clone(), |text| unquote(text).into())).filter(|value| !value.is_empty())
+    let clean = match value.to_str() {
+        Some(text) => unquote(text).into(),
+        None => value,
+    };
+    if clean.is_empty() { None } else { Some(clean) }
 }
 
 /// Returns a warning for each environment variable that is not in `known` but resembles a name that is.
@@ -64,7 +68,8 @@ fn closest_name<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 /// Returns a warning if a duration uses the unit `M`, which means months, not minutes.
 pub fn duration_warning(text: &str) -> Option<String> {
     let has_months = text.split(|ch: char| !ch.is_alphabetic()).any(|unit| unit == "M");
-    let (minutes, months) = (text.replace('M', "m"), text.replace('M', "months"));
+    let minutes = text.replace('M', "m");
+    let months = text.replace('M', "months");
     has_months.then(|| format!("the M in {text} means months: write {minutes} for minutes, or {months} to avoid this warning"))
 }
 

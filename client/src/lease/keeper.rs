@@ -52,7 +52,8 @@ impl Client {
         let mut client = Client::over(self.transport.fork());
         let id = client.grant_lease(ttl)?;
         let monitor = LeaseMonitor::new(id, ttl, client.transport.last_sent);
-        let (renewer, transport) = (client.for_renewals(ttl), client.transport.fork());
+        let renewer = client.for_renewals(ttl);
+        let transport = client.transport.fork();
         let workers = Mutex::new(vec![Worker { client, stream: None }]);
         let lease = Lease(Arc::new(Kept { monitor: monitor.clone(), transport, workers, needs_revoking: AtomicBool::new(true) }));
         match thread::Builder::new().name("apexkv-lease".to_owned()).spawn(move || keep_alive(renewer, &monitor)) {
@@ -76,7 +77,11 @@ impl Lease {
     /// Stores a value that is deleted when the lease ends, and returns its version.
     pub fn set(&self, key: &[u8], value: &[u8]) -> Result<u64, Error> {
         self.0.monitor.check()?;
-        self.0.with_worker(|worker| worker.client.set_leased(key, value, self.id())).inspect_err(|error| self.0.monitor.notice(error))
+        let result = self.0.with_worker(|worker| worker.client.set_leased(key, value, self.id()));
+        if let Err(error) = &result {
+            self.0.monitor.notice(error);
+        }
+        result
     }
 
     /// Ends the lease, and returns once its keys are deleted. Its locks are lost, so stop their work first. After an error, it expires.
@@ -119,7 +124,10 @@ fn keep_alive(mut client: Client, monitor: &LeaseMonitor) {
         if monitor.wait_lost(due.max(pause)).is_some() {
             return;
         }
-        let error = renew(&mut client, monitor).inspect_err(|error| monitor.notice(error)).err();
+        let error = renew(&mut client, monitor).err();
+        if let Some(error) = &error {
+            monitor.notice(error);
+        }
         // A refusal comes at once, and must not make the thread spin.
         pause = if matches!(error, None | Some(Error::Unavailable { .. })) { Duration::ZERO } else { monitor.ttl() / 20 };
         monitor.state().last_error = error;

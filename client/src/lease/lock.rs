@@ -16,7 +16,7 @@ use crate::protocol::coordination::{WATCH_EXACT, WATCH_KEYS_ONLY};
 use crate::route::PAUSE_MIN;
 use crate::scan::Pair;
 use crate::transaction::{Transacted, Transaction};
-use crate::watch::{Message, STATE_ONCE, Stream};
+use crate::watch::{STATE_ONCE, Stream, WatchMessage};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -101,7 +101,8 @@ impl Client {
     pub fn leader(&mut self, name: &[u8]) -> Result<Option<Pair>, Error> {
         check_name(name)?;
         let prefix = queue::prefix(name);
-        let first = queue::in_order(&prefix, self.read_state(&prefix)?.1).into_iter().next();
+        let (_, items) = self.read_state(&prefix)?;
+        let first = queue::in_order(&prefix, items).into_iter().next();
         Ok(first.map(|item| Pair { key: item.key, version: item.version, value: item.value.unwrap_or_default() }))
     }
 }
@@ -131,7 +132,8 @@ impl Lease {
         let wait = Wait { monitor: &self.0.monitor, options, began: Instant::now() };
         wait.check()?;
         let key = queue::key(&options.name, self.id());
-        if !wait.monitor.state().tenure.claim(&key) {
+        let is_claimed = wait.monitor.state().tenure.claim(&key);
+        if !is_claimed {
             let name = options.name.escape_ascii();
             return Err(Error::Usage(format!("this lease already holds or waits for the lock {name}; use one lease for each holder")));
         }
@@ -140,9 +142,15 @@ impl Lease {
         self.0.with_worker(|Worker { client, stream }| {
             lock.token = wait.join(client, &lock.key)?;
             // A follower hears of a release later than the leader.
-            stream.take_if(|stream| stream.endpoint() != client.endpoint());
+            if stream.as_ref().is_some_and(|stream| stream.endpoint() != client.endpoint()) {
+                *stream = None;
+            }
             let stream = stream.get_or_insert_with(|| Stream::at_leader(client.settings(), client.transport.route.target()));
-            wait.until_first(stream, &lock.key, lock.token).inspect_err(|_| stream.stop())
+            let waited = wait.until_first(stream, &lock.key, lock.token);
+            if waited.is_err() {
+                stream.stop();
+            }
+            waited
         })?;
         // Do not let work begin that would have to stop at once.
         while wait.monitor.remaining() <= wait.monitor.ttl() / 2 {
@@ -188,7 +196,8 @@ impl Lock {
 
     fn leave(&mut self) -> Result<(), Error> {
         self.is_released = true;
-        let (monitor, held) = (&self.lease.monitor, self.check());
+        let monitor = &self.lease.monitor;
+        let held = self.check();
         monitor.state().tenure.expect(&self.key, None);
         let deleted = if self.token == 0 { Ok(()) } else { self.lease.with_worker(|worker| self.delete(&mut worker.client)) };
         monitor.state().tenure.unclaim(&self.key);
@@ -231,7 +240,8 @@ struct Wait<'a> {
 
 impl Wait<'_> {
     fn check(&self) -> Result<(), Error> {
-        Cancel::check(self.options.cancel.as_ref()).and_then(|()| self.monitor.check())
+        Cancel::check(self.options.cancel.as_ref())?;
+        self.monitor.check()
     }
 
     fn check_timeout(&self) -> Result<(), Error> {
@@ -267,10 +277,12 @@ impl Wait<'_> {
 
     /// Waits until the key is among the holders.
     fn until_first(&self, stream: &mut Stream, key: &[u8], token: u64) -> Result<(), Error> {
-        let (prefix, slots, mut seen) = (queue::prefix(&self.options.name), self.options.slots, token);
+        let prefix = queue::prefix(&self.options.name);
+        let slots = self.options.slots;
+        let mut seen = token;
         loop {
             stream.start(&prefix, STATE_ONCE | WATCH_KEYS_ONLY, seen);
-            let Message::State { items, .. } = self.next(stream, false)? else { continue };
+            let WatchMessage::State { items, .. } = self.next(stream, false)? else { continue };
             let mut ahead = match queue::place(queue::in_order(&prefix, items), key, token, slots) {
                 Place::Holder => return Ok(()),
                 Place::Gone => return Err(self.monitor.lose(Loss::KeyChanged(key.to_vec()))),
@@ -284,7 +296,7 @@ impl Wait<'_> {
                 stream.start(&prefix, WATCH_KEYS_ONLY, stream.seen());
             }
             while ahead.len() >= slots {
-                let Message::Events(items) = self.next(stream, true)? else { break };
+                let WatchMessage::Events(items) = self.next(stream, true)? else { break };
                 ahead.retain(|key| items.iter().all(|item| item.key != *key));
             }
             seen = stream.seen();
@@ -292,7 +304,7 @@ impl Wait<'_> {
     }
 
     /// Returns the stream's next message. Reading the queue is not cut short by the timeout, unless no node is available.
-    fn next(&self, stream: &mut Stream, is_queued: bool) -> Result<Message, Error> {
+    fn next(&self, stream: &mut Stream, is_queued: bool) -> Result<WatchMessage, Error> {
         loop {
             self.check()?;
             let mut until = Instant::now() + CHECK_INTERVAL;

@@ -53,19 +53,22 @@ impl LeaseMonitor {
     /// Fails with [`Error::LeaseLost`] once the lease is lost.
     pub fn check(&self) -> Result<(), Error> {
         let mut state = self.state();
-        let reason = match (state.tenure.loss(clock::now()).cloned(), &state.last_error) {
-            (None, _) => return Ok(()),
-            (Some(Loss::NotRenewed), None) => format!("no renewal succeeded within its TTL of {:?}", self.0.ttl),
-            (Some(Loss::NotRenewed), Some(error)) => format!("no renewal succeeded within its TTL of {:?}: {error}", self.0.ttl),
-            (Some(Loss::KeyChanged(key)), _) => format!("its lock key {} was deleted or written", key.escape_ascii()),
-            (Some(Loss::Other(reason)), _) => reason,
+        let Some(loss) = state.tenure.loss(clock::now()).cloned() else { return Ok(()) };
+        let reason = match loss {
+            Loss::NotRenewed => match &state.last_error {
+                None => format!("no renewal succeeded within its TTL of {:?}", self.0.ttl),
+                Some(error) => format!("no renewal succeeded within its TTL of {:?}: {error}", self.0.ttl),
+            },
+            Loss::KeyChanged(key) => format!("its lock key {} was deleted or written", key.escape_ascii()),
+            Loss::Other(reason) => reason,
         };
         Err(Error::LeaseLost { lease: self.0.id, reason })
     }
 
     /// Waits until at most `remaining` is left, which includes the loss of the lease. Returns false if `timeout` passes first.
     pub fn wait_until(&self, remaining: Duration, timeout: Duration) -> bool {
-        let (deadline, mut state) = (clock::now().saturating_add(timeout), self.state());
+        let deadline = clock::now().saturating_add(timeout);
+        let mut state = self.state();
         loop {
             let now = clock::now();
             let left = state.tenure.remaining(now);

@@ -2,7 +2,7 @@
 //! etcd's Go client. Does no I/O.
 
 use crate::lease_id::LeaseId;
-use crate::watch::Item;
+use crate::watch::WatchItem;
 
 /// A client's place in a queue.
 #[derive(Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) fn key(name: &[u8], lease: LeaseId) -> Vec<u8> {
 }
 
 /// Returns the queue among the keys that start with `prefix`. Other keys, such as those of the lock `NAME/other`, are not part of it.
-pub(super) fn in_order(prefix: &[u8], mut items: Vec<Item>) -> Vec<Item> {
+pub(super) fn in_order(prefix: &[u8], mut items: Vec<WatchItem>) -> Vec<WatchItem> {
     let is_lease_id = |rest: &[u8]| (1..=16).contains(&rest.len()) && rest.iter().all(u8::is_ascii_hexdigit);
     items.retain(|item| item.key.strip_prefix(prefix).is_some_and(is_lease_id));
     items.sort_by(|a, b| (a.created, &a.key).cmp(&(b.created, &b.key)));
@@ -31,7 +31,7 @@ pub(super) fn in_order(prefix: &[u8], mut items: Vec<Item>) -> Vec<Item> {
 }
 
 /// Finds the key with the version `token` in a queue of which the first `slots` hold the lock.
-pub(super) fn place(queue: Vec<Item>, key: &[u8], token: u64, slots: usize) -> Place {
+pub(super) fn place(queue: Vec<WatchItem>, key: &[u8], token: u64, slots: usize) -> Place {
     match queue.iter().position(|item| item.key == key && item.version == token) {
         None => Place::Gone,
         Some(position) if position < slots => Place::Holder,

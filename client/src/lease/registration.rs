@@ -54,12 +54,18 @@ impl Client {
         let mut client = Client::over(self.transport.fork());
         let lease = client.grant_lease(ttl)?;
         let status = Arc::new(Mutex::new(Status { registered_until: client.transport.last_sent + ttl, refusal: None }));
-        // The write may have been applied even if it fails. If the revocation fails too, the key expires.
-        client.set_leased(key, value, lease).inspect_err(|_| _ = client.revoke_lease(lease))?;
-        let (key, value) = (key.to_vec(), value.to_vec());
-        let registrar = Registrar { client: client.for_renewals(ttl), key, value, ttl, lease, status: status.clone() };
+        if let Err(error) = client.set_leased(key, value, lease) {
+            // The write may have been applied even if it fails. If the revocation fails too, the key expires.
+            let _ = client.revoke_lease(lease);
+            return Err(error);
+        }
+        let registrar =
+            Registrar { client: client.for_renewals(ttl), key: key.to_vec(), value: value.to_vec(), ttl, lease, status: status.clone() };
         let (stop, stopped) = mpsc::channel();
-        let work = move || client.revoke_lease(registrar.run(&stopped));
+        let work = move || {
+            let last_lease = registrar.run(&stopped);
+            client.revoke_lease(last_lease)
+        };
         match thread::Builder::new().name("apexkv-register".to_owned()).spawn(work) {
             Ok(thread) => Ok(Registration { status, running: Some(Running { stop, thread }) }),
             Err(error) => Err(Error::LeaseLost { lease, reason: format!("cannot start the thread that renews it: {error}") }),
@@ -75,7 +81,10 @@ impl Registration {
 
     /// Fails once the thread has given up for good, because a node refused its requests: for example, the user has lost the permission.
     pub fn check(&self) -> Result<(), Error> {
-        lock(&self.status).refusal.clone().map_or(Ok(()), Err)
+        match &lock(&self.status).refusal {
+            Some(error) => Err(error.clone()),
+            None => Ok(()),
+        }
     }
 
     /// Deletes the key, unless another client has overwritten it. After an error, it expires.
@@ -130,7 +139,8 @@ impl Registrar {
         let is_registered = if state.version == 0 {
             lock(&self.status).registered_until = Duration::ZERO;
             let create = Transaction::new().check(&self.key, 0).set_leased(&self.key, &self.value, self.lease);
-            matches!(self.client.transact_as(Effect::Idempotent, &create)?, Transacted::Done { .. })
+            let created = self.client.transact_as(Effect::Idempotent, &create)?;
+            matches!(created, Transacted::Done { .. })
         } else {
             state.value.as_ref() == Some(&self.value)
         };

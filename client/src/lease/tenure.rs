@@ -102,7 +102,10 @@ impl Tenure {
     pub(super) fn claim(&mut self, key: &[u8]) -> bool {
         let is_free = !self.claims.get(key).is_some_and(|claim| claim.is_in_use);
         if is_free {
-            self.change(key, |claim| (claim.is_in_use, claim.version) = (true, None));
+            self.change(key, |claim| {
+                claim.is_in_use = true;
+                claim.version = None;
+            });
         }
         is_free
     }
@@ -120,7 +123,10 @@ impl Tenure {
     /// Ends a claim. A key that may reappear must stay absent from now on.
     pub(super) fn unclaim(&mut self, key: &[u8]) {
         if self.claims.get(key).is_some_and(|claim| claim.may_reappear) {
-            self.change(key, |claim| (claim.is_in_use, claim.version) = (false, Some(0)));
+            self.change(key, |claim| {
+                claim.is_in_use = false;
+                claim.version = Some(0);
+            });
         } else {
             self.claims.remove(key);
         }

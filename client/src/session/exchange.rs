@@ -56,12 +56,19 @@ pub(super) struct Exchange<'a> {
 
 impl Exchange<'_> {
     pub(super) fn run(&self, connection: &mut Connection) -> Exchanged {
-        let (mut sent, mut probe_connection) = (0, None);
+        let mut sent = 0;
+        let mut probe_connection = None;
         while let Err(error) = connection.send(&self.frame[sent..], self.next_check()) {
             sent += error.accepted;
             let is_stalled = error.source.kind() == ErrorKind::TimedOut && Instant::now() < self.deadline && !connection.has_response();
-            if is_stalled && (error.accepted > 0 || self.probe(connection.endpoint(), &mut probe_connection).is_none()) {
-                continue;
+            if is_stalled {
+                if error.accepted > 0 {
+                    continue;
+                }
+                let give_up = self.probe(connection.endpoint(), &mut probe_connection);
+                if give_up.is_none() {
+                    continue;
+                }
             }
             if sent == 0 {
                 return Exchanged::NotSent(error.to_string());
@@ -72,20 +79,29 @@ impl Exchange<'_> {
                 _ => Exchanged::Broken(format!("sending failed after {sent} bytes: {}", error.source)),
             };
         }
-        let (began, mut give_up) = (Instant::now(), None);
+        self.wait(connection, probe_connection)
+    }
+
+    /// Waits for the response to the request that has been sent.
+    fn wait(&self, connection: &mut Connection, mut probe_connection: Option<Connection>) -> Exchanged {
+        let began = Instant::now();
+        let mut give_up = None;
         loop {
             // The response may have arrived during the probe, so look once more before giving up.
             let wait = if matches!(give_up, Some(Exchanged::Silent(_))) { Duration::ZERO } else { self.patience };
-            match (connection.await_response(self.deadline, wait), give_up) {
-                (Err(error), _) => return Exchanged::Broken(error.to_string()),
-                (Ok(true), _) => break,
-                (Ok(false), Some(exchanged)) => return exchanged,
-                (Ok(false), None) => {}
+            match connection.await_response(self.deadline, wait) {
+                Ok(true) => break,
+                Ok(false) => {}
+                Err(error) => return Exchanged::Broken(error.to_string()),
+            }
+            if let Some(exchanged) = give_up {
+                return exchanged;
             }
             let is_overdue = self.frame.len() <= RESEND_BYTES_MAX && began.elapsed() >= self.settings.timeout / 2;
-            give_up = match is_overdue || Instant::now() >= self.deadline {
-                true => Some(Exchanged::Silent(format!("nothing arrived for {} ms", began.elapsed().as_millis()))),
-                false => self.probe(connection.endpoint(), &mut probe_connection),
+            give_up = if is_overdue || Instant::now() >= self.deadline {
+                Some(Exchanged::Silent(format!("nothing arrived for {} ms", began.elapsed().as_millis())))
+            } else {
+                self.probe(connection.endpoint(), &mut probe_connection)
             };
         }
         match receive(connection, self.request_id, self.deadline) {
@@ -104,12 +120,13 @@ impl Exchange<'_> {
 
     /// Returns `None` if the request is worth waiting for.
     fn probe(&self, endpoint: &str, connection: &mut Option<Connection>) -> Option<Exchanged> {
-        let (deadline, mut frame) = (self.next_check(), Vec::new());
+        let deadline = self.next_check();
         if connection.is_none()
             && let AttemptOutcome::Done(opened) = self.settings.open(endpoint, false, deadline)
         {
             *connection = Some(opened);
         }
+        let mut frame = Vec::new();
         match self.session {
             Some(Session { id, version }) => {
                 let extension = Extension { session: id, sequence: version, ..Extension::default() };
@@ -117,24 +134,33 @@ impl Exchange<'_> {
             }
             None => encode_raw_request(&mut frame, Command::Ping as u8, &[], &[], Extension::default()),
         }
-        let received = connection.as_mut().and_then(|connection| {
-            connection.send(&frame, deadline).ok()?;
-            receive(connection, 0, deadline).ok()
-        });
+        let received = connection.as_mut().and_then(|connection| ask(connection, &frame, deadline));
         let Some(received) = received else { return Some(Exchanged::Silent("the node does not respond to a probe either".to_owned())) };
         let version = match received.status {
             Status::NotLeader => return Some(Exchanged::Silent("the node is no longer the leader".to_owned())),
-            Status::Ok => received.payload.get(..8).and_then(decode_u64),
-            _ => (received.status_byte == REPEATED).then_some(0),
+            Status::Ok => received.payload.get(..8).and_then(decode_u64)?,
+            _ if received.status_byte == REPEATED => 0,
+            _ => return None,
         };
-        version.filter(|version| self.session.is_some_and(|session| session.version != *version)).map(Exchanged::Overtaken)
+        let is_overtaken = self.session.is_some_and(|session| session.version != version);
+        is_overtaken.then_some(Exchanged::Overtaken(version))
     }
+}
+
+/// Sends a probe. Returns `None` if it gets no response.
+fn ask(connection: &mut Connection, frame: &[u8], deadline: Instant) -> Option<Received> {
+    connection.send(frame, deadline).ok()?;
+    receive(connection, 0, deadline).ok()
 }
 
 /// Waits for the response with this request id. A node that turns a connection away does so with a plain frame.
 pub(super) fn receive(connection: &mut Connection, request_id: u64, deadline: Instant) -> Result<Received, String> {
     let response = connection.receive(deadline).map_err(|error| error.to_string())?;
-    if !response.request_id.map_or_else(|| is_rejection(&response), |id| id == request_id) {
+    let is_ours = match response.request_id {
+        Some(id) => id == request_id,
+        None => is_rejection(&response),
+    };
+    if !is_ours {
         return Err("the response belongs to another request".to_owned());
     }
     Ok(Received { status: response.status, status_byte: response.status_byte, payload: response.payload.to_vec() })

@@ -163,7 +163,8 @@ impl Machine {
             return self.unknown("its session has expired, or the cluster was restored from a backup");
         }
         let verdict = self.is_refused.then_some(Verdict::Refused);
-        self.start_over().or(verdict)
+        self.start_over();
+        verdict
     }
 
     fn go_to(&mut self, step: Step) -> Option<Verdict> {

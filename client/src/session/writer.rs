@@ -42,9 +42,11 @@ impl SessionWriter {
         request: &Request<'_>,
         decode: impl DecodeResponse<T>,
     ) -> Result<T, Error> {
-        let (began, settings) = (clock::now(), &transport.settings);
+        let began = clock::now();
+        let settings = &transport.settings;
         // A session that expires during a write can leave its outcome unknown.
-        let session = self.session.filter(|_| began.saturating_sub(self.refreshed) < settings.session_ttl / 2);
+        let is_fresh = began.saturating_sub(self.refreshed) < settings.session_ttl / 2;
+        let session = if is_fresh { self.session } else { None };
         self.writes += 1;
         // The time makes the ids of a forked process differ from its parent's. Bit 1 keeps both of the machine's ids above 0.
         let request_id = self.hasher.hash_one((self.writes, began)) | 2;
@@ -61,7 +63,8 @@ impl SessionWriter {
             abandoned: None,
         };
         let result = write.run(&decode);
-        (self.session, self.declined) = (write.machine.session(), write.declined);
+        self.session = write.machine.session();
+        self.declined = write.declined;
         if self.session != session {
             self.refreshed = began;
         }
@@ -129,7 +132,8 @@ impl Write<'_> {
         let request = EncodedRequest { kind: self.request.kind, frame, deadline: *deadline, idle_timeout: self.patience };
         let outcome = self.transport.attempt_on(connection, &request, decode);
         // What delays the write, such as an upgrade in progress or a full disk, may be what prevented the session.
-        if let (AttemptOutcome::Retry(Failure::Busy(_) | Failure::NotLeader { .. }), Some((Status::Error, _))) = (&outcome, self.declined) {
+        let is_delayed = matches!(outcome, AttemptOutcome::Retry(Failure::Busy(_) | Failure::NotLeader { .. }));
+        if is_delayed && matches!(self.declined, Some((Status::Error, _))) {
             self.declined = None;
         }
         outcome
@@ -137,7 +141,8 @@ impl Write<'_> {
 
     /// Sends the machine's next step. Also returns a failure if the next attempt should pause or go to another node.
     fn attempt_step(&mut self, mut connection: Connection, endpoint: &str) -> (Reply, Option<Failure>) {
-        let (step, request_id) = (self.machine.step(), self.machine.send(clock::now()));
+        let step = self.machine.step();
+        let request_id = self.machine.send(clock::now());
         self.encode(step, request_id);
         let session = if let Step::Write(session) | Step::Fence(session) = step { Some(session) } else { None };
         let Operation { frame, deadline, .. } = &self.operation;
@@ -172,7 +177,7 @@ impl Write<'_> {
                 (Reply::Overtaken(version), None)
             }
         };
-        if let (Step::Write(_), Reply::Lost | Reply::Overtaken(_)) = (step, reply) {
+        if matches!(step, Step::Write(_)) && matches!(reply, Reply::Lost | Reply::Overtaken(_)) {
             let what = failure.as_ref().map_or_else(|| "no response".to_owned(), Failure::to_string);
             self.doubt = Some((endpoint.to_owned(), what));
         }
@@ -180,7 +185,8 @@ impl Write<'_> {
     }
 
     fn encode(&mut self, step: Step, request_id: u64) {
-        let (frame, request) = (&mut self.operation.frame, self.request);
+        let frame = &mut self.operation.frame;
+        let request = self.request;
         let extension = |Session { id, version }| Extension { request_id, session: id, sequence: version, ..Extension::default() };
         frame.clear();
         match step {
@@ -216,9 +222,15 @@ impl Write<'_> {
             (Verdict::NotApplied, _) | (_, None) => return Err(self.operation.unavailable()),
             (Verdict::Applied | Verdict::Recovered(_) | Verdict::Refused, Some(answer)) => answer,
         };
-        if let (Verdict::Recovered(_), Some(connection)) = (verdict, &mut self.abandoned) {
+        if matches!(verdict, Verdict::Recovered(_))
+            && let Some(connection) = &mut self.abandoned
+        {
             let late = receive(connection, self.request_id, self.operation.deadline.min(Instant::now() + self.patience));
-            received = late.ok().filter(|late| late.status == Status::Ok).unwrap_or(received);
+            if let Ok(late) = late
+                && late.status == Status::Ok
+            {
+                received = late;
+            }
         }
         let outcome = classify(&endpoint, self.request.kind, &received.response(), decode);
         self.transport.conclude(&endpoint, &outcome);
@@ -256,7 +268,7 @@ fn interpret(step: Step, received: &Received) -> (Reply, Option<Failure>) {
         }
         (Status::Ok, Step::Query(_)) => number(0).zip(number(1)).map(|(version, request_id)| Reply::Found { version, request_id }),
         (Status::Ok, Step::Write(_) | Step::Fence(_)) => number(0).map(Reply::Applied),
-        // The texts of a cluster below feature level 2, and of release 0.1.0.
+        // The texts of a cluster below feature level 2, and of release 0.1.0. Their statuses are those of other refusals.
         (Status::Error, _) if text().contains("apexkv-client upgrade") => Some(Reply::Unsupported),
         (Status::BadRequest, _) if text().contains("sessions are not supported") => Some(Reply::Unsupported),
         (Status::Error | Status::NotFound | Status::Conflict | Status::BadRequest | Status::Denied, _) => Some(Reply::Refused),

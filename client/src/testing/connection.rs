@@ -26,7 +26,10 @@ pub(super) fn serve(node: &Node, number: u64, socket: &TcpStream) -> io::Result<
     thread::scope(|scope| {
         let result = connection.serve_requests(scope, &mut BufReader::new(socket));
         // Both steps end the thread of the watches: it may be waiting for the node or for the client.
-        node.with(|state| (state.sockets.remove(&number), state.watches.end_all(number)));
+        node.with(|state| {
+            state.sockets.remove(&number);
+            state.watches.end_all(number);
+        });
         let _ = socket.shutdown(Shutdown::Write);
         result
     })

@@ -77,15 +77,20 @@ fn gone(lease: u64) -> Reply {
 
 impl MemoryStore {
     pub(super) fn handle(&mut self, command: Command, key: &[u8], value: &[u8], address: SocketAddr) -> Reply {
-        let keyed = !matches!(
-            command,
-            Command::Ping | Command::Status | Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Member
-        );
-        if keyed == key.is_empty() && !matches!(command, Command::Scan | Command::Peek | Command::Auth) || key.starts_with(RESERVED) {
+        let is_key_allowed = match command {
+            Command::Scan | Command::Peek | Command::Auth => true,
+            Command::Ping | Command::Status | Command::Backup | Command::Txn | Command::Member => key.is_empty(),
+            Command::Set | Command::Get | Command::Del | Command::Cas | Command::Getv | Command::Update => !key.is_empty(),
+        };
+        if !is_key_allowed || key.starts_with(RESERVED) {
             return Reply::bad_request("a key is missing, reserved or not allowed");
         }
-        let bare = matches!(command, Command::Get | Command::Getv | Command::Del | Command::Status);
-        if bare && !value.is_empty() || command == Command::Set && value.len() > DEFAULT_MAX_VALUE as usize {
+        let is_value_allowed = match command {
+            Command::Get | Command::Getv | Command::Del | Command::Status => value.is_empty(),
+            Command::Set => value.len() <= DEFAULT_MAX_VALUE as usize,
+            _ => true,
+        };
+        if !is_value_allowed {
             return Reply::bad_request("a value is not allowed or too long");
         }
         Reply::from(match command {
@@ -119,10 +124,10 @@ impl MemoryStore {
 
     /// Serves a LEASE.
     pub(super) fn lease(&mut self, value: &[u8]) -> Reply {
-        let Some((&action, Ok(number))) = value.split_first().map(|(action, rest)| (action, rest.try_into().map(u64::from_le_bytes)))
-        else {
+        let Ok([action, number @ ..]) = <[u8; 9]>::try_from(value) else {
             return Reply::bad_request("a LEASE has 9 bytes of value");
         };
+        let number = u64::from_le_bytes(number);
         match action {
             LEASE_GRANT if (LEASE_TTL_MIN..=TXN_LIFE_MAX).contains(&number) => {
                 let id = (random() % LEASED).max(1);
@@ -135,8 +140,11 @@ impl MemoryStore {
                 self.start_lease(number, ttl_ms);
                 Reply::ok(&ttl_ms.to_le_bytes())
             }
-            LEASE_REVOKE if self.end_lease(number) => Reply::ok(&[]),
-            LEASE_RENEW | LEASE_REVOKE => gone(number),
+            LEASE_RENEW => gone(number),
+            LEASE_REVOKE => {
+                let existed = self.end_lease(number);
+                if existed { Reply::ok(&[]) } else { gone(number) }
+            }
             _ => Reply::bad_request("an unknown action of LEASE"),
         }
     }
@@ -284,18 +292,17 @@ impl MemoryStore {
     /// Returns `None` if the request is malformed.
     fn update(&mut self, key: &[u8], value: &[u8]) -> Option<StatusAndPayload> {
         let (kind, rest) = value.split_first()?;
-        let (present, old_expiry) =
-            self.values.get(key).map_or((None, Expiry::Never), |stored| (Some(stored.value.clone()), stored.expiry));
+        let stored = self.values.get(key);
+        let present = stored.map(|stored| stored.value.clone());
+        let old_expiry = stored.map_or(Expiry::Never, |stored| stored.expiry);
         let (new, number) = match kind {
             1 => {
                 let by = i64::from_le_bytes(rest.try_into().ok()?);
                 let text = String::from_utf8(present.unwrap_or(b"0".to_vec())).unwrap_or_default();
                 let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
                 let Some(sum) = number.and_then(|number| number.checked_add(by)) else {
-                    return Some((
-                        Status::Error,
-                        b"the value is not a whole number in decimal digits, or needs more than 64 bits".to_vec(),
-                    ));
+                    let reason = b"the value is not a whole number in decimal digits, or needs more than 64 bits";
+                    return Some((Status::Error, reason.to_vec()));
                 };
                 (sum.to_string().into_bytes(), Some(sum as u64))
             }
@@ -309,7 +316,9 @@ impl MemoryStore {
             _ => return None,
         };
         let (status, mut payload) = self.store(key, &new, old_expiry);
-        payload.extend(number.iter().flat_map(|number| number.to_le_bytes()));
+        if let Some(number) = number {
+            payload.extend(number.to_le_bytes());
+        }
         Some((status, payload))
     }
 
@@ -318,7 +327,8 @@ impl MemoryStore {
         let Some(StoredValue { version, value, expiry }) = self.values.get(key).cloned() else {
             return Some((Status::NotFound, vec![]));
         };
-        let (before, new) = (self.expires_at(expiry), expiry_time(u64::from_le_bytes(*ttl)));
+        let before = self.expires_at(expiry);
+        let new = expiry_time(u64::from_le_bytes(*ttl));
         // Order "no expiry" after every expiry time.
         let rank = |end: Option<Instant>| (end.is_none(), end);
         let holds = match when {
@@ -341,7 +351,7 @@ impl MemoryStore {
         let remaining_ms = stored
             .and_then(|stored| self.expires_at(stored.expiry))
             .map_or(0, |end| end.saturating_duration_since(Instant::now()).as_millis().max(1));
-        let value = stored.map(|stored| &stored.value[..]).filter(|_| with_value);
+        let value = if with_value { stored.map(|stored| &stored.value[..]) } else { None };
         out.extend(self.version(key).to_le_bytes());
         out.extend((remaining_ms as u64).to_le_bytes());
         out.extend(value.map_or(NOT_SENT, |value| value.len() as u32).to_le_bytes());
@@ -353,7 +363,10 @@ impl MemoryStore {
         let rest = &mut value;
         let counts = [take_u16(rest)?, take_u16(rest)?, take_u16(rest)?, take_u16(rest)?];
         let mut parts = |group: usize| (0..counts[group]).map(|_| TxnPart::take(rest, group)).collect::<Option<Vec<_>>>();
-        let [conditions, writes, reads, otherwise] = [parts(0)?, parts(1)?, parts(2)?, parts(3)?];
+        let conditions = parts(0)?;
+        let writes = parts(1)?;
+        let reads = parts(2)?;
+        let otherwise = parts(3)?;
         if !rest.is_empty() {
             return None;
         }
@@ -363,7 +376,7 @@ impl MemoryStore {
         }
         let bytes: usize = conditions.iter().chain(&writes).map(|part| 17 + part.key.len() + part.value.len()).sum();
         let keys: BTreeSet<&[u8]> = writes.iter().map(|write| write.key).collect();
-        if keys.len() < writes.len() || writes.len() > 1 && bytes > TXN_BYTES_MAX {
+        if keys.len() < writes.len() || (writes.len() > 1 && bytes > TXN_BYTES_MAX) {
             return Some(Reply::bad_request("a TXN that writes a key twice, or too many bytes"));
         }
         if let Some(id) = writes.iter().filter_map(|write| write.number.checked_sub(LEASED)).find(|id| !self.leases.contains_key(id)) {
@@ -376,10 +389,14 @@ impl MemoryStore {
         };
         let mut out = Vec::new();
         if let Some((number, current)) = conditions.iter().enumerate().find_map(fails) {
-            otherwise.iter().for_each(|read| self.state(read.key, read.kind == 1, &mut out));
+            for read in &otherwise {
+                self.state(read.key, read.kind == 1, &mut out);
+            }
             return Some((Status::Conflict, [&current.to_le_bytes()[..], &number.to_le_bytes(), &out].concat()).into());
         }
-        self.last_version += u64::from(!writes.is_empty());
+        if !writes.is_empty() {
+            self.last_version += 1;
+        }
         for write in &writes {
             if write.kind & TXN_RETURNS != 0 {
                 self.state(write.key, true, &mut out);
@@ -390,12 +407,15 @@ impl MemoryStore {
                 _ => self.remove(write.key),
             }
         }
-        reads.iter().for_each(|read| self.state(read.key, read.kind == 1, &mut out));
+        for read in &reads {
+            self.state(read.key, read.kind == 1, &mut out);
+        }
         Some((Status::Ok, [&self.last_version.to_le_bytes()[..], &out].concat()).into())
     }
 
     fn status(&self, address: SocketAddr) -> Vec<u8> {
-        let (index, keys) = (self.last_version, self.values.len());
+        let index = self.last_version;
+        let keys = self.values.len();
         let bytes: usize = self.values.values().map(|stored| stored.value.len()).sum();
         let version = env!("CARGO_PKG_VERSION");
         let whole = [
@@ -419,7 +439,8 @@ struct TxnPart<'a> {
 impl<'a> TxnPart<'a> {
     /// Groups 0 to 3 are conditions, writes, reads and *otherwise* reads.
     fn take(rest: &mut &'a [u8], group: usize) -> Option<TxnPart<'a>> {
-        let (kind, key) = (take::<1>(rest)?[0], take_u32(rest)?);
+        let [kind] = take(rest)?;
+        let key = take_u32(rest)?;
         let value = if group == 1 { take_u32(rest)? } else { 0 };
         let number = if group < 2 { u64::from_le_bytes(take(rest)?) } else { 0 };
         Some(TxnPart { kind, number, key: take_bytes(rest, key)?, value: take_bytes(rest, value)? })

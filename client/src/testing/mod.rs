@@ -42,7 +42,8 @@ impl MemoryNode {
         let address = listener.local_addr()?;
         let stopped = Arc::new(AtomicBool::new(false));
         let node = Arc::new(Node::new(address));
-        let (stop, shared) = (stopped.clone(), node.clone());
+        let stop = stopped.clone();
+        let shared = node.clone();
         thread::spawn(move || {
             for (number, socket) in (0..).zip(listener.incoming().flatten()) {
                 if stop.load(Ordering::SeqCst) {
@@ -100,8 +101,12 @@ impl MemoryNode {
 
     /// Closes all open connections. Clients can connect again.
     pub fn disconnect(&self) {
-        // Ignore errors: the client may have closed the connection already.
-        self.node.with(|state| state.sockets.values().for_each(|socket| drop(socket.shutdown(Shutdown::Both))));
+        self.node.with(|state| {
+            for socket in state.sockets.values() {
+                // Ignore errors: the client may have closed the connection already.
+                let _ = socket.shutdown(Shutdown::Both);
+            }
+        });
     }
 }
 

@@ -30,7 +30,8 @@ pub(super) struct State {
 impl State {
     /// Serves any request but WATCH.
     pub(super) fn handle(&mut self, header: &RequestHeader, key: &[u8], value: &[u8]) -> Reply {
-        let (command, extension) = (Command::from_byte(header.command), header.extension.unwrap_or_default());
+        let command = Command::from_byte(header.command);
+        let extension = header.extension.unwrap_or_default();
         match (command, header.command) {
             (Some(command @ (Command::Ping | Command::Status | Command::Peek)), _) => self.store.handle(command, key, value, self.address),
             _ if !self.is_available => Reply::refusal(Status::NotLeader, ""),

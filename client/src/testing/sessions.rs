@@ -55,7 +55,9 @@ impl Sessions {
             session => return repeated(session.map_or(0, |session| session.version)),
         }
         let reply = write();
-        if let Some((version, rest)) = reply.payload.split_first_chunk().filter(|_| reply.status == Status::Ok as u8) {
+        if reply.status == Status::Ok as u8
+            && let Some((version, rest)) = reply.payload.split_first_chunk()
+        {
             let result = if command == Some(Command::Update) { rest } else { &[] };
             self.record(extension.session, u64::from_le_bytes(*version), extension.request_id, result);
         }

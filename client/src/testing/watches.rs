@@ -53,7 +53,7 @@ struct Items {
 
 impl Items {
     fn push(&mut self, watch: &Watch, key: &[u8], version: u64, value: Option<&[u8]>) {
-        let sent = value.filter(|_| watch.flags & WATCH_KEYS_ONLY == 0).unwrap_or_default();
+        let sent = if watch.flags & WATCH_KEYS_ONLY == 0 { value.unwrap_or_default() } else { &[] };
         self.count += 1;
         self.bytes.push(u8::from(value.is_none()));
         self.bytes.extend([key.len() as u32, sent.len() as u32].map(u32::to_le_bytes).as_flattened());
@@ -97,7 +97,8 @@ impl Watches {
         let changes = store.take_changes();
         for watch in self.watches.values_mut().filter(|watch| !watch.is_pending) {
             let first = changes.iter().find(|change| watch.covers(&change.key));
-            (watch.is_pending, watch.seen) = first.map_or((false, store.revision()), |change| (true, change.revision - 1));
+            watch.is_pending = first.is_some();
+            watch.seen = first.map_or(store.revision(), |change| change.revision - 1);
         }
         self.history_bytes += changes.iter().map(size).sum::<usize>();
         self.history.extend(changes);
@@ -111,7 +112,9 @@ impl Watches {
     /// Drops the changes up to `revision`.
     pub(super) fn compact(&mut self, revision: u64) {
         let count = self.history.partition_point(|change| change.revision <= revision);
-        self.history_bytes -= self.history.drain(..count).map(|change| size(&change)).sum::<usize>();
+        for change in self.history.drain(..count) {
+            self.history_bytes -= size(&change);
+        }
         self.compacted = revision;
     }
 
@@ -129,7 +132,7 @@ impl Watches {
         if flags & !(WATCH_EXACT | WATCH_KEYS_ONLY | WATCH_WITH_STATE | WATCH_STATE_ONLY) != 0 {
             return Some(Reply::bad_request("a WATCH with unknown flags"));
         }
-        if key.starts_with(RESERVED) || key.is_empty() && flags & WATCH_EXACT != 0 {
+        if key.starts_with(RESERVED) || (key.is_empty() && flags & WATCH_EXACT != 0) {
             return Some(Reply::bad_request("a key is missing or reserved"));
         }
         if existed {
@@ -151,7 +154,8 @@ impl Watches {
 
     /// Appends the responses that are due on a connection.
     pub(super) fn respond(&mut self, connection: u64, store: &MemoryStore, out: &mut Vec<u8>) {
-        let (revision, now) = (store.revision(), Instant::now());
+        let revision = store.revision();
+        let now = Instant::now();
         let due = self.watches.extract_if(of_connection(connection), |_, watch| watch.next_response(revision, now) <= now);
         for (id, mut watch) in due.collect::<Vec<_>>() {
             let mut send = |payload: &[&[u8]]| encode_response(out, Status::Ok, payload, Some(id.1));
@@ -187,7 +191,9 @@ impl Watches {
         let mut flags = STATE_FIRST;
         while flags & STATE_LAST == 0 {
             let mut items = Items::default();
-            while let Some((key, version, value)) = pairs.next_if(|_| !items.is_full()) {
+            while !items.is_full()
+                && let Some((key, version, value)) = pairs.next()
+            {
                 items.push(watch, key, version, Some(value));
             }
             if pairs.peek().is_none() {
@@ -201,7 +207,8 @@ impl Watches {
     /// Sends one response, and returns the revision up to which the watch is then complete.
     fn send_events(&self, watch: &Watch, mut revision: u64, send: &mut impl FnMut(&[&[u8]])) -> u64 {
         let unseen = self.history.range(self.history.partition_point(|change| change.revision <= watch.seen)..);
-        let (mut items, mut last) = (Items::default(), watch.seen);
+        let mut items = Items::default();
+        let mut last = watch.seen;
         for change in unseen.filter(|change| watch.covers(&change.key)) {
             if items.is_full() && change.revision > last {
                 revision = last;

@@ -16,10 +16,12 @@ const UNSUPPORTED_KEYS: [(&[u8], &str); 4] = [
 pub(super) fn explain_key(key: &PrivateKeyDer<'_>) -> String {
     let bytes = key.secret_der();
     let known = UNSUPPORTED_KEYS.iter().find(|(identifier, _)| bytes.windows(identifier.len()).any(|window| window == *identifier));
-    let cause = match (known, rsa_bits(bytes)) {
-        (Some((_, kind)), _) => format!("{kind} is not supported"),
-        (None, Some(bits)) => format!("this RSA key of {bits} bits is not supported"),
-        (None, None) => "the key is corrupt, or its type is not supported".to_owned(),
+    let cause = if let Some((_, kind)) = known {
+        format!("{kind} is not supported")
+    } else if let Some(bits) = rsa_bits(bytes) {
+        format!("this RSA key of {bits} bits is not supported")
+    } else {
+        "the key is corrupt, or its type is not supported".to_owned()
     };
     format!("{cause}; get a certificate for a key of type ECDSA P-256 or P-384, Ed25519, or RSA with 2048, 3072 or 4096 bits")
 }

@@ -45,10 +45,16 @@ impl CaBundle {
 impl CertificateAndKey {
     /// Reads `node.pem` and `node.key`, or `tls.crt` and `tls.key`.
     pub fn read(directory: &Path) -> Result<CertificateAndKey, String> {
-        let path = find(directory, ["node.pem", "tls.crt"]).map_err(|missing| match directory.join("ca.key").exists() {
-            true => format!("{}: this directory has the files for clients; each node has its own subdirectory", directory.display()),
-            false => missing,
-        })?;
+        let path = match find(directory, ["node.pem", "tls.crt"]) {
+            Ok(path) => path,
+            Err(_) if directory.join("ca.key").exists() => {
+                return Err(format!(
+                    "{}: this directory has the files for clients; each node has its own subdirectory",
+                    directory.display()
+                ));
+            }
+            Err(missing) => return Err(missing),
+        };
         CertificateAndKey::load(path, &find(directory, ["node.key", "tls.key"])?)
     }
 

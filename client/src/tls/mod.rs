@@ -51,8 +51,8 @@ impl Tls {
     /// Reads `ca.pem` from a directory, and `user.pem` and `user.key` if present; `apexkv certs` creates them. A client with a certificate
     /// needs no secret. Fails with [`Error::Usage`] if a file is missing or invalid.
     pub fn from_dir(directory: &Path) -> Result<Tls, Error> {
-        let files = CaBundle::read(directory).and_then(|authorities| Ok((authorities, CertificateAndKey::read_user(directory)?)));
-        let (cas, identity) = files.map_err(Error::Usage)?;
+        let cas = CaBundle::read(directory).map_err(Error::Usage)?;
+        let identity = CertificateAndKey::read_user(directory).map_err(Error::Usage)?;
         let config = client_config(&cas, identity.as_ref()).map_err(Error::Usage)?;
         Ok(Tls { config: Arc::new(config), has_client_certificate: identity.is_some() })
     }
@@ -112,12 +112,14 @@ impl ClientSession {
     /// Reads once from the socket and decrypts into `buffer`. Returns `WouldBlock`, like a timeout, if that yields no plaintext.
     pub(crate) fn read(&mut self, mut socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
         let received = socket.read(&mut self.received)?;
+        if received == 0 {
+            return Ok(0);
+        }
         let mut decrypted = 0;
-        let is_open = received > 0
-            && self.tls.open(&self.received[..received], |bytes| {
-                buffer[decrypted..decrypted + bytes.len()].copy_from_slice(bytes);
-                decrypted += bytes.len();
-            })?;
+        let is_open = self.tls.open(&self.received[..received], |bytes| {
+            buffer[decrypted..decrypted + bytes.len()].copy_from_slice(bytes);
+            decrypted += bytes.len();
+        })?;
         if decrypted == 0 && is_open { Err(ErrorKind::WouldBlock.into()) } else { Ok(decrypted) }
     }
 

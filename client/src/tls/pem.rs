@@ -87,7 +87,8 @@ fn binary_format(bytes: &[u8], wanted: PemKind) -> Option<String> {
 /// Explains why a text has no usable PEM section of the wanted kind.
 fn explain_text(text: &str, wanted: PemKind, error: &pem::Error) -> String {
     let has = |label: &str| text.lines().any(|line| line.starts_with("-----BEGIN ") && line.trim_end().ends_with(&format!("{label}-----")));
-    let (name, is_key) = (wanted.name(), wanted == PemKind::Key);
+    let name = wanted.name();
+    let is_key = wanted == PemKind::Key;
     if is_key && (has("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")) {
         return "the key is encrypted with a passphrase; decrypt it: openssl pkey -in FILE -out NEW".to_owned();
     }

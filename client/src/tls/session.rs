@@ -31,7 +31,8 @@ impl TlsSession {
             if !session.is_handshaking() {
                 return Ok(TlsSession(Box::new(session)));
             }
-            if retry_on_interrupt(|| session.read_tls(socket))? == 0 {
+            let received = retry_on_interrupt(|| session.read_tls(socket))?;
+            if received == 0 {
                 return Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side closed the connection during the TLS handshake"));
             }
             if let Err(error) = process(&mut session) {
@@ -94,7 +95,8 @@ impl TlsSession {
     /// Encrypts `bytes` and writes to a non-blocking socket until it is full. Returns the number of plaintext bytes encrypted and the
     /// number of ciphertext bytes sent.
     pub fn offer(&mut self, bytes: &[u8], socket: &mut impl Write) -> io::Result<(usize, usize)> {
-        let (mut encrypted, mut sent) = (0, 0);
+        let mut encrypted = 0;
+        let mut sent = 0;
         loop {
             // rustls accepts only what fits in its buffer.
             encrypted += self.0.writer().write(&bytes[encrypted..])?;

@@ -75,8 +75,10 @@ impl Hash {
     }
 
     fn parse(text: &str) -> Option<Hash> {
-        let digits =
-            text.strip_prefix("sha256:").filter(|digits| digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))?;
+        let digits = text.strip_prefix("sha256:")?;
+        if digits.len() != 64 || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return None;
+        }
         let byte = |at: usize| u8::from_str_radix(&digits[2 * at..2 * at + 2], 16).unwrap_or(0);
         Some(Hash(std::array::from_fn(byte)))
     }
@@ -117,15 +119,18 @@ pub struct User {
 impl User {
     /// Whether the user has the permission `need`.
     pub fn may(&self, need: Need<'_>) -> bool {
-        let any = |fits: &dyn Fn(&Grant) -> bool| self.grants.iter().any(fits);
-        !self.disabled
-            && (self.admin
-                || match need {
-                    Need::User => true,
-                    Need::Read(key) | Need::ReadAll(key) => any(&|grant| grant.read && key.starts_with(&grant.prefix)),
-                    Need::Write(key) => any(&|grant| grant.write && key.starts_with(&grant.prefix)),
-                    Need::Admin => false,
-                })
+        if self.disabled {
+            return false;
+        }
+        if self.admin {
+            return true;
+        }
+        match need {
+            Need::User => true,
+            Need::Read(key) | Need::ReadAll(key) => self.grants.iter().any(|grant| grant.read && key.starts_with(&grant.prefix)),
+            Need::Write(key) => self.grants.iter().any(|grant| grant.write && key.starts_with(&grant.prefix)),
+            Need::Admin => false,
+        }
     }
 
     /// Encodes the record as JSON.
@@ -189,7 +194,10 @@ fn grant(value: Value) -> Option<Grant> {
         Some(prefix) => prefix.into_bytes(),
         None => from_base64(&text(&mut fields, "prefix_base64")?)?,
     };
-    Grant::named(&may, &prefix).filter(|_| fields.is_empty())
+    if !fields.is_empty() {
+        return None;
+    }
+    Grant::named(&may, &prefix)
 }
 
 /// Validates a user name. The error is a message for the user.
@@ -202,7 +210,8 @@ pub fn check_name(name: &[u8]) -> Result<&str, String> {
 /// Generates a secret: `apx_` followed by 43 random letters and digits, which hold 256 bits of entropy.
 pub fn new_secret() -> io::Result<String> {
     const LETTERS: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-    let (mut secret, mut random) = ("apx_".to_owned(), std::fs::File::open("/dev/urandom")?);
+    let mut random = std::fs::File::open("/dev/urandom")?;
+    let mut secret = "apx_".to_owned();
     while secret.len() < 4 + 43 {
         let mut byte = [0];
         random.read_exact(&mut byte)?;
@@ -218,9 +227,10 @@ pub fn new_secret() -> io::Result<String> {
 pub fn read_secret(path: &Path) -> Result<Vec<u8>, String> {
     let mut secret = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
     secret.truncate(secret.trim_ascii_end().len());
-    let fits = (SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&secret.len());
-    let wrong = || format!("{}: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, this one {}", path.display(), secret.len());
-    if fits { Ok(secret) } else { Err(wrong()) }
+    if !(SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&secret.len()) {
+        return Err(format!("{}: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, this one {}", path.display(), secret.len()));
+    }
+    Ok(secret)
 }
 
 // The name in release 0.1.0.

@@ -41,13 +41,12 @@ impl Client {
             Err(lost @ Error::Unknown { .. }) => lost,
             other => return other,
         };
-        let (user, removed) = (User::decode(record), record.is_empty());
         match put(self) {
             Ok(version) => Ok(version),
-            Err(Error::Conflict { current })
-                if self.users().is_ok_and(|all| all.contains(&UserEntry { name: name.to_owned(), version: current, user, removed })) =>
-            {
-                Ok(current)
+            Err(Error::Conflict { current }) => {
+                let ours = UserEntry { name: name.to_owned(), version: current, user: User::decode(record), removed: record.is_empty() };
+                let is_stored = self.users().is_ok_and(|all| all.contains(&ours));
+                if is_stored { Ok(current) } else { Err(lost) }
             }
             Err(_) => Err(lost),
         }

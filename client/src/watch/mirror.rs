@@ -1,6 +1,6 @@
 //! Turns a watch's messages into [`Changes`]. Remembers which keys it has reported, to tell which ones a new state lacks. Does no I/O.
 
-use super::wire::{Item, Message};
+use super::wire::{WatchItem, WatchMessage};
 use crate::scan::Pair;
 use std::collections::BTreeSet;
 
@@ -27,8 +27,8 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    pub(super) fn new(revision: u64, items: Vec<Item>) -> Snapshot {
-        let pair = |item: Item| Pair { key: item.key, version: item.version, value: item.value.unwrap_or_default() };
+    pub(super) fn new(revision: u64, items: Vec<WatchItem>) -> Snapshot {
+        let pair = |item: WatchItem| Pair { key: item.key, version: item.version, value: item.value.unwrap_or_default() };
         Snapshot { revision, pairs: items.into_iter().map(pair).collect() }
     }
 }
@@ -64,10 +64,10 @@ impl Mirror {
     }
 
     /// Takes the message that completes the watch up to `revision`. Returns `None` if there is nothing to report.
-    pub(super) fn apply(&mut self, message: Message, revision: u64) -> Option<Changes> {
-        let event = |item: Item| Event { key: item.key, value: item.value, version: item.version };
+    pub(super) fn apply(&mut self, message: WatchMessage, revision: u64) -> Option<Changes> {
+        let event = |item: WatchItem| Event { key: item.key, value: item.value, version: item.version };
         match message {
-            Message::Events(items) => {
+            WatchMessage::Events(items) => {
                 for item in &items {
                     if item.value.is_none() {
                         self.keys.remove(&item.key);
@@ -78,8 +78,9 @@ impl Mirror {
                 let events: Vec<Event> = items.into_iter().map(event).collect();
                 (!events.is_empty()).then_some(Changes { revision, events, resynchronized: false, state: None })
             }
-            Message::State { items, after } => {
-                let resynchronized = !std::mem::take(&mut self.awaits_state);
+            WatchMessage::State { items, after } => {
+                let resynchronized = !self.awaits_state;
+                self.awaits_state = false;
                 let mut events: Vec<Event> =
                     items.iter().filter(|item| !resynchronized || item.version > after).cloned().map(event).collect();
                 events.sort_by_key(|event| event.version);

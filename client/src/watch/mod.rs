@@ -15,4 +15,4 @@ mod wire;
 pub use mirror::{Changes, Event, Snapshot};
 pub(crate) use stream::Stream;
 pub use watcher::{Watch, WatchOptions};
-pub(crate) use wire::{Item, Message, STATE_ONCE};
+pub(crate) use wire::{STATE_ONCE, WatchItem, WatchMessage};

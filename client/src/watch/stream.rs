@@ -1,7 +1,7 @@
 //! Keeps one watch open at some node. When that node fails, resumes the watch at the next one from the same position. Successive watches
 //! share the connection.
 
-use super::wire::{Message, Position};
+use super::wire::{Position, WatchMessage};
 use crate::attempt::{AttemptOutcome, not_leader};
 use crate::builder::Builder;
 use crate::connection::{Connection, Response};
@@ -67,26 +67,34 @@ impl Stream {
     /// Returns a stream that tries the configured endpoints in order, and then `leader`.
     pub(super) fn at_any_node(settings: Builder, leader: &str) -> Stream {
         // Progress reports usually make a PING unnecessary.
-        let mut stream = Stream { ping_after: Duration::from_secs(6), ..Stream::at_leader(settings, leader) };
-        stream.turn = 0;
-        stream
+        Stream { turn: 0, ping_after: Duration::from_secs(6), ..Stream::at_leader(settings, leader) }
     }
 
     /// Returns a stream that tries `leader` first, which is the first to apply each write, and that leaves a hung node quickly.
     pub(crate) fn at_leader(settings: Builder, leader: &str) -> Stream {
         let mut endpoints = settings.endpoints.clone();
-        let turn = endpoints.iter().position(|endpoint| endpoint == leader).unwrap_or_else(|| {
+        let turn = endpoints.iter().position(|endpoint| endpoint == leader).unwrap_or(endpoints.len());
+        if turn == endpoints.len() {
             endpoints.push(leader.to_owned());
-            endpoints.len() - 1
-        });
-        let (known_endpoints, ping_after, position) = (endpoints.len(), settings.read_attempt, Position::default());
-        Stream { settings, endpoints, known_endpoints, turn, ping_after, position, link: None, id: 0, outage: None }
+        }
+        Stream {
+            known_endpoints: endpoints.len(),
+            endpoints,
+            turn,
+            ping_after: settings.read_attempt,
+            settings,
+            position: Position::default(),
+            link: None,
+            id: 0,
+            outage: None,
+        }
     }
 
     /// Replaces the watch. The next poll sends the request.
     pub(crate) fn start(&mut self, key: &[u8], flags: u8, seen: u64) {
         self.stop();
-        (self.position, self.outage) = (Position::new(key, flags, seen), None);
+        self.position = Position::new(key, flags, seen);
+        self.outage = None;
     }
 
     /// Ends the watch, without waiting for the node.
@@ -115,15 +123,20 @@ impl Stream {
 
     /// Waits until the request has been sent to some node.
     pub(super) fn open(&mut self) -> Result<(), Error> {
-        while !self.subscribe(Instant::now() + PAUSE_MAX)? {}
-        Ok(())
+        loop {
+            let is_watching = self.subscribe(Instant::now() + PAUSE_MAX)?;
+            if is_watching {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the next message, or `None` once `until` has passed. Connecting to a node may take longer. After an error, the next poll
     /// tries again from the same position.
-    pub(crate) fn poll(&mut self, until: Instant) -> Result<Option<Message>, Error> {
+    pub(crate) fn poll(&mut self, until: Instant) -> Result<Option<WatchMessage>, Error> {
         loop {
-            if self.subscribe(until)? {
+            let is_watching = self.subscribe(until)?;
+            if is_watching {
                 match self.receive(until) {
                     Ok(message) => return Ok(message),
                     Err(fault) => self.leave(fault)?,
@@ -147,8 +160,11 @@ impl Stream {
             }
         }
         let deadline = Instant::now() + self.settings.timeout;
-        let idle = self.link.take().map(|link| AttemptOutcome::Done(link.connection));
-        let fault = match idle.unwrap_or_else(|| self.settings.open(&self.endpoints[self.turn], true, deadline)) {
+        let opened = match self.link.take() {
+            Some(idle) => AttemptOutcome::Done(idle.connection),
+            None => self.settings.open(&self.endpoints[self.turn], true, deadline),
+        };
+        let fault = match opened {
             AttemptOutcome::Retry(failure) => Fault::Failure(failure),
             AttemptOutcome::Fail(error) => Fault::Fatal(error),
             AttemptOutcome::Done(mut connection) => {
@@ -165,17 +181,20 @@ impl Stream {
                 }
             }
         };
-        self.leave(fault).map(|()| false)
+        self.leave(fault)?;
+        Ok(false)
     }
 
-    fn receive(&mut self, until: Instant) -> Result<Option<Message>, Fault> {
+    fn receive(&mut self, until: Instant) -> Result<Option<WatchMessage>, Fault> {
         let Some(link) = &mut self.link else { return Ok(None) };
         let ping_timeout = 2 * self.settings.read_attempt;
         loop {
             let check_at = link.pinged.map_or(link.heard + self.ping_after, |pinged| pinged + ping_timeout);
             let buffered = link.connection.buffered();
-            if link.connection.await_response(until.min(check_at), Duration::MAX).map_err(|error| no_answer(&error))? {
-                (link.heard, link.pinged) = (Instant::now(), None);
+            let has_response = link.connection.await_response(until.min(check_at), Duration::MAX).map_err(|error| no_answer(&error))?;
+            if has_response {
+                link.heard = Instant::now();
+                link.pinged = None;
                 let response = link.connection.receive(until).map_err(|error| no_answer(&error))?;
                 // Skip the responses to PING and to earlier watches.
                 if response.request_id.is_some_and(|id| id != self.id) {
@@ -195,7 +214,9 @@ impl Stream {
             }
             let now = Instant::now();
             if link.connection.buffered() != buffered {
-                (link.served, link.heard, link.pinged) = (now, now, None);
+                link.served = now;
+                link.heard = now;
+                link.pinged = None;
             } else if now >= link.served + PROGRESS_TIMEOUT || (now >= check_at && link.pinged.is_some()) {
                 return Err(no_answer(&format!("the watch got nothing for {} ms", (now - link.served).as_millis())));
             } else if now >= check_at {
@@ -212,7 +233,8 @@ impl Stream {
 
     /// Moves on to the next node. Fails if all nodes refuse the watch, or none has served it for the timeout.
     fn leave(&mut self, fault: Fault) -> Result<(), Error> {
-        let (endpoint, now) = (self.endpoints[self.turn].clone(), Instant::now());
+        let endpoint = self.endpoints[self.turn].clone();
+        let now = Instant::now();
         self.link = None;
         if let Fault::Failure(Failure::NotLeader { leader: Some(leader) }) = &fault
             && !self.endpoints.contains(leader)
@@ -257,7 +279,8 @@ fn no_answer(reason: &dyn ToString) -> Fault {
 }
 
 fn rejection(endpoint: &str, response: &Response<'_>) -> Fault {
-    let (status, message) = (response.status, String::from_utf8_lossy(response.payload).into_owned());
+    let status = response.status;
+    let message = String::from_utf8_lossy(response.payload).into_owned();
     match status {
         Status::Busy => Fault::Failure(Failure::Busy(message)),
         Status::NotLeader => Fault::Failure(not_leader(response.payload)),

@@ -2,7 +2,7 @@
 
 use super::mirror::{Changes, Mirror, Snapshot};
 use super::stream::Stream;
-use super::wire::{Item, Message, STATE_ONCE};
+use super::wire::{STATE_ONCE, WatchItem, WatchMessage};
 use crate::builder::TIMEOUT_MAX;
 use crate::cancel::{CHECK_INTERVAL, Cancel};
 use crate::client::Client;
@@ -102,10 +102,13 @@ impl Watch {
         loop {
             Cancel::check(self.cancel.as_ref())?;
             let until = if self.cancel.is_some() { deadline.min(Instant::now() + CHECK_INTERVAL) } else { deadline };
-            match self.stream.poll(until)?.map(|message| self.mirror.apply(message, self.stream.seen())) {
-                Some(Some(changes)) => return Ok(Some(changes)),
-                None if Instant::now() >= deadline => return Ok(None),
-                Some(None) | None => {}
+            if let Some(message) = self.stream.poll(until)? {
+                let changes = self.mirror.apply(message, self.stream.seen());
+                if changes.is_some() {
+                    return Ok(changes);
+                }
+            } else if Instant::now() >= deadline {
+                return Ok(None);
             }
         }
     }
@@ -135,7 +138,10 @@ impl Client {
             return Err(Error::Usage("the key is empty; to watch all keys, watch the empty prefix".to_owned()));
         }
         check_length(key)?;
-        let seen = after.map_or_else(|| self.current_revision(key), Ok)?;
+        let seen = match after {
+            Some(revision) => *revision,
+            None => self.current_revision(key)?,
+        };
         let mut stream = Stream::at_any_node(self.settings(), self.transport.route.target());
         stream.start(key, *flags, seen);
         stream.open()?;
@@ -149,13 +155,13 @@ impl Client {
     }
 
     /// Returns the revision and the items of a snapshot.
-    pub(crate) fn read_state(&mut self, prefix: &[u8]) -> Result<(u64, Vec<Item>), Error> {
+    pub(crate) fn read_state(&mut self, prefix: &[u8]) -> Result<(u64, Vec<WatchItem>), Error> {
         check_length(prefix)?;
         let seen = self.current_revision(prefix)?;
         let mut stream = Stream::at_leader(self.settings(), self.transport.route.target());
         stream.start(prefix, STATE_ONCE, seen);
         loop {
-            if let Some(Message::State { items, .. }) = stream.poll(Instant::now() + TIMEOUT_MAX)? {
+            if let Some(WatchMessage::State { items, .. }) = stream.poll(Instant::now() + TIMEOUT_MAX)? {
                 self.observe_version(stream.seen());
                 return Ok((stream.seen(), items));
             }
@@ -165,9 +171,9 @@ impl Client {
     /// Returns a revision that includes every completed write. Reads a key that anyone who may watch `prefix` may read.
     fn current_revision(&mut self, prefix: &[u8]) -> Result<u64, Error> {
         let key = if prefix.is_empty() { b"\0" } else { prefix };
-        let (Transacted::Done { version, .. } | Transacted::Refused { current: version, .. }) =
-            self.transact(&Transaction::new().look(key))?;
-        Ok(version)
+        match self.transact(&Transaction::new().look(key))? {
+            Transacted::Done { version, .. } | Transacted::Refused { current: version, .. } => Ok(version),
+        }
     }
 }
 

@@ -10,7 +10,7 @@ pub(crate) const STATE_ONCE: u8 = WATCH_WITH_STATE | WATCH_STATE_ONLY;
 
 /// A key of a state, or a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Item {
+pub(crate) struct WatchItem {
     pub(crate) key: Vec<u8>,
     /// `None` for a deletion.
     pub(crate) value: Option<Vec<u8>>,
@@ -20,11 +20,11 @@ pub(crate) struct Item {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Message {
+pub(crate) enum WatchMessage {
     /// The next changes; possibly none.
-    Events(Vec<Item>),
+    Events(Vec<WatchItem>),
     /// The whole range. The client already had all changes up to the revision `after`, which is 0 if they were another cluster's.
-    State { items: Vec<Item>, after: u64 },
+    State { items: Vec<WatchItem>, after: u64 },
 }
 
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ pub(super) struct Position {
     /// All changes up to this revision have been returned.
     pub(super) seen: u64,
     /// The revision and the items of an incomplete state.
-    pages: Option<(u64, Vec<Item>)>,
+    pages: Option<(u64, Vec<WatchItem>)>,
 }
 
 impl Position {
@@ -56,7 +56,7 @@ impl Position {
     }
 
     /// Takes the payload of an `OK`. Returns `None` for a page that is not the last. After an error, the position is unchanged.
-    pub(super) fn advance(&mut self, mut payload: &[u8]) -> Result<Option<Message>, String> {
+    pub(super) fn advance(&mut self, mut payload: &[u8]) -> Result<Option<WatchMessage>, String> {
         let length = payload.len();
         let malformed = || format!("a malformed WATCH response of {length} bytes");
         let (kind, cluster, revision) = header(&mut payload).ok_or_else(malformed)?;
@@ -67,15 +67,17 @@ impl Position {
                 if !is_same_cluster || self.pages.is_some() || self.flags & WATCH_WITH_STATE != 0 {
                     return Err("events instead of a state".to_owned());
                 }
-                let is_new = |item: &Item| self.seen < item.version && item.version <= revision;
+                let is_new = |item: &WatchItem| self.seen < item.version && item.version <= revision;
                 if !items.iter().all(is_new) || !items.is_sorted_by_key(|item| item.version) {
                     return Err(format!("events that are not in order between the revisions {} and {revision}", self.seen));
                 }
-                (self.cluster, self.seen) = (cluster, self.seen.max(revision));
-                Ok(Some(Message::Events(items)))
+                self.cluster = cluster;
+                self.seen = self.seen.max(revision);
+                Ok(Some(WatchMessage::Events(items)))
             }
             WATCH_STATE => {
-                let (flags, page) = payload.split_first().and_then(|(flags, rest)| Some((*flags, items(rest)?))).ok_or_else(malformed)?;
+                let flags = payload.read_u8().map_err(|_| malformed())?;
+                let page = items(payload).ok_or_else(malformed)?;
                 let after = if is_same_cluster { self.seen } else { 0 };
                 let earlier = if flags & STATE_FIRST != 0 { Some((revision, Vec::new())) } else { self.pages.take() };
                 let Some((_, mut items)) = earlier.filter(|(at, _)| *at == revision && revision >= after) else {
@@ -86,9 +88,11 @@ impl Position {
                     self.pages = Some((revision, items));
                     return Ok(None);
                 }
-                (self.cluster, self.seen, self.pages) = (cluster, revision, None);
+                self.cluster = cluster;
+                self.seen = revision;
+                self.pages = None;
                 self.flags &= !WATCH_WITH_STATE;
-                Ok(Some(Message::State { items, after }))
+                Ok(Some(WatchMessage::State { items, after }))
             }
             _ => Err(format!("an unexpected WATCH response of kind {kind}")),
         }
@@ -97,17 +101,23 @@ impl Position {
 
 /// Reads kind, cluster id and revision.
 fn header(bytes: &mut &[u8]) -> Option<(u8, u128, u64)> {
-    Some((bytes.read_u8().ok()?, bytes.read_u128::<LE>().ok()?, bytes.read_u64::<LE>().ok()?))
+    let kind = bytes.read_u8().ok()?;
+    let cluster = bytes.read_u128::<LE>().ok()?;
+    let revision = bytes.read_u64::<LE>().ok()?;
+    Some((kind, cluster, revision))
 }
 
-fn items(mut bytes: &[u8]) -> Option<Vec<Item>> {
+fn items(mut bytes: &[u8]) -> Option<Vec<WatchItem>> {
     let mut items = Vec::new();
     for _ in 0..bytes.read_u32::<LE>().ok()? {
         let is_deleted = bytes.read_u8().ok()? != 0;
-        let (key_length, value_length) = (bytes.read_u32::<LE>().ok()?, bytes.read_u32::<LE>().ok()?);
-        let (version, created) = (bytes.read_u64::<LE>().ok()?, bytes.read_u64::<LE>().ok()?);
-        let (key, value) = (bytes.split_off(..key_length as usize)?, bytes.split_off(..value_length as usize)?);
-        items.push(Item { key: key.to_vec(), value: (!is_deleted).then(|| value.to_vec()), version, created });
+        let key_length = bytes.read_u32::<LE>().ok()?;
+        let value_length = bytes.read_u32::<LE>().ok()?;
+        let version = bytes.read_u64::<LE>().ok()?;
+        let created = bytes.read_u64::<LE>().ok()?;
+        let key = bytes.split_off(..key_length as usize)?;
+        let value = bytes.split_off(..value_length as usize)?;
+        items.push(WatchItem { key: key.to_vec(), value: (!is_deleted).then(|| value.to_vec()), version, created });
     }
     bytes.is_empty().then_some(items)
 }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::fixture::{deletion, put};
 
-fn payload(kind: u8, cluster: u128, revision: u64, flags: &[u8], items: &[Item]) -> Vec<u8> {
+fn payload(kind: u8, cluster: u128, revision: u64, flags: &[u8], items: &[WatchItem]) -> Vec<u8> {
     let mut bytes = [&[kind][..], &cluster.to_le_bytes(), &revision.to_le_bytes(), flags, &(items.len() as u32).to_le_bytes()].concat();
     for item in items {
         let value = item.value.as_deref().unwrap_or_default();
@@ -12,11 +12,11 @@ fn payload(kind: u8, cluster: u128, revision: u64, flags: &[u8], items: &[Item])
     bytes
 }
 
-fn events(revision: u64, items: &[Item]) -> Vec<u8> {
+fn events(revision: u64, items: &[WatchItem]) -> Vec<u8> {
     payload(WATCH_EVENTS, 1, revision, &[], items)
 }
 
-fn page(cluster: u128, revision: u64, flags: u8, items: &[Item]) -> Vec<u8> {
+fn page(cluster: u128, revision: u64, flags: u8, items: &[WatchItem]) -> Vec<u8> {
     payload(WATCH_STATE, cluster, revision, &[flags], items)
 }
 
@@ -37,7 +37,7 @@ fn a_state_counts_only_from_its_last_page() {
 
     assert_eq!(position.advance(&page(1, 6, STATE_FIRST, &[put("b", 1)])), Ok(None));
     assert_eq!(position.advance(&page(1, 8, STATE_FIRST, &[put("c", 7)])), Ok(None));
-    let state = Message::State { items: vec![put("c", 7), put("d", 2)], after: 3 };
+    let state = WatchMessage::State { items: vec![put("c", 7), put("d", 2)], after: 3 };
     assert_eq!(position.advance(&page(1, 8, STATE_LAST, &[put("d", 2)])), Ok(Some(state)));
     assert_eq!(resumption(&mut position), (0, 1, 8));
 }
@@ -45,14 +45,14 @@ fn a_state_counts_only_from_its_last_page() {
 #[test]
 fn only_another_cluster_can_take_a_watch_back() {
     let mut position = Position::new(b"", 0, 5);
-    assert_eq!(position.advance(&events(9, &[deletion("a", 6)])), Ok(Some(Message::Events(vec![deletion("a", 6)]))));
+    assert_eq!(position.advance(&events(9, &[deletion("a", 6)])), Ok(Some(WatchMessage::Events(vec![deletion("a", 6)]))));
     let whole = STATE_FIRST | STATE_LAST;
     let unordered = events(12, &[put("a", 11), put("b", 10)]);
     for wrong in [events(10, &[put("a", 9)]), events(10, &[put("a", 11)]), unordered, page(1, 8, whole, &[]), payload(1, 2, 10, &[], &[])] {
         assert!(position.advance(&wrong).is_err());
         assert_eq!(resumption(&mut position), (0, 1, 9));
     }
-    assert_eq!(position.advance(&page(2, 4, whole, &[])), Ok(Some(Message::State { items: Vec::new(), after: 0 })));
+    assert_eq!(position.advance(&page(2, 4, whole, &[])), Ok(Some(WatchMessage::State { items: Vec::new(), after: 0 })));
     assert_eq!(resumption(&mut position), (0, 2, 4));
 }
 
