@@ -25,8 +25,8 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
     let mut inspected = inspect_directory(&arguments.dir)?;
     inspected.commit_all()?;
     let written = write(arguments, &inspected, stream.as_mut())?;
-    let (Some(log), Some(bootstrap), Some((identity, _))) = (&inspected.report.log, &inspected.report.founding, &inspected.report.node)
-    else {
+    let report = &inspected.report;
+    let (Some(log), Some(bootstrap), Some((identity, _))) = (&report.log, &report.founding, &report.node) else {
         unreachable!("a state was written, so there is a log");
     };
     let voters: Vec<&Member> =
@@ -37,11 +37,13 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
         OutputFormat::Text => summary(arguments, log, &voters, is_voter, &written),
         OutputFormat::Json => vec![object(arguments, bootstrap.cluster, log, &voters, &written).to_string()],
     };
-    if stream.is_some() {
-        lines.iter().for_each(|line| note(line));
-        return Ok(());
+    if stream.is_none() {
+        return output.lines(&lines);
     }
-    lines.iter().try_for_each(|line| output.line(line))
+    for line in &lines {
+        note(line);
+    }
+    Ok(())
 }
 
 fn write(arguments: &OfflineBackupArguments, inspected: &Inspected, stream: Option<&mut BackupPipe>) -> Result<BackupSummary> {
@@ -68,11 +70,16 @@ fn failed(source: io::Error) -> Error {
 
 /// Passes the level record, if any, and then a record for each key to `add`.
 fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
-    level_record.iter().try_for_each(|record| add(record)).map_err(failed)?;
-    let (mut bytes, mut renamed_keys) = (Vec::new(), 0);
+    if let Some(record) = level_record {
+        add(&record).map_err(failed)?;
+    }
+    let mut bytes = Vec::new();
+    let mut renamed_keys = 0;
     inspected.puts(|written, op| {
         let name = renamed(op.key(), inspected.is_legacy)?;
-        renamed_keys += usize::from(name.len() != op.key().len());
+        if name != op.key() {
+            renamed_keys += 1;
+        }
         bytes.clear();
         encode_record(&mut bytes, written, with_key(op, &name));
         add(&bytes).map_err(failed)
@@ -83,7 +90,8 @@ fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: im
 
 fn summary(arguments: &OfflineBackupArguments, log: &LogReport, voters: &[&str], is_voter: bool, written: &BackupSummary) -> Vec<String> {
     let BackupSummary { records, bytes, sha256 } = written;
-    let (last, file) = (log.last, escape(arguments.file.display().to_string().as_bytes()));
+    let last = log.last;
+    let file = escape(arguments.file.display().to_string().as_bytes());
     let file = if file == "-" { "standard output" } else { &file };
     let wrote = format!("wrote {file}: {records} records, {bytes} bytes, the state at index {} of term {}", last.index, last.term);
     [wrote, format!("sha256 {sha256}")].into_iter().chain(caveats(log, voters, is_voter)).collect()
@@ -106,7 +114,8 @@ fn caveats(log: &LogReport, voters: &[&str], is_voter: bool) -> Vec<String> {
                 .to_owned(),
         );
     }
-    let (count, majority) = (voters.len(), quorum::majority(voters.len()));
+    let count = voters.len();
+    let majority = quorum::majority(count);
     if !is_voter {
         lines.push("this node was not a voter, so acknowledged writes may be missing: prefer a voter's backup".to_owned());
     } else if count == 1 {

@@ -104,8 +104,8 @@ impl VerifiedBackup {
     /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves behind.
     pub(super) fn restore(&self, disk: Arc<dyn Disk>, id: &str, members: &[String], progress: ProgressFn<'_>) -> Result<BootstrapRecord> {
         let bootstrap = self.bootstrap_record(members);
-        let mut restorer =
-            Restorer::begin(disk, id, bootstrap.clone(), goes_on_after(self.last(), self.restore_count))?.with_level(self.level());
+        let goes_on_at = goes_on_after(self.last(), self.restore_count);
+        let mut restorer = Restorer::begin(disk, id, bootstrap.clone(), goes_on_at)?.with_level(self.level());
         self.copy_values(&mut restorer, progress)?;
         restorer.finish()?;
         Ok(bootstrap)
@@ -122,7 +122,8 @@ impl VerifiedBackup {
                 Error::Corrupt { file: name.clone(), offset: location.offset, reason }
             };
             records.skip_to(location.offset)?;
-            let (record, _) = record::view(records.next()?.ok_or_else(changed)?.1);
+            let (_, bytes) = records.next()?.ok_or_else(changed)?;
+            let (record, _) = record::view(bytes);
             let same = |op: &Op<'_>| record.id.index == location.version && hash_key(op.key()) == location.key_hash;
             let op = only_op(&record).filter(|op| same(op) && op.untyped().change() != Some(Change::Removed)).ok_or_else(changed)?;
             restorer.append_op(record.id, with_key(op, &renamed(op.key(), self.contents.is_legacy)?))?;

@@ -78,14 +78,16 @@ pub(super) fn hash_key(key: &[u8]) -> [u8; 16] {
 
 /// Returns the name under which a key is restored. It differs only for keys from commit 5e1ee27 whose prefix is now reserved.
 pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
-    match is_legacy.then(|| rename_legacy(key)).flatten() {
-        Some(name) if name.len() > MAX_KEY => Err(Error::Directory(format!(
+    let name = if is_legacy { rename_legacy(key) } else { None };
+    let Some(name) = name else { return Ok(Cow::Borrowed(key)) };
+    if name.len() > MAX_KEY {
+        return Err(Error::Directory(format!(
             "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; delete or rename it \
              with the binary of commit 5e1ee27",
             key.len()
-        ))),
-        name => Ok(name.map_or(Cow::Borrowed(key), Cow::Owned)),
+        )));
     }
+    Ok(Cow::Owned(name))
 }
 
 /// Returns the operation of a backup's record with another key.
@@ -193,21 +195,21 @@ impl<'a> RecordReader<'a> {
             return Err(if is_truncated { corrupt(name, 0, self.truncation_reason()) } else { self.not_a_backup() });
         };
         let is_intact = crc32fast::hash(&[MAGIC, &front[MAGIC.len()..44]].concat()) == LE::read_u32(&front[44..]);
-        let header = match (Header::decode(&front), front.starts_with(MAGIC), is_intact) {
-            (Ok(header), ..) => header,
-            (Err(reason), true, true) => return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}"))),
-            (Err(_), false, false) => {
+        let has_magic = front.starts_with(MAGIC);
+        let header = match Header::decode(&front) {
+            Ok(header) => header,
+            Err(reason) if has_magic && is_intact => {
+                return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}")));
+            }
+            Err(_) if !has_magic && !is_intact => {
                 self.fill(SNIFFED_BYTES)?;
                 return Err(self.not_a_backup());
             }
-            (Err(reason), ..) => return Err(corrupt(name, 0, reason)),
+            Err(reason) => return Err(corrupt(name, 0, reason)),
         };
         if !(1..=NUMBER_MAX).contains(&header.index) || !(1..=NUMBER_MAX).contains(&header.term) {
-            return Err(corrupt(
-                name,
-                28,
-                format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index),
-            ));
+            let reason = format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index);
+            return Err(corrupt(name, 28, reason));
         }
         Ok((header, front))
     }
@@ -233,7 +235,8 @@ impl<'a> RecordReader<'a> {
 
     /// Returns the next record with its offset, or `None` at the trailer, which is then the current item.
     pub(super) fn next(&mut self) -> Result<Option<(u64, &[u8])>> {
-        let (name, at) = (self.name, self.at);
+        let name = self.name;
+        let at = self.at;
         self.bytes.clear();
         // The two cannot be confused: a trailer is shorter than a record header, and its magic bytes would be a length above the maximum.
         let has_header = self.fill(record::HEADER_BYTES)?;
@@ -244,7 +247,8 @@ impl<'a> RecordReader<'a> {
             return Err(corrupt(name, at, self.truncation_reason()));
         }
         let (length, _) = record::parse_header(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record header: {bad:?}")))?;
-        if !self.fill(length)? {
+        let is_complete = self.fill(length)?;
+        if !is_complete {
             return Err(corrupt(name, at, self.truncation_reason()));
         }
         record::parse(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record: {bad:?}")))?;
@@ -262,11 +266,14 @@ pub(super) fn verify(
     copy: &mut dyn FnMut(&[u8]) -> Result<()>,
     progress: ProgressFn<'_>,
 ) -> Result<BackupContents> {
-    let (name, mut records) = (&input.name, RecordReader::new(input));
+    let name = &input.name;
+    let mut records = RecordReader::new(input);
     let (header, front) = records.header()?;
     let is_legacy = LE::read_u32(&front[MAGIC.len()..]) == LEGACY_VERSION;
-    let (mut trailer, mut sum) = (Trailer::behind(&front), Sha256::new_with_prefix(front));
-    let (mut secret, mut locations) = (Sha256::new_with_prefix(b"apexkv restore").chain_update(front), Vec::new());
+    let mut trailer = Trailer::behind(&front);
+    let mut sum = Sha256::new_with_prefix(front);
+    let mut secret = Sha256::new_with_prefix(b"apexkv restore").chain_update(front);
+    let mut locations = Vec::new();
     copy(&front)?;
     let mut level = LEVEL;
     while let Some((offset, bytes)) = records.next()? {
@@ -274,7 +281,10 @@ pub(super) fn verify(
         sum.update(bytes);
         secret.update(bytes);
         copy(bytes)?;
-        if let Some(found) = (trailer.records == 1).then(|| level_of(bytes)).flatten().filter(|found| *found > LEVEL) {
+        if trailer.records == 1
+            && let Some(found) = level_of(bytes)
+            && found > LEVEL
+        {
             level = check_level(name, found)?;
             continue;
         }
@@ -284,10 +294,16 @@ pub(super) fn verify(
         let op = only_op(&record)
             .filter(|op| known && (op.typed().is_none() || level > LEVEL))
             .ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
-        let (key, is_tombstone) = (op.key(), op.untyped().change() == Some(Change::Removed));
+        let key = op.key();
         let restored = renamed(key, is_legacy)?;
-        let (reserved, renamed) = (split_database(&restored).is_none(), restored.len() != key.len());
-        locations.push(RecordLocation { key_hash: hash_key(key), version: id.index, offset, is_tombstone, reserved, renamed });
+        locations.push(RecordLocation {
+            key_hash: hash_key(key),
+            version: id.index,
+            offset,
+            is_tombstone: op.untyped().change() == Some(Change::Removed),
+            reserved: split_database(&restored).is_none(),
+            renamed: restored != key,
+        });
         progress(offset, input.length.unwrap_or(offset));
     }
     let end = HEADER_BYTES as u64 + trailer.record_bytes;

@@ -51,7 +51,8 @@ enum CertsOwner {
 
 /// Creates the files and prints where to copy them.
 pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
-    let (dir, expires_at) = (&arguments.dir, SystemTime::now() + CERTIFICATE_TIME);
+    let dir = &arguments.dir;
+    let expires_at = SystemTime::now() + CERTIFICATE_TIME;
     if let CertsOwner::Nodes { ids, .. } = &arguments.owner {
         members(&ids[0], ids, usize::MAX)?;
     }
@@ -65,20 +66,23 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
         CertsOwner::User { name } => {
             let folder = dir.join(name);
             let is_renewal = folder.join("user.pem").exists();
-            store(&folder, &certificate, &ca.sign_user(name, expires_at)?, ["user.key", "user.pem"])?;
+            store(&folder, &certificate, &ca.sign_user(name, expires_at)?, "user.key", "user.pem")?;
             output.line(&format!("{}: copy it to the applications of {name}, for --tls-dir", folder.display()))?;
-            return output.line(&match is_renewal {
-                true => "restart these applications; the old certificate stays valid until it expires".to_owned(),
-                false => format!("create the user, if it is new: {} user add {name} --no-secret", root_client(dir, earlier.keys().next())),
-            });
+            let advice = if is_renewal {
+                "restart these applications; the old certificate stays valid until it expires".to_owned()
+            } else {
+                format!("create the user, if it is new: {} user add {name} --no-secret", root_client(dir, earlier.keys().next()))
+            };
+            return output.line(&advice);
         }
     };
     // The first run for nodes creates the root secret, so that file reveals an earlier run even if the nodes' directories were moved away.
     let is_first = earlier.is_empty() && !dir.join(ROOT_SECRET).exists();
     let secret = root_secret(&dir.join(ROOT_SECRET))?;
     for id in ids {
-        let (folder, signed) = (dir.join(folder_name(id)), ca.sign_node(id, also, expires_at)?);
-        store(&folder, &certificate, &signed, ["node.key", "node.pem"])?;
+        let folder = dir.join(folder_name(id));
+        let signed = ca.sign_node(id, also, expires_at)?;
+        store(&folder, &certificate, &signed, "node.key", "node.pem")?;
         write(&folder.join(ROOT_SECRET), &secret)?;
         output.line(&format!("{}: copy it to {id}", folder.display()))?;
         let hosts = hosts_of(&parse(&signed));
@@ -90,7 +94,7 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
         }
     }
     let advice = if is_first { bootstrap_advice(dir, ids) } else { later_advice(dir, ids, &earlier) };
-    advice.iter().try_for_each(|line| output.line(line))
+    output.lines(&advice)
 }
 
 /// The nodes that already have a directory, with the host names in their certificates.
@@ -149,7 +153,8 @@ fn add_command(dir: &Path, member: Option<&String>, ids: &[String]) -> String {
 /// Returns the start of a client command that logs in as root at `member`.
 fn root_client(dir: &Path, member: Option<&String>) -> String {
     let endpoint = member.map_or_else(|| "HOST:PORT".to_owned(), |id| quote(client_address(id)));
-    let (secret, dir) = (quote(dir.join(ROOT_SECRET).display()), quote(dir.display()));
+    let secret = quote(dir.join(ROOT_SECRET).display());
+    let dir = quote(dir.display());
     format!("apexkv-client --endpoints {endpoint} --tls-dir {dir} --user root --secret-file {secret}")
 }
 
@@ -175,7 +180,8 @@ fn root_secret(path: &Path) -> Result<String> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let secret = new_secret().map_err(Error::io("generate a secret"))? + "\n";
-            write(path, &secret).map(|()| secret)
+            write(path, &secret)?;
+            Ok(secret)
         }
         read => read.map_err(Error::io(format!("read {}", path.display()))),
     }
@@ -184,7 +190,8 @@ fn root_secret(path: &Path) -> Result<String> {
 /// Loads or creates the CA in `dir`. Returns it with its certificate, and whether it is new.
 fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)> {
     fs::create_dir_all(dir).map_err(Error::io(format!("create {}", dir.display())))?;
-    let (certificate_path, key_path) = (dir.join("ca.pem"), dir.join("ca.key"));
+    let certificate_path = dir.join("ca.pem");
+    let key_path = dir.join("ca.key");
     let key = match fs::read_to_string(&key_path) {
         Ok(key) => key,
         Err(error) if error.kind() == ErrorKind::NotFound && !certificate_path.exists() => {
@@ -219,12 +226,12 @@ fn check_trusted(ca: &CertificateAuthority, dir: &Path) -> Result<()> {
     )))
 }
 
-/// Writes the directory of a node or user. The last argument holds the file names of the key and the certificate.
-fn store(folder: &Path, ca_certificate: &str, signed: &Signed, [key, certificate]: [&str; 2]) -> Result<()> {
+/// Writes the directory of a node or user.
+fn store(folder: &Path, ca_certificate: &str, signed: &Signed, key_file: &str, certificate_file: &str) -> Result<()> {
     fs::create_dir_all(folder).map_err(Error::io(format!("create {}", folder.display())))?;
     write_ca_certificate(&folder.join("ca.pem"), ca_certificate)?;
-    write(&folder.join(key), &signed.key)?;
-    write(&folder.join(certificate), &signed.certificate)
+    write(&folder.join(key_file), &signed.key)?;
+    write(&folder.join(certificate_file), &signed.certificate)
 }
 
 /// Everybody may read the CA's certificate: it is no secret, and the clients that need it often run as other users.

@@ -16,7 +16,8 @@ fn full_command() -> Command {
 /// Writes a page for the server and one for each tool.
 pub(super) fn pages(folder: &Path) -> Result<(), EarlyExit> {
     let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(full_command(), folder));
-    written.map_err(|error| EarlyExit::Failed(Error::io(format!("write man pages into {}", folder.display()))(error)))
+    written.map_err(Error::io(format!("write man pages into {}", folder.display())))?;
+    Ok(())
 }
 
 /// Prints a completion script.

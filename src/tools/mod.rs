@@ -40,16 +40,17 @@ use std::ffi::OsString;
 /// Runs the tool named by the first argument and returns its exit code, or `None` if the argument is not a tool.
 pub(crate) fn run_if_named() -> Option<i32> {
     let arguments: Vec<OsString> = std::env::args_os().collect();
-    let named = arguments.get(1).is_some_and(|first| CommandLine::command().find_subcommand(first).is_some());
-    named.then(|| {
-        let (matches, warnings) = input::parse(&CommandLine::command(), &arguments).unwrap_or_else(|error| error.exit());
-        let parsed = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-        // `doctor` includes these warnings in its report.
-        if !matches!(parsed.tool, Tool::Doctor(_)) {
-            warnings.iter().for_each(|text| log_output::say("setting_doubtful", &format!("apexkv: warning: {text}")));
+    let first = arguments.get(1)?;
+    CommandLine::command().find_subcommand(first)?;
+    let (matches, warnings) = input::parse(&CommandLine::command(), &arguments).unwrap_or_else(|error| error.exit());
+    let parsed = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    // `doctor` includes these warnings in its report.
+    if !matches!(parsed.tool, Tool::Doctor(_)) {
+        for text in warnings {
+            log_output::say("setting_doubtful", &format!("apexkv: warning: {text}"));
         }
-        run(&parsed.tool, arguments)
-    })
+    }
+    Some(run(&parsed.tool, arguments))
 }
 
 fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {

@@ -51,6 +51,13 @@ impl ToolOutput {
         writeln!(self.0, "{line}").map_err(write_failed)
     }
 
+    pub(super) fn lines(&mut self, lines: &[String]) -> std::result::Result<(), EarlyExit> {
+        for line in lines {
+            self.line(line)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn object(&mut self, object: impl Into<Value>) -> std::result::Result<(), EarlyExit> {
         self.line(&object.into().to_string())
     }

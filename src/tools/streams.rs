@@ -35,9 +35,10 @@ pub(super) struct BackupInput {
 impl BackupInput {
     /// Opens a file, a pipe or standard input.
     pub(super) fn open(path: &Path) -> Result<BackupInput> {
-        let (name, opened) = match is_standard_input(path) {
-            true => ("standard input".to_owned(), io::stdin().as_fd().try_clone_to_owned().map(File::from)),
-            false => (path.display().to_string(), File::open(path)),
+        let (name, opened) = if is_standard_input(path) {
+            ("standard input".to_owned(), io::stdin().as_fd().try_clone_to_owned().map(File::from))
+        } else {
+            (path.display().to_string(), File::open(path))
         };
         if name == "-" {
             note("apexkv: warning: reading the file called -, and not standard input; write /dev/stdin for that");

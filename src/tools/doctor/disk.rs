@@ -40,18 +40,23 @@ const UNSUITABLE: [(FsWord, &str, &str); 6] = [
 /// Checks permissions, file system and free space.
 pub(super) fn directory(config: &Config) -> Vec<DoctorFinding> {
     let path = nearest_existing(&config.data_dir);
-    let kind = statfs(path).ok().and_then(|system| UNSUITABLE.iter().find(|(number, ..)| *number == system.f_type));
-    let unfit = |(_, name, reason): &(FsWord, &str, &str)| {
-        DoctorFinding::bad(format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display()))
-    };
+    let unsuitable = statfs(path).ok().and_then(|system| UNSUITABLE.iter().find(|(number, ..)| *number == system.f_type));
     let space = disk_space(path, config).unwrap_or_else(|error| DoctorFinding::warning(format!("disk space: {error}")));
-    [permissions(path, config)].into_iter().chain(kind.map(unfit)).chain(overwrites(path, config)).chain([space]).collect()
+    let mut findings = vec![permissions(path, config)];
+    if let Some((_, name, reason)) = unsuitable {
+        let text = format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display());
+        findings.push(DoctorFinding::bad(text));
+    }
+    findings.extend(overwrites(path, config));
+    findings.push(space);
+    findings
 }
 
 /// Checks that the node can overwrite its files on a full disk. Returns `None` on file systems where that always works.
 fn overwrites(path: &Path, config: &Config) -> Option<DoctorFinding> {
     // Probing with an unnamed file shows what startup can do, and changes nothing.
-    let (probe, wanted) = (unnamed_file(path).ok()?, config.data_dir.display());
+    let probe = unnamed_file(path).ok()?;
+    let wanted = config.data_dir.display();
     if let Err(warning) = copy_on_write::turn_off(&probe, &config.data_dir) {
         return Some(DoctorFinding::warning(format!("file system: {warning}")));
     }
@@ -75,7 +80,7 @@ fn overwrites(path: &Path, config: &Config) -> Option<DoctorFinding> {
 }
 
 fn permissions(path: &Path, config: &Config) -> DoctorFinding {
-    let (wanted, user) = (config.data_dir.display(), geteuid());
+    let wanted = config.data_dir.display();
     if path != config.data_dir {
         let found = path.display();
         return match access(path, Access::WRITE_OK | Access::EXEC_OK) {
@@ -88,7 +93,11 @@ fn permissions(path: &Path, config: &Config) -> DoctorFinding {
         };
     }
     // Root often runs this for a service that runs as another user.
-    if let Some(owner) = path.metadata().ok().map(|data| data.uid()).filter(|owner| user.is_root() && *owner != 0) {
+    if geteuid().is_root()
+        && let Ok(metadata) = path.metadata()
+        && metadata.uid() != 0
+    {
+        let owner = metadata.uid();
         let remedy = format!("run this command as that user to test its permissions: sudo -u '#{owner}' apexkv doctor …");
         return DoctorFinding::warning(format!(
             "data directory: {wanted} belongs to user {owner}, and only that user can run this node; {remedy}"
@@ -104,8 +113,12 @@ fn permissions(path: &Path, config: &Config) -> DoctorFinding {
 fn disk_space(path: &Path, config: &Config) -> Result<DoctorFinding> {
     let disk = RealDisk::open_read_only(path)?;
     let stored = if path == config.data_dir { directory::owner(&disk)? } else { None };
-    let suitable = stored.map_or_else(|| directory::segment_bytes(&disk), |(_, segment_bytes)| Ok(segment_bytes))?;
-    let (free, segment) = (disk.free_bytes().unwrap_or(u64::MAX), config.sizes(suitable).segment_bytes);
+    let suitable = match stored {
+        Some((_, segment_bytes)) => segment_bytes,
+        None => directory::segment_bytes(&disk)?,
+    };
+    let free = disk.free_bytes().unwrap_or(u64::MAX);
+    let segment = config.sizes(suitable).segment_bytes;
     let text = format!("disk space: {} free", HumanBytes(free));
     if free >= SEGMENTS_MIN * segment {
         return Ok(DoctorFinding::good(text));
@@ -129,19 +142,19 @@ pub(super) fn syncs(config: &Config) -> Vec<DoctorFinding> {
 fn rate_syncs(mut times: Vec<Duration>) -> DoctorFinding {
     times.sort_unstable();
     let quantile = |part: usize| times.get(times.len() * part / 100).copied().unwrap_or_default();
-    let (median, slow) = (quantile(50), quantile(99));
+    let median = quantile(50);
+    let slow = quantile(99);
     let milliseconds = |time: Duration| format!("{:.2} ms", time.as_secs_f64() * 1e3);
     let rate = (1.0 / median.as_secs_f64().max(1e-9)).round();
     let text = format!("disk: about {rate} syncs per second; median {}, p99 {}", milliseconds(median), milliseconds(slow));
-    match () {
-        () if slow > SYNC_BAD => {
-            DoctorFinding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
-        }
-        () if slow > SYNC_GOOD => DoctorFinding::warning(format!("{text}: clients will notice; a dedicated SSD is better")),
-        () if median < SYNC_REAL => DoctorFinding::warning(format!(
-            "{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"
-        )),
-        () => DoctorFinding::good(text),
+    if slow > SYNC_BAD {
+        DoctorFinding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
+    } else if slow > SYNC_GOOD {
+        DoctorFinding::warning(format!("{text}: clients will notice; a dedicated SSD is better"))
+    } else if median < SYNC_REAL {
+        DoctorFinding::warning(format!("{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"))
+    } else {
+        DoctorFinding::good(text)
     }
 }
 

@@ -26,7 +26,8 @@ pub(super) fn limits(config: &Config) -> Vec<DoctorFinding> {
 
 /// Checks the memory for the key index, and whether swap is enabled.
 pub(super) fn memory(config: &Config) -> Vec<DoctorFinding> {
-    let (memory, index) = (system::memory(), config.flags.max_index_bytes.unwrap_or_else(system::index_bytes));
+    let memory = system::memory();
+    let index = config.flags.max_index_bytes.unwrap_or_else(system::index_bytes);
     let mut findings = vec![if index > memory {
         DoctorFinding::bad(format!(
             "memory: --max-index-bytes {} is more than the {} that the node may use: lower it",

@@ -32,7 +32,12 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints one line per finding, then a summary. `arguments` are the server's arguments.
 pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
-    let read = move || Settings::read(arguments).and_then(|settings| Ok((settings.own()?, preflight::warnings(&settings), settings)));
+    let read = move || -> Result<_> {
+        let settings = Settings::read(arguments)?;
+        let config = settings.own()?;
+        let warnings = preflight::warnings(&settings);
+        Ok((config, warnings, settings))
+    };
     let findings = match RunningCheck::start("the settings", read)?.wait(Instant::now() + TIMEOUT) {
         Ok(Ok((config, warnings, settings))) => {
             let etcd = settings.etcd(&config);
@@ -42,7 +47,9 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
         Ok(Err(error)) => vec![DoctorFinding::bad(format!("settings: {error}"))],
         Err(late) => vec![late],
     };
-    findings.iter().try_for_each(|finding| output.line(&finding.to_string()))?;
+    for finding in &findings {
+        output.line(&finding.to_string())?;
+    }
     let worst = findings.iter().map(|finding| finding.severity).max();
     output.line(match worst {
         Some(Severity::Bad) => "This node is not ready to run: fix the problems marked [-], then run this command again.",
@@ -59,7 +66,8 @@ fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<
         RunningCheck::start(what, move || run(&config))
     };
     let check_ports = |what: &str, run: fn(&Config, Option<&EtcdAddresses>) -> Vec<DoctorFinding>| {
-        let (config, etcd) = (Arc::clone(config), etcd.cloned());
+        let config = Arc::clone(config);
+        let etcd = etcd.cloned();
         RunningCheck::start(what, move || run(&config, etcd.as_ref()))
     };
     let mut checks = vec![
@@ -74,11 +82,19 @@ fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<
         check("the memory", machine::memory)?,
     ];
     for peer in config.members.iter().filter(|member| **member != config.id) {
-        let (config, id) = (Arc::clone(config), peer.clone());
+        let config = Arc::clone(config);
+        let id = peer.clone();
         checks.push(RunningCheck::start(peer, move || peers::peer(&config, &id))?);
     }
     let deadline = Instant::now() + TIMEOUT;
-    Ok(checks.into_iter().flat_map(|check| check.wait(deadline).unwrap_or_else(|late| vec![late])).collect())
+    let mut findings = Vec::new();
+    for check in checks {
+        match check.wait(deadline) {
+            Ok(found) => findings.extend(found),
+            Err(late) => findings.push(late),
+        }
+    }
+    Ok(findings)
 }
 
 /// A check running in its own thread. If it hangs, the process exits without waiting for it.
@@ -90,8 +106,10 @@ struct RunningCheck<T> {
 impl<T: Send + 'static> RunningCheck<T> {
     fn start(what: &str, run: impl FnOnce() -> T + Send + 'static) -> Result<RunningCheck<T>> {
         let (sender, result) = channel();
-        // Ignore send errors: the check may have timed out.
-        spawn("check", move || drop(sender.send(run())))?;
+        spawn("check", move || {
+            // Ignore errors: the check may have timed out.
+            let _ = sender.send(run());
+        })?;
         Ok(RunningCheck { what: what.to_owned(), result })
     }
 

@@ -27,7 +27,9 @@ pub(super) fn name(config: &Config) -> Vec<DoctorFinding> {
     };
     let members: Vec<IpAddr> = config.members.iter().filter_map(|member| addresses(member).ok()).flatten().collect();
     // Do not complain if the operator chose the listen address explicitly.
-    if let Some(reason) = own_id::unreachable(id, &own, &members).filter(|_| config.listen_peer == *id) {
+    if config.listen_peer == *id
+        && let Some(reason) = own_id::unreachable(id, &own, &members)
+    {
         return vec![DoctorFinding::bad(format!("name: {reason}"))];
     }
     let own: Vec<String> = own.iter().map(IpAddr::to_string).collect();
@@ -44,7 +46,9 @@ pub(super) fn ports(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<Doctor
     let process = running_process(config);
     let ports = listen_addresses(config, etcd);
     let mut findings: Vec<DoctorFinding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
-    findings.extend(preflight::distinct_sockets(config, etcd).err().map(|error| DoctorFinding::bad(format!("ports: {error}"))));
+    if let Err(error) = preflight::distinct_sockets(config, etcd) {
+        findings.push(DoctorFinding::bad(format!("ports: {error}")));
+    }
     if !findings.is_empty() {
         return findings;
     }
@@ -85,7 +89,8 @@ pub(super) fn certificates(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec
 pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
     let Some(status) = running_status(config) else { return Vec::new() };
     let text = |key: &str| status["forward"][key].as_str().unwrap_or_default();
-    let (leader, cause) = (text("leader"), text("cause"));
+    let leader = text("leader");
+    let cause = text("cause");
     vec![match text("state") {
         "up" => DoctorFinding::good(format!("forwarding: the link to the leader {leader} is open")),
         "unsupported" => DoctorFinding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
@@ -102,7 +107,9 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
     let Ok(addresses) = name.to_socket_addrs() else {
         return vec![DoctorFinding::bad(format!("ports: {name} does not resolve: name an address of this machine with {flag}"))];
     };
-    let (mut findings, mut foreign, mut local) = (Vec::new(), Vec::new(), false);
+    let mut findings = Vec::new();
+    let mut foreign = Vec::new();
+    let mut local = false;
     for address in all_families(addresses.collect()) {
         match try_address(address) {
             Ok(()) => local = true,
@@ -123,14 +130,12 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
     let misleads = foreign.iter().any(|address| !address.is_loopback());
     let foreign: Vec<String> = foreign.iter().map(IpAddr::to_string).collect();
     let foreign = foreign.join(" and ");
-    match local {
-        false => findings
-            .push(DoctorFinding::bad(format!("ports: {name} resolves to {foreign}, not this machine: name a local address with {flag}"))),
-        true if misleads => {
-            let remedy = "correct DNS or /etc/hosts, or others may try it first";
-            findings.push(DoctorFinding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
-        }
-        true => {}
+    if !local {
+        let remedy = format!("name a local address with {flag}");
+        findings.push(DoctorFinding::bad(format!("ports: {name} resolves to {foreign}, not this machine: {remedy}")));
+    } else if misleads {
+        let remedy = "correct DNS or /etc/hosts, or others may try it first";
+        findings.push(DoctorFinding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
     }
     findings
 }
@@ -144,7 +149,10 @@ pub(super) fn running_process(config: &Config) -> Option<u64> {
 fn running_status(config: &Config) -> Option<serde_json::Value> {
     let (_, status) = get(config, &config.id, &config.listen_admin, "/status")?;
     let status: serde_json::Value = serde_json::from_str(&status).ok()?;
-    let process = status["pid"].as_u64().filter(|_| status["id"] == *config.id)?;
+    if status["id"] != *config.id {
+        return None;
+    }
+    let process = status["pid"].as_u64()?;
     // A node writes its process id into its directory's lock file.
     match std::fs::read_to_string(config.data_dir.join("lock")) {
         Ok(owner) => (owner.trim() == process.to_string()).then_some(status),

@@ -23,13 +23,15 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
 
 /// Checks the node `id`. Skipped if this node's own TLS files are unusable, which `node::certificates` reports.
 pub(super) fn peer(config: &Config, id: &str) -> Vec<DoctorFinding> {
-    if !tls(config).is_ok_and(|tls| tls.is_none_or(|tls| tls.valid_until().is_ok())) {
+    let is_tls_usable = tls(config).is_ok_and(|tls| tls.is_none_or(|tls| tls.valid_until().is_ok()));
+    if !is_tls_usable {
         return Vec::new();
     }
     let address = config.dial.get(id).map_or(id, String::as_str);
     let stream = match dial(config, id, address) {
         Ok(stream) => stream,
         Err(reason) => {
+            // `Stream::dial` has only a text for its error, and a second lookup could outlast the timeout of the checks.
             let remedy = if reason.contains("does not resolve") {
                 "add the name to DNS or /etc/hosts, or correct --peers"
             } else {
@@ -75,17 +77,18 @@ fn clock(config: &Config, id: &str) -> Option<DoctorFinding> {
     let port = port.parse::<u16>().ok()?.checked_add(ADMIN_PORT_OFFSET)?;
     let (head, _) = get(config, id, &format!("{host}:{port}"), "/livez")?;
     let date = head.lines().find_map(|line| line.strip_prefix("Date: "))?;
-    let (theirs, ours) = (httpdate::parse_http_date(date).ok()?, SystemTime::now());
+    let theirs = httpdate::parse_http_date(date).ok()?;
+    let ours = SystemTime::now();
     // The `Date` header has a resolution of one second.
     let (skew, direction) = match ours.duration_since(theirs) {
         Ok(behind) => (behind.saturating_sub(Duration::from_secs(1)), "behind"),
         Err(ahead) => (ahead.duration(), "ahead of"),
     };
-    let text = || {
-        let remedy = "run a time service such as chrony on both, or logs are hard to compare";
-        format!("the clock of {id} is {} s {direction} this one: {remedy}", skew.as_secs())
-    };
-    (skew > CLOCK_SKEW_MAX).then(|| DoctorFinding::warning(text()))
+    if skew <= CLOCK_SKEW_MAX {
+        return None;
+    }
+    let remedy = "run a time service such as chrony on both, or logs are hard to compare";
+    Some(DoctorFinding::warning(format!("the clock of {id} is {} s {direction} this one: {remedy}", skew.as_secs())))
 }
 
 fn tls(config: &Config) -> crate::error::Result<Option<Arc<Tls>>> {
@@ -94,7 +97,8 @@ fn tls(config: &Config) -> crate::error::Result<Option<Arc<Tls>>> {
 
 /// Connects to a port of the node `id`, with TLS if it is configured.
 fn dial(config: &Config, id: &str, address: &str) -> Result<Arc<Stream>, String> {
-    Stream::dial(address, id, tls(config).map_err(|error| error.to_string())?.as_ref(), &Timing::default(), |_| Ok(()))
+    let tls = tls(config).map_err(|error| error.to_string())?;
+    Stream::dial(address, id, tls.as_ref(), &Timing::default(), |_| Ok(()))
 }
 
 /// Sends a GET request to the admin port of the node `id`. Returns the head and the body of the response.
@@ -102,7 +106,10 @@ pub(super) fn get(config: &Config, id: &str, address: &str, path: &str) -> Optio
     let stream = dial(config, id, address).ok()?;
     let mut limited = WithDeadline::new(&*stream, RESPONSE_TIMEOUT);
     // Never send the root secret to another node.
-    let secret = config.root_secret_file.as_deref().filter(|_| id == config.id).and_then(|file| read_secret(file).ok());
+    let secret = match &config.root_secret_file {
+        Some(file) if id == config.id => read_secret(file).ok(),
+        _ => None,
+    };
     let login = secret.map(|secret| format!("Authorization: Basic {}\r\n", base64(&[b"root:", &*secret].concat())));
     write!(limited, "GET {path} HTTP/1.1\r\nHost: localhost\r\n{}\r\n", login.unwrap_or_default()).ok()?;
     let mut response = String::new();
