@@ -19,7 +19,9 @@ pub fn main() -> i32 {
     let text = format!("apexkv: {error}");
     // Only configuration errors may span several lines. In any other error, a line break comes from a file or a client.
     let lines: Vec<&str> = if let Error::Config(_) = error { text.lines().collect() } else { vec![&text] };
-    lines.into_iter().for_each(log_output::say_now);
+    for line in lines {
+        log_output::say_now(line);
+    }
     error.exit_code()
 }
 
@@ -29,14 +31,22 @@ fn run() -> Result<()> {
     log_output::install(flags.log_level, flags.log_format)?;
     log_output::install_panic_hook();
     slow::set_limit(flags.slow);
-    misspelt_variables().iter().for_each(|text| log::warn!(target: "setting_unknown", "{text}"));
-    let warn = |text: &String| log::warn!(target: "setting_doubtful", "{text}");
-    preflight::warnings(&settings).iter().for_each(warn);
+    for text in misspelt_variables() {
+        log::warn!(target: "setting_unknown", "{text}");
+    }
+    warn_of_doubts(&preflight::warnings(&settings));
     if flags.check_config {
         let list = settings.list()?;
         std::io::stdout().write_all(list.as_bytes()).map_err(Error::io("write to standard output"))?;
-        preflight::check(&settings).map_err(|error| settings.locate(error))?.iter().for_each(warn);
+        let warnings = preflight::check(&settings).map_err(|error| settings.locate(error))?;
+        warn_of_doubts(&warnings);
         return Ok(());
     }
     server::run(&settings).map_err(|error| settings.locate(error))
+}
+
+fn warn_of_doubts(warnings: &[String]) {
+    for text in warnings {
+        log::warn!(target: "setting_doubtful", "{text}");
+    }
 }

@@ -1,13 +1,12 @@
 //! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public. These flags are read
 //! through `Settings` instead.
 
-use crate::config::{Config, Flags, is_loopback, parse_size, split_address};
+use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_size, split_address};
 use crate::error::{Error, Result};
 use crate::runtime::system;
 use crate::storage::index::history::HISTORY_BYTES;
 use apexkv_client::input;
 use clap::{Args, Command, CommandFactory, ValueEnum};
-use std::net::IpAddr;
 
 /// A smaller value is more likely a size that lacks its unit.
 const HISTORY_BYTES_MIN: u64 = 1 << 10;
@@ -78,7 +77,8 @@ impl AddedFlags {
     /// Returns `None` if the node has no etcd port. The flags must have been checked.
     pub(super) fn etcd(&self, config: &Config) -> Option<EtcdAddresses> {
         let listen = self.listen_etcd.clone()?;
-        let ((own_host, port), (client_host, _)) = (listen.rsplit_once(':')?, config.advertise_client.rsplit_once(':')?);
+        let (own_host, port) = listen.rsplit_once(':')?;
+        let (client_host, _) = config.advertise_client.rsplit_once(':')?;
         let derived = || format!("{}:{port}", if is_loopback(own_host) { own_host } else { client_host });
         Some(EtcdAddresses { advertise: self.advertise_etcd.clone().unwrap_or_else(derived), listen })
     }
@@ -89,13 +89,18 @@ impl AddedFlags {
         if self.advertise_admin.is_some() {
             return self.advertise_admin.clone();
         }
-        let host_of = |address: &str| Some(address.rsplit_once(':')?.0.to_owned());
         let (host, port) = config.listen_admin.rsplit_once(':')?;
-        let is_wildcard = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
-        if is_wildcard {
-            return Some(format!("{}:{port}", host_of(&config.advertise_client)?));
+        if is_wildcard(host) {
+            let (client_host, _) = config.advertise_client.rsplit_once(':')?;
+            return Some(format!("{client_host}:{port}"));
         }
-        (!is_loopback(host) || is_loopback(&host_of(&config.id)?)).then(|| config.listen_admin.clone())
+        if is_loopback(host) {
+            let (own_host, _) = config.id.rsplit_once(':')?;
+            if !is_loopback(own_host) {
+                return None;
+            }
+        }
+        Some(config.listen_admin.clone())
     }
 
     pub(super) fn history_bytes(&self) -> u64 {
@@ -114,7 +119,9 @@ impl AddedFlags {
             ("--advertise-admin", &self.advertise_admin),
         ];
         for (flag, address) in addresses {
-            address.iter().try_for_each(|address| split_address(flag, address).map(drop))?;
+            if let Some(address) = address {
+                split_address(flag, address)?;
+            }
         }
         if self.advertise_etcd.is_some() && self.listen_etcd.is_none() {
             return Err(Error::Config(

@@ -10,7 +10,8 @@ pub(super) fn owner(directory: &Path) -> Result<Option<String>> {
     if !directory.exists() {
         return Ok(None);
     }
-    Ok(directory::owner(&RealDisk::open_read_only(directory)?)?.map(|(id, _)| id))
+    let disk = RealDisk::open_read_only(directory)?;
+    Ok(directory::owner(&disk)?.map(|(id, _)| id))
 }
 
 /// Returns whether the node `id` has been started on this data directory.

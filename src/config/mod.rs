@@ -205,7 +205,11 @@ pub struct Flags {
 impl Flags {
     /// Returns the path of the root secret file, if the node has one.
     fn root_secret(&self) -> Option<PathBuf> {
-        self.root_secret_file.clone().or_else(|| Some(self.tls_dir.as_ref()?.join(ROOT_SECRET)).filter(|usual| usual.exists()))
+        if self.root_secret_file.is_some() {
+            return self.root_secret_file.clone();
+        }
+        let usual = self.tls_dir.as_ref()?.join(ROOT_SECRET);
+        usual.exists().then_some(usual)
     }
 
     /// Removes the empty entries left by a trailing comma. A peer list without any address is kept so that validation rejects it. Otherwise
@@ -299,26 +303,32 @@ impl Config {
         let (host, port) = split_address(if flags.peers.contains(&id) { "--peers" } else { "--id" }, &id)?;
         let data_dir = flags.data_dir.clone().unwrap_or_else(|| default_data_dir(&id));
         // A data directory opens only under its own id, and some directories from before 0.1.0 have a wildcard address as their id.
-        if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) && !data_dir::owns(&id, &data_dir)
-        {
+        if is_wildcard(host) && !data_dir::owns(&id, &data_dir) {
             return Err(Error::Config(format!("--id {id}: other nodes cannot dial {host}; write --id NAME:{port} --listen {host}")));
         }
         let client = offset_port(&id, port, CLIENT_PORT_OFFSET)?;
         let admin = offset_port(&id, port, ADMIN_PORT_OFFSET)?;
-        let listen_host = flags.listen.as_deref().map_or(Ok(host.to_owned()), listen_host)?;
+        let listen_host = match &flags.listen {
+            Some(address) => listen_host(address)?,
+            None => host.to_owned(),
+        };
         let listen_peer = address("--listen-peer", flags.listen_peer.as_deref(), &listen_host, port)?;
         let listen_client = address("--listen-client", flags.listen_client.as_deref(), &listen_host, client)?;
         let listen_admin = address("--listen-admin", flags.listen_admin.as_deref(), &listen_host, admin)?;
-        let more = [("--listen-redis", &flags.listen_redis), ("--listen-sentinel", &flags.listen_sentinel)];
-        let more = more.into_iter().filter_map(|(flag, address)| Some((flag, address.as_deref()?)));
-        more.clone().try_for_each(|(flag, address)| split_address(flag, address).map(drop))?;
-        let own = [("--listen-peer", &*listen_peer), ("--listen-client", &listen_client), ("--listen-admin", &listen_admin)];
-        distinct_ports(&own.into_iter().chain(more).collect::<Vec<_>>())?;
+        let mut listeners = vec![("--listen-peer", &*listen_peer), ("--listen-client", &listen_client), ("--listen-admin", &listen_admin)];
+        for (flag, address) in [("--listen-redis", &flags.listen_redis), ("--listen-sentinel", &flags.listen_sentinel)] {
+            if let Some(address) = address {
+                split_address(flag, address)?;
+                listeners.push((flag, address));
+            }
+        }
+        distinct_ports(&listeners)?;
         let advertise_client = address("--advertise-client", flags.advertise_client.as_deref(), host, client)?;
         let advertise_peer = flags.advertise_peer.clone().unwrap_or_else(|| id.clone());
         split_address("--advertise-peer", &advertise_peer)?;
         let is_local_only = is_loopback(host) && is_loopback(split_address("--listen-peer", &listen_peer)?.0);
-        let is_safe = is_local_only || flags.tls_dir.is_some() && flags.tls_mode != Some(Mode::Allow);
+        let requires_tls = flags.tls_dir.is_some() && flags.tls_mode != Some(Mode::Allow);
+        let is_safe = is_local_only || requires_tls;
         let replace_after = flags.replace_after.unwrap_or(if is_safe { REPLACE_AFTER } else { Duration::ZERO });
         check_durations(&flags)?;
         check_sizes(&flags)?;
@@ -377,8 +387,11 @@ pub(crate) const NO_ID: &str = "this node needs an id: --id HOST:PORT, for insta
 /// than `max_members` nodes.
 pub fn members(id: &str, peers: &[String], max_members: usize) -> Result<Vec<String>> {
     let mut members = BTreeSet::new();
-    if let Some(twice) = peers.iter().find(|peer| !members.insert(peer.as_str())) {
-        return Err(Error::Config(format!("--peers names {twice} twice; name each node once")));
+    for peer in peers {
+        let is_new = members.insert(peer.as_str());
+        if !is_new {
+            return Err(Error::Config(format!("--peers names {peer} twice; name each node once")));
+        }
     }
     members.insert(id);
     let mut ports_by_host: BTreeMap<&str, Vec<u16>> = BTreeMap::new();
@@ -412,7 +425,8 @@ fn dial_overrides(flags: &Flags) -> Result<BTreeMap<String, String>> {
             return Err(Error::Config(format!("--dial {entry}: expected ID=HOST:PORT, for instance node2:8001=proxy:9001")));
         };
         let clean = |text| input::address(text).map_err(|reason| Error::Config(format!("--dial {entry}: {reason}")));
-        let (id, address) = (clean(id)?, clean(address)?);
+        let id = clean(id)?;
+        let address = clean(address)?;
         split_address("--dial", &address)?;
         overrides.insert(id, address);
     }
@@ -464,6 +478,11 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
+/// Returns whether `host` stands for all addresses of this machine.
+fn is_wildcard(host: &str) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+}
+
 /// Returns the host of `--listen`, in brackets if it is an IPv6 address.
 fn listen_host(address: &str) -> Result<String> {
     if address.parse::<Ipv6Addr>().is_ok() {
@@ -488,10 +507,9 @@ pub fn folder_name(id: &str) -> String {
 
 /// Returns the flag's value if it is given, otherwise `host:port`.
 fn address(flag: &str, given: Option<&str>, host: &str, port: u16) -> Result<String> {
-    match given {
-        Some(address) => split_address(flag, address).map(|_| address.to_string()),
-        None => Ok(format!("{host}:{port}")),
-    }
+    let Some(address) = given else { return Ok(format!("{host}:{port}")) };
+    split_address(flag, address)?;
+    Ok(address.to_owned())
 }
 
 fn distinct_ports(addresses: &[(&str, &str)]) -> Result<()> {
@@ -546,8 +564,10 @@ fn parse_optional_duration(text: &str) -> std::result::Result<Duration, String> 
 
 fn parse_size(text: &str) -> std::result::Result<u64, String> {
     // `parse_size` panics on some numbers with 20 or more digits.
-    let short = Some(text).filter(|text| text.len() < 20).ok_or_else(|| format!("'{text}' is too long for a size"))?;
-    parse_size::Config::new().with_binary().parse_size(short).map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
+    if text.len() >= 20 {
+        return Err(format!("'{text}' is too long for a size"));
+    }
+    parse_size::Config::new().with_binary().parse_size(text).map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ pub fn find(flags: &Flags) -> Result<std::result::Result<String, String>> {
     {
         return Ok(Ok(id));
     }
-    let (mut own, mut unknown) = (Vec::new(), Vec::new());
+    let mut own = Vec::new();
+    let mut unknown = Vec::new();
     for peer in &flags.peers {
         match peer.to_socket_addrs().map(|mut addresses| addresses.any(is_local)) {
             Ok(true) => own.push(peer.as_str()),
@@ -51,7 +52,8 @@ fn is_local(mut address: SocketAddr) -> bool {
 /// Returns a warning if the node `id` listens only on loopback while other members are on other machines. This is common on Debian, which
 /// maps a machine's own name to 127.0.1.1. `own` holds this node's addresses, and `members` those of all members.
 pub fn unreachable(id: &str, own: &[IpAddr], members: &[IpAddr]) -> Option<String> {
-    let (first, host) = (own.first()?, id.rsplit_once(':')?.0);
+    let first = own.first()?;
+    let (host, _) = id.rsplit_once(':')?;
     let is_unreachable = own.iter().all(IpAddr::is_loopback) && members.iter().any(|member| !member.is_loopback());
     is_unreachable
         .then(|| format!("{host} resolves to {first} here, where no other node can connect: use --listen 0.0.0.0, or correct /etc/hosts"))

@@ -39,11 +39,15 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
     protection::check_ports(&config, etcd.as_ref())?;
     let mut warnings = Vec::from_iter(data_directory(&config.data_dir)?);
     let has_run = super::data_dir::owner(&config.data_dir)?.is_some();
-    other_owner(&config).map_or(Ok(()), |reason| Err(Error::Directory(reason)))?;
+    if let Some(reason) = other_owner(&config) {
+        return Err(Error::Directory(reason));
+    }
     if let Some(directory) = &config.flags.tls_dir {
         let tls = Tls::open(directory, &config.id, config.tls_mode, &Arc::default())?;
         warnings.extend(tls.warnings());
-        warnings.extend(tls.valid_until().err().map(|reason| format!("other nodes would refuse the certificate: {reason}")));
+        if let Err(reason) = tls.valid_until() {
+            warnings.push(format!("other nodes would refuse the certificate: {reason}"));
+        }
     }
     root_secret(&config)?;
     distinct_sockets(&config, etcd.as_ref())?;
@@ -66,7 +70,8 @@ pub(crate) fn root_secret(config: &Config) -> Result<Option<Vec<u8>>> {
 /// Returns the error message if the data directory belongs to another node.
 pub(crate) fn other_owner(config: &Config) -> Option<String> {
     let owner = super::data_dir::owner(&config.data_dir).ok()?.filter(|owner| *owner != config.id)?;
-    let (path, id) = (config.data_dir.display(), &config.id);
+    let path = config.data_dir.display();
+    let id = &config.id;
     Some(format!("data directory {path} belongs to {owner}, not to {id}: start with --id {owner}, or give another --data-dir"))
 }
 
@@ -83,7 +88,8 @@ fn data_directory(path: &Path) -> Result<Option<String>> {
     }
     // Root often checks the settings of a service that runs as another user.
     if rustix::process::geteuid().is_root() && metadata.uid() != 0 {
-        let (path, owner) = (path.display(), metadata.uid());
+        let path = path.display();
+        let owner = metadata.uid();
         return Ok(Some(format!("only user {owner} can run a node on {path}: test its permissions with sudo -u '#{owner}' apexkv …")));
     }
     open_directory(path).map(|(_, warning)| warning)
@@ -114,7 +120,8 @@ pub(crate) fn distinct_sockets(config: &Config, etcd: Option<&EtcdAddresses>) ->
 /// Checks that the node could listen on `name` if the port were free. If the node `has_run`, a missing address is only a warning, because
 /// startup would wait for it.
 fn local_address(flag: &str, name: &str, has_run: bool) -> Result<Option<String>> {
-    let (sockets, mut is_local) = (sockets(name), false);
+    let sockets = sockets(name);
+    let mut is_local = false;
     for socket in &sockets {
         match try_address(*socket) {
             Err(error) if is_foreign(&error) => {}
@@ -124,10 +131,13 @@ fn local_address(flag: &str, name: &str, has_run: bool) -> Result<Option<String>
             _ => is_local = true,
         }
     }
-    match () {
-        () if is_local => Ok(None),
-        () if sockets.is_empty() => Ok(Some(format!("{flag} {name} does not resolve; startup would wait for it"))),
-        () if has_run => Ok(Some(format!("{flag} {name} is not an address of this machine; startup would wait for it"))),
-        () => Err(Error::Config(format!("{flag} {name} is not an address of this machine; name a local one"))),
+    if is_local {
+        Ok(None)
+    } else if sockets.is_empty() {
+        Ok(Some(format!("{flag} {name} does not resolve; startup would wait for it")))
+    } else if has_run {
+        Ok(Some(format!("{flag} {name} is not an address of this machine; startup would wait for it")))
+    } else {
+        Err(Error::Config(format!("{flag} {name} is not an address of this machine; name a local one")))
     }
 }

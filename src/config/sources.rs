@@ -45,6 +45,27 @@ struct FileSetting {
     values: Vec<String>,
 }
 
+/// Where the value of a setting comes from.
+#[derive(Clone, Copy)]
+enum SettingSource {
+    Flag,
+    Environment,
+    /// This line of the config file.
+    File(usize),
+    Default,
+}
+
+impl SettingSource {
+    fn name(self) -> &'static str {
+        match self {
+            SettingSource::Flag => "flag",
+            SettingSource::Environment => "environment",
+            SettingSource::File(_) => "file",
+            SettingSource::Default => "default",
+        }
+    }
+}
+
 impl Settings {
     /// Reads all sources. Exits the process on invalid arguments or environment variables, and on `--help` and `--version`.
     pub fn read(arguments: Vec<OsString>) -> Result<Settings> {
@@ -63,9 +84,10 @@ impl Settings {
             Error::Config(format!("--config {}: {error}; {remedy}", path.display()))
         })?;
         let file = ConfigFile::parse(path, &text)?;
-        let command = file.settings.iter().fold(command.clone(), |command, (name, setting)| {
-            command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()))
-        });
+        let mut command = command.clone();
+        for (name, setting) in &file.settings {
+            command = command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()));
+        }
         let (matches, warnings) = parse(&command);
         Ok(Settings { matches, arguments, file: Some(file), warnings })
     }
@@ -74,15 +96,18 @@ impl Settings {
     pub(crate) fn warnings(&self) -> Vec<String> {
         let peers: Vec<&String> = self.matches.get_many("peers").into_iter().flatten().collect();
         let named = peers.iter().filter(|peer| !peer.is_empty()).count();
-        let comma =
-            (1..peers.len()).contains(&named).then(|| "--peers has a comma without an address after it: is a node missing?".to_owned());
-        self.warnings.iter().cloned().chain(comma).collect()
+        let mut warnings = self.warnings.clone();
+        if (1..peers.len()).contains(&named) {
+            warnings.push("--peers has a comma without an address after it: is a node missing?".to_owned());
+        }
+        warnings
     }
 
     /// Reloads and validates the config file. The command line and the environment of a process cannot change.
     pub fn read_again(&self) -> Result<Settings> {
         let newer = Settings::read(self.arguments.clone())?;
-        newer.check().map(|()| newer)
+        newer.check()?;
+        Ok(newer)
     }
 
     /// Returns the flags, not yet validated against each other.
@@ -134,27 +159,37 @@ impl Settings {
     /// Validates everything that does not depend on the node's id.
     pub fn check(&self) -> Result<()> {
         let flags = self.flags();
-        match flags.id.as_ref().or(flags.peers.first()) {
-            Some(any) => self.of(any).map(drop),
-            None if flags.data_dir.is_some() => self.check_added_flags(),
-            None => Config::new(flags).map(drop),
+        if let Some(any) = flags.id.as_ref().or(flags.peers.first()) {
+            self.of(any)?;
+        } else if flags.data_dir.is_some() {
+            self.check_added_flags()?;
+        } else {
+            Config::new(flags)?;
         }
+        Ok(())
     }
 
     /// Returns this node's validated settings. Fails, instead of waiting, if its id cannot be determined yet.
     pub fn own(&self) -> Result<Config> {
         self.check()?;
-        self.of(&own_id::find(&self.flags())?.map_err(Error::Config)?)
+        let id = own_id::find(&self.flags())?.map_err(Error::Config)?;
+        self.of(&id)
     }
 
     /// Lists each setting with its value and source, in a form that is itself a valid config file.
     pub fn list(&self) -> Result<String> {
         self.check()?;
-        let config = own_id::find(&self.flags())?.ok().map(|id| self.of(&id)).transpose()?;
-        let derived = config.as_ref().map_or(Vec::new(), |config| derived(config, self.etcd(config)));
+        let derived = match own_id::find(&self.flags())? {
+            Ok(id) => {
+                let config = self.of(&id)?;
+                derived(&config, self.etcd(&config))
+            }
+            Err(_) => Vec::new(),
+        };
         let mut list = String::new();
         for arg in settings(&server_command()) {
-            let (name, values) = (name(arg), self.values(arg));
+            let name = name(arg);
+            let values = self.values(arg);
             let derived = derived.iter().find(|(derived, _)| *derived == name).map(|(_, value)| value.clone());
             let value = match values.first().cloned().or(derived) {
                 Some(_) if is_list(arg) => Some(json!(values).to_string()),
@@ -163,7 +198,7 @@ impl Settings {
                 None => None,
             };
             let (text, source) = match value {
-                Some(value) => (format!("{name} = {value}"), self.source(arg).to_owned()),
+                Some(value) => (format!("{name} = {value}"), self.source(arg).name().to_owned()),
                 None => (format!("# {name}"), described_default(arg)),
             };
             let _ = writeln!(list, "{text:<SOURCE_COLUMN$} # {source}");
@@ -189,27 +224,39 @@ impl Settings {
         values.map(|value| value.to_string_lossy().into_owned()).collect()
     }
 
-    fn source(&self, arg: &Arg) -> &'static str {
-        match self.matches.value_source(arg.get_id().as_str()) {
-            Some(ValueSource::CommandLine) => "flag",
-            _ if arg.get_env().and_then(input::variable).is_some() => "environment",
-            _ if self.file.as_ref().is_some_and(|file| file.settings.contains_key(name(arg))) => "file",
-            _ => "default",
+    fn source(&self, arg: &Arg) -> SettingSource {
+        if self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine) {
+            return SettingSource::Flag;
+        }
+        if arg.get_env().and_then(input::variable).is_some() {
+            return SettingSource::Environment;
+        }
+        match self.file.as_ref().and_then(|file| file.settings.get(name(arg))) {
+            Some(setting) => SettingSource::File(setting.line),
+            None => SettingSource::Default,
         }
     }
 
     /// Prefixes a configuration error with the file and line, or the environment variable, that the setting came from. Relies on the error
-    /// text starting with the flag's name.
+    /// text starting with the flag's name, because [`Error::Config`] has no other field.
     pub fn locate(&self, error: Error) -> Error {
         let Error::Config(text) = error else { return error };
+        let flag = text.strip_prefix("--").and_then(|rest| rest.split([' ', ':']).next());
+        match flag.and_then(|flag| self.location(flag)) {
+            Some(location) => Error::Config(format!("{location}: {text}")),
+            None => Error::Config(text),
+        }
+    }
+
+    /// Names the line of the config file, or the environment variable, that sets `flag`.
+    fn location(&self, flag: &str) -> Option<String> {
         let command = server_command();
-        let named = text.strip_prefix("--").and_then(|rest| rest.split([' ', ':']).next());
-        let location = settings(&command).find(|arg| Some(name(arg)) == named).and_then(|arg| match self.source(arg) {
-            "file" => self.file.as_ref().map(|file| file.location(file.settings[name(arg)].line)),
-            "environment" => arg.get_env().map(|variable| format!("{} in the environment", variable.display())),
-            _ => None,
-        });
-        Error::Config(location.map_or(text.clone(), |location| format!("{location}: {text}")))
+        let arg = settings(&command).find(|arg| name(arg) == flag)?;
+        match self.source(arg) {
+            SettingSource::File(line) => Some(self.file.as_ref()?.location(line)),
+            SettingSource::Environment => Some(format!("{} in the environment", arg.get_env()?.display())),
+            SettingSource::Flag | SettingSource::Default => None,
+        }
     }
 }
 
@@ -226,7 +273,7 @@ impl ConfigFile {
                 let code = u32::from(letter);
                 return Error::Config(format!("{location}: it has a typographic space or quote (U+{code:04X}); type a plain one"));
             }
-            // Drop the rest of the message, which lists the parser's internal token names.
+            // The parser's errors have no kinds. Drop the rest of the message, which lists its internal token names.
             Error::Config(match error.message().split(", expected ").next().unwrap_or_default() {
                 "duplicate key" => format!("{location}: this setting appears in the file twice; remove one of the two lines"),
                 reason => format!("{location}: {reason}; {EXAMPLE}"),
@@ -283,9 +330,11 @@ fn text(value: &DeValue<'_>) -> Option<String> {
 
 fn unknown(command: &Command, name: &str) -> String {
     let plain = name.trim_start_matches('-').replace('_', "-").to_lowercase();
+    if settings(command).any(|arg| self::name(arg) == plain) {
+        return format!("there is no setting `{name}`; did you mean `{plain}`?");
+    }
     let tried = command.clone().try_get_matches_from(["apexkv".to_owned(), format!("--{plain}")]);
     let remedy = match tried.as_ref().err().and_then(|error| error.get(ContextKind::SuggestedArg)) {
-        _ if settings(command).any(|arg| self::name(arg) == plain) => format!("did you mean `{plain}`?"),
         Some(ContextValue::String(similar)) => format!("did you mean `{}`?", similar.trim_start_matches("--")),
         _ => "apexkv --help lists all settings".to_owned(),
     };
@@ -328,7 +377,9 @@ fn derived(config: &Config, etcd: Option<EtcdAddresses>) -> Vec<(&'static str, S
         ("advertise-peer", config.advertise_peer.clone()),
         ("replace-after", config.replace_after.map_or("0".to_owned(), |after| format!("{}s", after.as_secs_f64()))),
     ];
-    derived.extend(etcd.map(|etcd| ("advertise-etcd", etcd.advertise)));
+    if let Some(etcd) = etcd {
+        derived.push(("advertise-etcd", etcd.advertise));
+    }
     derived
 }
 
