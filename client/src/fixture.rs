@@ -11,7 +11,8 @@ pub(crate) fn search<S: Debug + Eq + Hash>(
     next: impl Fn(&S, &mut Vec<S>),
     check: impl Fn(&S) -> Result<(), &'static str>,
 ) -> Result<HashSet<S>, &'static str> {
-    let (mut seen, mut open) = (HashSet::new(), vec![start]);
+    let mut seen = HashSet::new();
+    let mut open = vec![start];
     while let Some(state) = open.pop() {
         if seen.contains(&state) {
             continue;

@@ -111,14 +111,16 @@ impl World {
     fn advance_lock(&mut self, number: usize, slots: usize) {
         let existing = self.clients.iter().zip(KEYS).filter(|(client, _)| client.version > 0);
         let queue = queue::in_order(b"l/", existing.map(|(client, key)| put(key, client.version)).collect());
-        let (client, key) = (&mut self.clients[number], KEYS[number].as_bytes());
+        let client = &mut self.clients[number];
+        let key = KEYS[number].as_bytes();
         let Some(tenure) = &mut client.tenure else { return };
         match client.phase {
             Phase::Outside if client.expires_at.is_some() => {
                 self.revision += 1;
                 assert!(tenure.claim(key));
                 tenure.expect(key, Some(self.revision));
-                (client.version, client.phase) = (self.revision, Phase::Queued(self.revision));
+                client.version = self.revision;
+                client.phase = Phase::Queued(self.revision);
             }
             Phase::Queued(token) if queue::place(queue, key, token, slots) == Place::Holder => client.phase = Phase::Elected(token),
             Phase::Elected(token) => client.phase = Phase::Holding(token),
@@ -148,10 +150,16 @@ impl World {
                 world.advance_lock(number, bounds.slots);
             });
             if client.expires_at.is_some_and(|expires_at| self.now >= expires_at) {
-                add(&|world| (world.clients[number].expires_at, world.clients[number].version) = (None, 0));
+                add(&|world| {
+                    world.clients[number].expires_at = None;
+                    world.clients[number].version = 0;
+                });
             }
             if bounds.deletes && client.version > 0 {
-                add(&|world| (world.clients[number].deleted_at, world.clients[number].version) = (Some(self.now), 0));
+                add(&|world| {
+                    world.clients[number].deleted_at = Some(self.now);
+                    world.clients[number].version = 0;
+                });
             }
         }
     }

@@ -59,12 +59,10 @@ fn a_dead_leader_outside_the_endpoints_is_forgotten() {
 #[test]
 fn a_busy_node_is_asked_again_before_another_one() {
     let mut route = route(&["a:1", "b:1"]);
-    let targets: Vec<String> = (0..4)
-        .map(|_| {
-            let target = route.target().to_owned();
-            assert!(route.busy() >= PAUSE_MIN);
-            target
-        })
-        .collect();
+    let mut targets = Vec::new();
+    for _ in 0..4 {
+        targets.push(route.target().to_owned());
+        assert!(route.busy() >= PAUSE_MIN);
+    }
     assert_eq!(targets, ["a:1", "a:1", "a:1", "b:1"]);
 }

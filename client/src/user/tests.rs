@@ -55,7 +55,8 @@ fn names_and_secrets_have_a_form() {
     for wrong in [&b""[..], b"a b", b"a/b", "ä".as_bytes(), &[b'a'; 65]] {
         assert!(check_name(wrong).is_err(), "{wrong:?}");
     }
-    let (one, other) = (new_secret().expect("random bytes"), new_secret().expect("random bytes"));
+    let one = new_secret().expect("random bytes");
+    let other = new_secret().expect("random bytes");
     assert!(one != other && one.len() == 47 && one.starts_with("apx_") && one.len() >= SECRET_BYTES_MIN);
     assert!(Hash::of(one.as_bytes()) != Hash::of(other.as_bytes()));
 }

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::storage::disk::simulated::SimulatedDisk;
+use crate::storage::files::record::Operation;
 use crate::storage::inspect::{InspectHooks, inspect};
+use crate::storage::recovery::restore::DISTANCE;
 use crate::storage::repair::OpenOutcome;
 use crate::storage::tests::fixtures;
 use apexkv_client::backup::{Header, Trailer, level_record};
@@ -14,9 +16,6 @@ const MEMBERS: [&str; 3] = ["localhost:8001", "localhost:8002", "localhost:8003"
 fn members() -> Vec<String> {
     MEMBERS.iter().map(|id| (*id).to_owned()).collect()
 }
-
-use crate::storage::files::record::Operation;
-use crate::storage::recovery::restore::DISTANCE;
 
 fn record(out: &mut Vec<u8>, index: u64, operation: &Operation<'_>) {
     let start = out.len();
@@ -120,7 +119,8 @@ fn this_release_reads_a_backup_of_0_1_0() {
 #[test]
 fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
     let mut bytes = std::fs::read(fixtures::path("5e1ee27/small.backup")).expect("the file is kept");
-    let (backup, device) = (open(&bytes).expect("intact"), SimulatedDisk::new(1));
+    let backup = open(&bytes).expect("intact");
+    let device = SimulatedDisk::new(1);
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     assert_eq!(contents(&device, MEMBERS[0], backup.last()), fixtures::legacy_keys("small"));
 
@@ -173,9 +173,9 @@ fn a_crafted_file_is_refused() {
 
 /// Builds a backup of one key, with a level record before it or after it.
 fn file_with_level(level: u32, is_first: bool) -> Vec<u8> {
-    let mut records = [level_record(level), Vec::new()];
-    record(&mut records[1], 7, &Operation::Set { key: b"key", value: b"value" });
-    records.rotate_left(usize::from(!is_first));
+    let mut key = Vec::new();
+    record(&mut key, 7, &Operation::Set { key: b"key", value: b"value" });
+    let records = if is_first { [level_record(level), key] } else { [key, level_record(level)] };
     // A program written for 0.1.0 encodes the header like this.
     let header = Header { cluster: 5, term: 3, index: 9 }.encode();
     let mut trailer = Trailer::behind(&header);
@@ -186,7 +186,8 @@ fn file_with_level(level: u32, is_first: bool) -> Vec<u8> {
 #[test]
 fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() {
     for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1)] {
-        let (backup, device) = (open(&file).expect("intact"), SimulatedDisk::new(1));
+        let backup = open(&file).expect("intact");
+        let device = SimulatedDisk::new(1);
         backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
         assert_eq!(contents(&device, MEMBERS[0], backup.last()).len(), keys);
         device.kill();
@@ -212,7 +213,8 @@ fn types_and_ids_are_restored_and_need_level_2() {
     let put = |key, value, expires_at, value_type, collection| {
         Op::Typed(TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks: false })
     };
-    let (element, elsewhere) = ([&element_prefix(7)[..], b"m"].concat(), database_key(3, b"list"));
+    let element = [&element_prefix(7)[..], b"m"].concat();
+    let elsewhere = database_key(3, b"list");
     let ops = [
         put(b"etcd", b"\x03\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0value", 0, ValueType::EtcdString, 0),
         put(b"hash", b"inline", 99, ValueType::Hash, 0),
@@ -220,13 +222,16 @@ fn types_and_ids_are_restored_and_need_level_2() {
         put(&elsewhere, b"", 0, ValueType::List, 7),
     ];
     let file = |mut records: Vec<u8>| {
-        ops.iter().for_each(|op| encode_record(&mut records, EntryId { term: 3, index: 7 }, *op));
+        for op in ops {
+            encode_record(&mut records, EntryId { term: 3, index: 7 }, op);
+        }
         let header = Header { cluster: 5, term: 3, index: 9 }.encode_before(&records);
         let mut trailer = Trailer::behind(&header);
         trailer.add(record::split(&records).count() as u64, &records);
         [&header[..], &records, &trailer.encode()].concat()
     };
-    let (backup, device) = (open(&file(level_record(2))).expect("intact"), SimulatedDisk::new(1));
+    let backup = open(&file(level_record(2))).expect("intact");
+    let device = SimulatedDisk::new(1);
     assert_eq!(backup.keys(), 3, "an element is not a key");
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");

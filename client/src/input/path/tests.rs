@@ -2,13 +2,13 @@ use super::*;
 
 /// Resolves `written` as the value of a variable, given that `files` exist. Returns the path and whether there is a warning.
 fn read(written: &str, files: &[&str]) -> (String, bool) {
-    let (written, home) = (Path::new(written), Some(Path::new("/home/u")));
+    let written = Path::new(written);
+    let home = Some(Path::new("/home/u"));
     let exists = |path: &Path| files.iter().any(|file| path == Path::new(file));
     let clean = trimmed(written);
-    (
-        resolve(written, clean, home, &exists).expect("there is a home").display().to_string(),
-        warning(written, clean, home, &exists).is_some(),
-    )
+    let used = resolve(written, clean, home, &exists).expect("there is a home");
+    let has_warning = warning(written, clean, home, &exists).is_some();
+    (used.display().to_string(), has_warning)
 }
 
 #[test]

@@ -37,7 +37,8 @@ fn a_changed_key_loses_the_lease_unless_the_holder_changed_it_during_the_read() 
     let mut tenure = holding(b"k", 7);
     let checks = tenure.checks();
     tenure.unclaim(b"k");
-    assert!(tenure.claim(b"k") && !tenure.claim(b"k"));
+    assert!(tenure.claim(b"k"));
+    assert!(!tenure.claim(b"k"));
     tenure.expect(b"k", Some(9));
     tenure.confirm(at(110), &checks, &[0], at(111));
     assert_eq!(tenure.remaining(at(111)), at(29));

@@ -54,7 +54,7 @@ struct World {
 
 impl World {
     /// Handles a request. With `refuses`, a write's own condition fails.
-    fn execute(&mut self, (step, request_id): (Step, u64), refuses: bool) -> Reply {
+    fn execute(&mut self, step: Step, request_id: u64, refuses: bool) -> Reply {
         let (Step::Write(session) | Step::Fence(session) | Step::Query(session)) = step else {
             self.sessions.push(Some(Stored { version: 1, request_id: 0, written_at: self.now }));
             return Reply::Opened(Session { id: self.sessions.len() as u64, version: 1 });
@@ -84,18 +84,23 @@ impl World {
             change(&mut world);
             out.push(world);
         };
-        let (step, now) = (self.machine.step(), Duration::from_secs(if bug == Bug::NoClock { 0 } else { self.now }));
+        let step = self.machine.step();
+        let now = Duration::from_secs(if bug == Bug::NoClock { 0 } else { self.now });
         match self.phase {
             Phase::Ready if bug == Bug::NoFence && matches!(step, Step::Fence(_)) => {
                 add(&|world| world.phase = Phase::Ended(Verdict::Refused))
             }
             Phase::Ready => {
-                add(&|world| (world.phase, world.has_excuse) = (Phase::Ended(world.machine.give_up()), true));
+                add(&|world| {
+                    world.phase = Phase::Ended(world.machine.give_up());
+                    world.has_excuse = true;
+                });
                 if self.sends_left > 0 {
                     add(&|world| {
                         let request_id = world.machine.send(now);
                         world.network.push((step, request_id));
-                        (world.phase, world.sends_left) = (Phase::Waiting, world.sends_left - 1);
+                        world.phase = Phase::Waiting;
+                        world.sends_left -= 1;
                     });
                 }
             }
@@ -117,8 +122,8 @@ impl World {
                     }
                     for refuses in [false, true] {
                         add(&|world| {
-                            let request = world.network.remove(own);
-                            world.phase = Phase::Replied(world.execute(request, refuses));
+                            let (step, request_id) = world.network.remove(own);
+                            world.phase = Phase::Replied(world.execute(step, request_id, refuses));
                         });
                     }
                 }
@@ -132,8 +137,8 @@ impl World {
         }
         for position in 0..self.network.len() {
             add(&|world| {
-                let request = world.network.remove(position);
-                world.execute(request, false);
+                let (step, request_id) = world.network.remove(position);
+                world.execute(step, request_id, false);
             });
         }
         if self.now < 2 {
@@ -142,22 +147,27 @@ impl World {
         // The cluster's clock may run twice as fast as the client's.
         for (position, stored) in self.sessions.iter().enumerate() {
             if stored.is_some_and(|stored| self.now >= stored.written_at + TTL.as_secs() / 2) {
-                add(&|world| (world.sessions[position], world.has_excuse) = (None, true));
+                add(&|world| {
+                    world.sessions[position] = None;
+                    world.has_excuse = true;
+                });
             }
         }
         if self.version(FIRST) == FIRST.version {
             add(&|world| {
-                world.execute((Step::Write(FIRST), 99), false);
+                world.execute(Step::Write(FIRST), 99, false);
                 world.is_forked = true;
             });
         }
     }
 
     fn check(&self) -> Result<(), &'static str> {
-        let Phase::Ended(verdict) = self.phase else { return if self.applied.len() > 1 { Err("applied twice") } else { Ok(()) } };
+        if self.applied.len() > 1 {
+            return Err("applied twice");
+        }
+        let Phase::Ended(verdict) = self.phase else { return Ok(()) };
         let is_stale = |session: Session| ![0, session.version].contains(&self.version(session));
         match (verdict, &self.applied[..]) {
-            (_, [_, _, ..]) => Err("applied twice"),
             (Verdict::Refused | Verdict::NotApplied, [_]) => Err("applied, but reported as failed"),
             (Verdict::Applied | Verdict::Recovered(_), []) => Err("not applied, but reported as done"),
             (Verdict::Recovered(version), [applied]) if version != *applied => Err("the wrong version"),

@@ -14,7 +14,8 @@ fn txn_writes_consecutive_keys_and_incr_uses_one_counter() {
     let mut load = RequestGenerator::new(&options(&flags)).expect("3 of 10 keys");
     let value = load.frame(RequestKind::Set, 8)[9..].to_vec();
     let keys: Vec<u8> = value.windows(7).filter(|window| window.starts_with(PREFIX)).map(|key| key[6]).collect();
-    assert_eq!((&keys[..], &value[17..25]), (&b"890"[..], &5_u64.to_le_bytes()[..]));
+    assert_eq!(keys, b"890");
+    assert_eq!(value[17..25], 5_u64.to_le_bytes());
     assert!(RequestGenerator::new(&options(&["--workload", "txn", "--keys", "1"])).is_err(), "no key is written twice");
     let mut load = RequestGenerator::new(&options(&["--workload", "incr"])).expect("good options");
     assert_eq!(load.frame(RequestKind::Set, 8), b"\x10\x0d\0\0\0\x09\0\0\0bench:counter\x01\x01\0\0\0\0\0\0\0");

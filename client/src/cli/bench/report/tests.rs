@@ -34,7 +34,9 @@ fn a_rate_that_was_not_reached_is_reported() {
 #[test]
 fn a_mixed_load_is_also_reported_by_operation() {
     let mixed = Value::Object(object(&options(&["--workload", "mixed"]), "h:1", &stats()));
-    assert_eq!((&mixed["operations"], &mixed["get"]["operations"], &mixed["set"]["operations"]), (&json!(3), &json!(2), &json!(1)));
+    assert_eq!(mixed["operations"], 3);
+    assert_eq!(mixed["get"]["operations"], 2);
+    assert_eq!(mixed["set"]["operations"], 1);
     assert_eq!(mixed["errors"], json!({"BUSY": 1, "unsent": 7}));
     let set = Value::Object(object(&options(&[]), "h:1", &stats()));
     assert!(set["get"].is_null() && set["rate"].is_null() && set["theta"].is_null());

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn percentiles_include_only_successful_requests() {
-    let (mut all, mut stats) = (BenchStats::new(), BenchStats::new());
+    let mut stats = BenchStats::new();
     for microseconds in 1..=1_000 {
         let operation = if microseconds <= 500 { RequestKind::Set } else { RequestKind::Get };
         stats.record(operation, Status::Ok, Duration::from_micros(microseconds));
@@ -11,6 +11,7 @@ fn percentiles_include_only_successful_requests() {
     stats.record(RequestKind::Get, Status::NotLeader, Duration::from_secs(9));
     stats.fail("timeout", 3);
     stats.fail("unsent", 0);
+    let mut all = BenchStats::new();
     all.add(&stats);
     assert_eq!((all.operations(), all.failures()), (1_000, 5));
     assert_eq!(all.errors.into_iter().collect::<Vec<_>>(), [("BUSY", 1), ("NOT_LEADER", 1), ("timeout", 3)]);

@@ -4,7 +4,8 @@ use super::*;
 /// Chi-squared of many draws divided by its degrees of freedom: about 1 if they follow the distribution.
 fn deviation(ranks: u64, theta: f64) -> f64 {
     const DRAWS: u32 = 400_000;
-    let (zipf, mut rng) = (Zipf::new(ranks, theta), Rng::new(7));
+    let zipf = Zipf::new(ranks, theta);
+    let mut rng = Rng::new(7);
     let mut counts = vec![0u32; ranks as usize];
     for _ in 0..DRAWS {
         counts[zipf.rank(|| rng.unit()) as usize - 1] += 1;
