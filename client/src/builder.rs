@@ -162,7 +162,8 @@ impl Builder {
     ///
     /// ```
     /// # let node = apexkv_client::testing::MemoryNode::start()?;
-    /// # let (dead, alive) = ("127.0.0.1:1", node.endpoint());
+    /// # let dead = "127.0.0.1:1";
+    /// # let alive = node.endpoint();
     /// use apexkv_client::Client;
     ///
     /// let builder = Client::builder().endpoints([dead, alive.as_str()]);

@@ -17,7 +17,8 @@ pub(super) fn run(dir: &Path, peer: &str, output: &mut ToolOutput) -> Result<(),
     let (id, _) = owner(&RealDisk::open_read_only(dir)?)?.ok_or_else(no_member)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(dir)?);
     let mut directory = Directory::open(disk, &id)?;
-    let (Some(bootstrap), Some(admission)) = (directory.founding(), directory.admission()) else { return Err(no_member().into()) };
+    let bootstrap = directory.founding().ok_or_else(no_member)?;
+    let admission = directory.admission().ok_or_else(no_member)?;
     let known_members = KnownMembers::new(bootstrap, directory.seen()?);
     let (mut file, payload) = directory.take_marks();
     let (payload, watermark) = watermarks::forget(&payload, &known_members, admission.number, peer)?;

@@ -122,9 +122,13 @@ fn delete_pages(client: &mut Client, prefix: &[u8], progress: &ProgressBar, canc
 /// Deletes keys atomically. Below feature level 2, a failover leaves the outcome unknown; the keys are to go either way, so it tries again.
 fn delete_batch(client: &mut Client, pairs: &[Pair]) -> Result<(), Error> {
     let transaction = pairs.iter().fold(Transaction::new(), |transaction, pair| transaction.remove(&pair.key));
-    let mut send = || match pairs {
-        [only] => client.delete(&only.key).map(drop),
-        _ => client.transact(&transaction).map(drop),
+    let mut send = || -> Result<(), Error> {
+        if let [only] = pairs {
+            client.delete(&only.key)?;
+        } else {
+            client.transact(&transaction)?;
+        }
+        Ok(())
     };
     let unknown = match send() {
         Err(unknown @ Error::Unknown { .. }) => unknown,

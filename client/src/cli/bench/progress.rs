@@ -32,10 +32,12 @@ pub(crate) struct BenchProgress {
 
 impl BenchProgress {
     pub(crate) fn new(options: &BenchOptions) -> BenchProgress {
-        let bar = std::io::stderr().is_terminal().then(|| {
+        let bar = if std::io::stderr().is_terminal() {
             let style = ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
-            ProgressBar::new_spinner().with_style(style)
-        });
+            Some(ProgressBar::new_spinner().with_style(style))
+        } else {
+            None
+        };
         BenchProgress { bar, counters: (0..options.connections).map(|_| ResponseCounter::default()).collect() }
     }
 

@@ -35,7 +35,7 @@ fn a_mixed_load_has_the_requested_share_of_reads() {
     for (reads, expected) in [("0", 0..1), ("95", 9_400..9_600), ("100", 10_000..10_001)] {
         let load = RequestGenerator::new(&options(&["--workload", "mixed", "--reads", reads])).expect("good options");
         let mut rng = Rng::new(5);
-        let gets = (0..10_000).filter(|_| load.next(&mut rng) == RequestKind::Get).count();
+        let gets = (0..10_000).map(|_| load.next(&mut rng)).filter(|kind| *kind == RequestKind::Get).count();
         assert!(expected.contains(&gets), "{reads} %: {gets} of 10000");
     }
 }
