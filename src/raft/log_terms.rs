@@ -103,7 +103,8 @@ impl LogTerms {
         let in_effect = self.configs.partition_point(|(at, _)| *at <= index) - 1;
         self.configs.drain(..in_effect);
         self.configs[0].0 = self.configs[0].0.max(self.base.index);
-        self.runs.drain(..self.runs.partition_point(|run| run.first <= index).saturating_sub(1));
+        let started_runs = self.runs.partition_point(|run| run.first <= index);
+        self.runs.drain(..started_runs.saturating_sub(1));
         if let Some(run) = self.runs.first_mut() {
             run.first = run.first.max(index + 1);
         }

@@ -74,13 +74,15 @@ impl Entries {
     /// Whether a leader of `term` could have sent these entries after `prev`: terms never decrease and never exceed the leader's, the
     /// configurations are ordered and lie within the entries, and no index overflows.
     pub fn may_follow(&self, prev: EntryId, term: u64) -> bool {
-        let (mut end, mut newest) = (prev.index, prev.term);
+        let mut end = prev.index;
+        let mut newest = prev.term;
         for run in &self.runs {
             let Some(next) = end.checked_add(run.count) else { return false };
             if run.term < newest || run.count == 0 {
                 return false;
             }
-            (end, newest) = (next, run.term);
+            end = next;
+            newest = run.term;
         }
         let mut config_at = prev.index;
         for (index, _) in &self.configs {

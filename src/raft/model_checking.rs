@@ -13,7 +13,8 @@ impl Node {
     /// * Pending writes are numbered from 1, and a pending hard state has ticket 1. The host must renumber its own in the same way.
     #[doc(hidden)]
     pub fn normalise_for_search(&mut self) {
-        let (election, heartbeat) = (self.settings.election_ticks, self.settings.heartbeat_ticks);
+        let election = self.settings.election_ticks;
+        let heartbeat = self.settings.heartbeat_ticks;
         self.rng = SplitMix64::new(0);
         self.election_timer = self.election_timer.map(|_| 2 * election);
         self.leader_alive_ticks = if self.leader_alive_ticks > 0 { election } else { 0 };
@@ -21,8 +22,10 @@ impl Node {
         self.failed_elections = 0;
         self.campaign_ban_ticks = 0;
         self.storing = self.storing.map(|(_, state)| (1, state));
-        self.next_ticket = 1 + u64::from(self.storing.is_some());
-        self.writes.iter_mut().zip(1..).for_each(|(write, number)| write.sequence = number);
+        self.next_ticket = if self.storing.is_some() { 2 } else { 1 };
+        for (write, number) in self.writes.iter_mut().zip(1..) {
+            write.sequence = number;
+        }
         self.next_write = self.writes.len() as u64 + 1;
         if let Role::Leader(leadership) = &mut self.role {
             leadership.normalise_for_search(heartbeat);

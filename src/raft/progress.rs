@@ -27,7 +27,7 @@ pub(super) enum ProgressMode {
 
 /// The leader's replication state for one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Progress {
+pub(super) struct FollowerProgress {
     pub(super) mode: ProgressMode,
     /// The match index: up to here, the follower's log is durable and matches the leader's.
     pub(super) matched: u64,
@@ -58,10 +58,10 @@ pub(super) struct Progress {
     inflight_bytes: u64,
 }
 
-impl Progress {
+impl FollowerProgress {
     /// The state for a follower about which nothing is known. Probing starts at `next`.
-    pub(super) fn new(next: u64) -> Progress {
-        Progress {
+    pub(super) fn new(next: u64) -> FollowerProgress {
+        FollowerProgress {
             mode: ProgressMode::Probe,
             matched: 0,
             next,
@@ -118,8 +118,8 @@ impl Progress {
     pub(super) fn acknowledge(&mut self, matched: u64, last: u64) -> bool {
         let advanced = matched > self.matched;
         self.matched = self.matched.max(matched);
-        while self.inflight.front().is_some_and(|(last, _)| *last <= self.matched) {
-            self.inflight_bytes -= self.inflight.pop_front().map_or(0, |(_, bytes)| bytes);
+        while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= self.matched) {
+            self.inflight_bytes -= bytes;
         }
         self.next = self.next.max(self.matched + 1);
         let settled = self.mode == ProgressMode::Probe && matched + 1 >= self.next && self.next > last;
@@ -132,7 +132,8 @@ impl Progress {
             self.unacknowledged_ticks = 0;
         }
         if matched > self.highest_matched {
-            (self.highest_matched, self.stalled_ticks) = (matched, 0);
+            self.highest_matched = matched;
+            self.stalled_ticks = 0;
         }
         advanced
     }
@@ -181,7 +182,9 @@ impl Progress {
 
     /// See [`crate::raft::Node::normalise_for_search`]; a pause lasts `heartbeat` ticks.
     pub(super) fn normalise_for_search(&mut self, heartbeat: u32) {
-        (self.silent_ticks, self.stalled_ticks, self.highest_matched) = (0, 0, 0);
+        self.silent_ticks = 0;
+        self.stalled_ticks = 0;
+        self.highest_matched = 0;
         self.unacknowledged_ticks = 0;
         self.arriving_ticks = 0;
         self.batching_ticks = 0;

@@ -86,9 +86,14 @@ impl Node {
     /// The core continues above these numbers, so their echoes confirm none of its rounds. Its own heartbeats repeat its latest number,
     /// which is why that is not among them.
     pub(crate) fn reserve_rounds(&mut self, count: u64) -> Option<(Range<u64>, Vec<NodeId>)> {
-        let is_voter = self.config().voters.contains(&self.id);
-        let followers = self.followers_to_ask().filter(|followers| is_voter && !followers.is_empty() && !self.is_confirming())?;
-        let rounds = &mut self.leadership_mut().filter(|leadership| leadership.rounds.waiting == 0)?.rounds;
+        let followers = self.followers_to_ask()?;
+        if !self.is_voter() || followers.is_empty() || self.is_confirming() {
+            return None;
+        }
+        let rounds = &mut self.leadership_mut()?.rounds;
+        if rounds.waiting > 0 {
+            return None;
+        }
         let reserved = rounds.latest + 1..rounds.latest + 1 + count;
         rounds.latest = reserved.end;
         self.confirmed_round = reserved.end;
@@ -99,20 +104,22 @@ impl Node {
     pub(super) fn start_read_index_round(&mut self) {
         let broadcast_delay = (self.settings.heartbeat_ticks / BROADCAST_DELAY_DIVISOR).clamp(1, BROADCAST_DELAY_TICKS_MAX);
         let confirming = self.is_confirming();
-        let Some(rounds) = self.leadership_mut().map(|leadership| &mut leadership.rounds) else { return };
+        let Some(Leadership { rounds, .. }) = self.leadership_mut() else { return };
         if rounds.waiting == 0 || confirming {
             return;
         }
-        let few = std::mem::take(&mut rounds.waiting) < SEVERAL_READS;
+        let serves_several = rounds.waiting >= SEVERAL_READS;
+        rounds.waiting = 0;
         rounds.latest += 1;
-        match self.followers_to_ask().filter(|_| !few) {
-            Some(quickest) => {
-                if let Some(Leadership { rounds, .. }) = self.leadership_mut() {
-                    rounds.broadcast_timer = Some(broadcast_delay);
-                }
-                quickest.into_iter().for_each(|peer| self.send_heartbeat(peer));
+        if serves_several && let Some(quickest) = self.followers_to_ask() {
+            if let Some(Leadership { rounds, .. }) = self.leadership_mut() {
+                rounds.broadcast_timer = Some(broadcast_delay);
             }
-            None => self.broadcast_heartbeat(),
+            for peer in quickest {
+                self.send_heartbeat(peer);
+            }
+        } else {
+            self.broadcast_heartbeat();
         }
         self.confirm_reads();
     }
@@ -120,9 +127,10 @@ impl Node {
     /// Handles the loss of the link to `peer`: if the current round depends on its reply, broadcasts the round.
     pub(super) fn exclude_from_read_index(&mut self, peer: NodeId) {
         let Some(Leadership { rounds, .. }) = self.leadership_mut() else { return };
-        let known = rounds.quickest.len();
+        let was_asked = rounds.quickest.contains(&peer);
         rounds.quickest.retain(|quick| *quick != peer);
-        if rounds.quickest.len() < known && rounds.broadcast_timer.take().is_some() {
+        if was_asked && rounds.broadcast_timer.is_some() {
+            rounds.broadcast_timer = None;
             self.broadcast_heartbeat();
         }
     }
@@ -130,7 +138,8 @@ impl Node {
     /// Returns the voters that confirmed the last round, as many as a majority needs in addition to this node; `None` if there are too few.
     fn followers_to_ask(&self) -> Option<Vec<NodeId>> {
         let voters = &self.config().voters;
-        let needed = quorum::majority(voters.len()) - usize::from(voters.contains(&self.id));
+        let own_vote = if self.is_voter() { 1 } else { 0 };
+        let needed = quorum::majority(voters.len()) - own_vote;
         let quickest = self.leadership()?.rounds.quickest.iter().copied().filter(|voter| voters.contains(voter));
         let asked: Vec<NodeId> = quickest.take(needed).collect();
         (asked.len() == needed).then_some(asked)

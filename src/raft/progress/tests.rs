@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
-    let mut progress = Progress::new(11);
+    let mut progress = FollowerProgress::new(11);
     progress.acknowledge(10, 10);
     assert_eq!(progress.mode, ProgressMode::Replicate);
     progress.probe(11, 0);
@@ -19,7 +19,7 @@ fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
 
 #[test]
 fn a_follower_that_keeps_restarting_counts_as_stalled() {
-    let mut progress = Progress::new(11);
+    let mut progress = FollowerProgress::new(11);
     progress.acknowledge(5, 10);
     progress.stalled_ticks = 7;
     (progress.matched, progress.mode) = (0, ProgressMode::Probe);
@@ -31,7 +31,7 @@ fn a_follower_that_keeps_restarting_counts_as_stalled() {
 
 #[test]
 fn appends_that_arrive_slowly_are_not_sent_again() {
-    let mut progress = Progress::new(11);
+    let mut progress = FollowerProgress::new(11);
     progress.acknowledge(10, 10);
     progress.sent(5, 5_000_000, 50);
     for _ in 0..100 {
@@ -53,7 +53,7 @@ fn appends_that_arrive_slowly_are_not_sent_again() {
 
 #[test]
 fn appends_in_flight_are_bounded_in_number() {
-    let mut progress = Progress::new(1);
+    let mut progress = FollowerProgress::new(1);
     progress.acknowledge(0, 0);
     let mut sent = 0;
     while progress.may_send(10_000, u64::MAX) {
