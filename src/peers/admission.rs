@@ -8,6 +8,7 @@
 use crate::net::stream::Stream;
 use crate::net::tls::names::node_uri;
 use crate::peers::exchange::{self, HandshakeError, greet, log_refusal_text};
+use crate::peers::members::known_members::KnownMembers;
 use crate::peers::members::level::check_level;
 use crate::peers::shared::PeerContext;
 use crate::peers::wire::handshake::{Hello, LinkClass, Rejection, RejectionCause, bare_hello};
@@ -24,7 +25,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Replies to the hello of a node without a cluster. A member that has not stored its admission yet gets its invitation; any other hello is
 /// recorded as a join request.
 pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: &Hello) -> exchange::HandshakeReply {
-    let (known_members, cluster) = (shared.known_members(), shared.bootstrap.cluster);
+    let known_members = shared.known_members();
+    let cluster = shared.bootstrap.cluster;
     if hello.cluster != 0 {
         return Err(format!("{} belongs to cluster {cluster:032x}", shared.endpoint.id).into());
     }
@@ -35,10 +37,25 @@ pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: 
     if let Some(invitation) = known_members.invitation_of(hello, &shared.bootstrap) {
         return Ok(Hello { invitation: Some(Box::new(invitation)), ..shared.hello(hello.link) });
     }
-    let (id, wish) = (&hello.id, hello.wish.unwrap_or(JoinMode::Wait));
+    let wish = hello.wish.unwrap_or(JoinMode::Wait);
+    let text = explain_refusal(shared, &known_members, stream, hello, wish);
+    let request = JoinRequest { uuid: hello.uuid, id: hello.id.clone(), address: hello.reached_at().to_owned(), wish };
+    let is_new = shared.join_requests.record(request);
+    if is_new && let Some(left_out) = shared.unknown_peer_throttle.allow() {
+        let disk = abbreviate(hello.uuid);
+        log::info!(target: "applicant", "disk {disk}… asks to become a member: {}{left_out}", text.escape_debug());
+    }
+    let leader = leader_id_and_address(shared, &known_members);
+    Err(Rejection { text, grounds: Some(known_members.refuse(cluster, leader)) })
+}
+
+/// Tells a joining node why it is not a member yet, and what would make it one.
+fn explain_refusal(shared: &PeerContext, known_members: &KnownMembers, stream: &Stream, hello: &Hello, wish: JoinMode) -> String {
+    let id = &hello.id;
+    let cluster = shared.bootstrap.cluster;
     let needs_admin = shared.replace_after.is_some() && !shared.endpoint.may_join_by_itself(stream, id);
     let without_uri = || format!("it shows no certificate with the URI {}, so an admin must approve it", node_uri(id));
-    let text = match known_members.named(id) {
+    match known_members.named(id) {
         Some(member) if member.uuid == hello.uuid => format!("{id} is being admitted to cluster {cluster:032x}"),
         Some(member) if shared.registry.alive(member.number) => {
             format!("{id} is a live member with another disk: two machines have this name, stop one")
@@ -58,28 +75,22 @@ pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: 
         }
         None if wish != JoinMode::Wait && shared.replace_after.is_some() => format!("{id} is joining cluster {cluster:032x}"),
         None => {
+            let mut text = format!("{id} is not a member of cluster {cluster:032x}; to add it: apexkv-client member add {id}");
             // A node that accidentally bootstrapped alone rejects the very nodes that it should have formed a cluster with.
-            let is_alone = shared.position.latest().members().len() == 1;
-            let own = &shared.endpoint.id;
-            let hint = format!("; if {own} bootstrapped alone by accident, stop it and empty its data directory");
-            let hint = if is_alone { &hint } else { "" };
-            format!("{id} is not a member of cluster {cluster:032x}; to add it: apexkv-client member add {id}{hint}")
+            if shared.position.latest().members().len() == 1 {
+                let own = &shared.endpoint.id;
+                text += &format!("; if {own} bootstrapped alone by accident, stop it and empty its data directory");
+            }
+            text
         }
-    };
-    let request = JoinRequest { uuid: hello.uuid, id: id.clone(), address: hello.reached_at().to_owned(), wish };
-    if shared.join_requests.record(request)
-        && let Some(left_out) = shared.unknown_peer_throttle.allow()
-    {
-        let disk = abbreviate(hello.uuid);
-        log::info!(target: "applicant", "disk {disk}… asks to become a member: {}{left_out}", text.escape_debug());
     }
-    let leader = shared.position.latest().leader.and_then(|leader| {
-        let id = known_members.member(leader)?.id.clone();
-        let own = || Some(shared.endpoint.address.clone());
-        let address = if leader == shared.own { own() } else { shared.addresses_of(leader).into_iter().next() }?;
-        Some((id, address))
-    });
-    Err(Rejection { text, grounds: Some(known_members.refuse(cluster, leader)) })
+}
+
+fn leader_id_and_address(shared: &PeerContext, known_members: &KnownMembers) -> Option<(String, String)> {
+    let leader = shared.position.latest().leader?;
+    let id = known_members.member(leader)?.id.clone();
+    let address = if leader == shared.own { shared.endpoint.address.clone() } else { shared.addresses_of(leader).into_iter().next()? };
+    Some((id, address))
 }
 
 /// On the leader, tells the Raft thread which joining nodes respond at their addresses and which members have changed address. Called about
@@ -89,13 +100,20 @@ pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequ
     let leads = position.role == Some(RoleName::Leader);
     if leads {
         let addresses = shared.peer_addresses.advertised();
-        let address_of = |number| if number == shared.own { Some(&shared.endpoint.address) } else { addresses.get(&number) };
-        let moved = position.members().iter().filter_map(|member| Some((member, address_of(member.number)?)));
-        let moved = moved.filter(|(member, address)| member.address != **address).map(|(member, address)| (member.number, address.clone()));
-        shared.registry.inbox().addresses(moved.collect());
+        let mut moved = Vec::new();
+        for member in position.members() {
+            let advertised = if member.number == shared.own { Some(&shared.endpoint.address) } else { addresses.get(&member.number) };
+            if let Some(address) = advertised
+                && *address != member.address
+            {
+                moved.push((member.number, address.clone()));
+            }
+        }
+        shared.registry.inbox().addresses(moved);
     }
     let all = if leads { shared.join_requests.all() } else { Vec::new() };
-    let (mut present, mut eligible) = (Vec::new(), Vec::new());
+    let mut present = Vec::new();
+    let mut eligible = Vec::new();
     for request in all {
         let Some(stream) = probe(shared, &request) else { continue };
         if shared.endpoint.may_join_by_itself(&stream, &request.id) {
@@ -104,8 +122,12 @@ pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequ
         present.push(request);
     }
     shared.join_requests.set_verified(&present);
-    // These nodes need an admin's approval. With `JoinMode::Wait`, STATUS shows the command to run.
-    present.iter_mut().filter(|request| !eligible.contains(request)).for_each(|request| request.wish = JoinMode::Wait);
+    for request in &mut present {
+        if !eligible.contains(request) {
+            // This node needs an admin's approval. With `JoinMode::Wait`, STATUS shows the command to run.
+            request.wish = JoinMode::Wait;
+        }
+    }
     shared.eligible.set(eligible);
     if !present.is_empty() || !reported.is_empty() {
         shared.registry.inbox().applicants(present.clone());
@@ -121,5 +143,8 @@ fn probe(shared: &PeerContext, JoinRequest { uuid, id, address, .. }: &JoinReque
     let stream = shared.connect(endpoint.dial.get(id).unwrap_or(address), id, &shared.probe_socket).ok()?;
     let greeted = greet(&stream, hello.clone(), id, PROBE_TIMEOUT.min(endpoint.timing.handshake));
     let expected = RejectionCause::Empty(prove(ProofPurpose::Presence, *uuid, &hello));
-    matches!(greeted, Err(HandshakeError::Refused(Rejection { grounds: Some(grounds), .. })) if grounds == expected).then_some(stream)
+    match greeted {
+        Err(HandshakeError::Refused(Rejection { grounds: Some(grounds), .. })) if grounds == expected => Some(stream),
+        _ => None,
+    }
 }

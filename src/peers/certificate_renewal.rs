@@ -24,18 +24,20 @@ impl CertificateAnnouncer {
     /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has no other effect if
     /// no request follows.
     pub(crate) fn announce(&mut self, shared: &Arc<PeerContext>) {
-        let (certificate, known_members) = (shared.endpoint.certificate_without_uri(), shared.known_members());
+        let certificate = shared.endpoint.certificate_without_uri();
+        let known_members = shared.known_members();
         if certificate.is_some() && certificate != self.certificate {
             self.pending = known_members.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
         }
         self.certificate = certificate;
-        self.pending.retain(|peer| {
-            let Some(member) = known_members.member(*peer) else { return false };
-            let dialer = Dialer { shared: Arc::clone(shared), peer: *peer, id: member.id.clone() };
-            let greeted = shared.registry.alive(*peer) && dialer.dial(LinkClass::Repair, &shared.probe_socket).is_ok();
+        for peer in std::mem::take(&mut self.pending) {
+            let Some(member) = known_members.member(peer) else { continue };
+            let dialer = Dialer { shared: Arc::clone(shared), peer, id: member.id.clone() };
+            if !shared.registry.alive(peer) || dialer.dial(LinkClass::Repair, &shared.probe_socket).is_err() {
+                self.pending.push(peer);
+            }
             // Closes the connection.
-            shared.probe_socket.lock().take();
-            !greeted
-        });
+            *shared.probe_socket.lock() = None;
+        }
     }
 }

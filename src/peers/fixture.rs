@@ -135,14 +135,17 @@ impl TestHost {
         let (sender, inbox) = unbounded::<Event<()>>();
         let position = Arc::<PublishedPosition>::default();
         position.publish(Arc::new(Position { term, last, ..Position::default() }));
+        let (watermarks_file, watermarks_payload) = SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact");
         let config = PeersConfig {
             endpoint: self.endpoint(boot),
             bootstrap: bootstrap.clone(),
-            own: (own, seen.id),
+            own,
+            admitted: seen.id,
             seen,
             replace_after: None,
             listeners: self.listeners(),
-            watermarks: SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact"),
+            watermarks_file,
+            watermarks_payload,
             snapshots: opened().snapshots,
             on_corruption: Arc::new(|error| panic!("corruption: {error}")),
             metrics: Arc::default(),

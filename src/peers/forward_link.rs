@@ -46,7 +46,8 @@ pub(super) fn is_forward_link(hello: &Hello) -> bool {
 
 /// Removes the handshake's timeouts before the service takes over.
 pub(super) fn clear_timeouts(stream: &Stream) -> io::Result<()> {
-    stream.socket().set_read_timeout(None).and_then(|()| stream.socket().set_write_timeout(None))
+    stream.socket().set_read_timeout(None)?;
+    stream.socket().set_write_timeout(None)
 }
 
 /// The forwarding links to and from one peer.
@@ -116,18 +117,21 @@ impl ForwardState {
 impl ForwardLinks {
     pub(super) fn state(&self) -> LinkState {
         let state = self.state.lock();
-        match state.process {
-            Some(PeerProcess { offers_forwarding: false, .. }) => LinkState::Unsupported,
-            _ if state.dialed.is_some() => LinkState::Up,
-            _ if !state.is_voter => LinkState::Down("it is not a voter".to_owned()),
-            _ => LinkState::Down(state.failure.clone().unwrap_or_else(|| "not connected yet".to_owned())),
+        if state.process.is_some_and(|process| !process.offers_forwarding) {
+            LinkState::Unsupported
+        } else if state.dialed.is_some() {
+            LinkState::Up
+        } else if !state.is_voter {
+            LinkState::Down("it is not a voter".to_owned())
+        } else {
+            LinkState::Down(state.failure.clone().unwrap_or_else(|| "not connected yet".to_owned()))
         }
     }
 
     /// Returns why there is no link to a peer that offers forwarding. `None` before the first attempt.
     pub(super) fn failure(&self) -> Option<String> {
         let state = self.state.lock();
-        state.failure.clone().filter(|_| state.dialed.is_none() && state.is_offered())
+        if state.dialed.is_none() && state.is_offered() { state.failure.clone() } else { None }
     }
 
     /// Records an authenticated hello or welcome from the peer, and closes links to its earlier processes.
@@ -136,7 +140,9 @@ impl ForwardLinks {
         if !state.allows(peer) {
             return;
         }
-        state.open_links().filter(|link| link.boot < peer.boot).for_each(|link| link.stream.sever());
+        for link in state.open_links().filter(|link| link.boot < peer.boot) {
+            link.stream.sever();
+        }
         let is_known = state.process.is_some_and(|known| known.boot == peer.boot);
         let offers_forwarding = peer.features & OFFERS_FORWARDING != 0;
         state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding });
@@ -148,7 +154,8 @@ impl ForwardLinks {
 
     pub(super) fn set_voter(&self, is_voter: bool) {
         let mut state = self.state.lock();
-        if std::mem::replace(&mut state.is_voter, is_voter) != is_voter {
+        if state.is_voter != is_voter {
+            state.is_voter = is_voter;
             self.kick(&mut state);
         }
     }
@@ -157,8 +164,12 @@ impl ForwardLinks {
     pub(super) fn end(&self) {
         let mut state = self.state.lock();
         state.has_ended = true;
-        state.open_links().for_each(|link| link.stream.sever());
-        self.socket.lock().iter().for_each(|stream| stream.sever());
+        for link in state.open_links() {
+            link.stream.sever();
+        }
+        if let Some(stream) = &*self.socket.lock() {
+            stream.sever();
+        }
         self.kick(&mut state);
     }
 
@@ -204,9 +215,12 @@ impl ForwardLinks {
     /// Records that the dialer's connection has closed or failed to open.
     pub(super) fn close_dialed(&self, failure: Option<String>) {
         let mut state = self.state.lock();
-        (state.dialed, state.failure) = (None, failure);
+        state.dialed = None;
+        state.failure = failure;
         // The service may still hold the stream.
-        self.socket.lock().take().inspect(|stream| stream.sever());
+        if let Some(stream) = self.socket.lock().take() {
+            stream.sever();
+        }
     }
 
     /// Closes the peer's previous link, waits until the service is done with it, then calls `serve`. Returns `None` if this link is itself
@@ -218,11 +232,13 @@ impl ForwardLinks {
             if !state.allows(hello) || state.accepted.as_ref().is_some_and(|open| open.generation >= generation) {
                 return None;
             }
-            state.accepted.replace(OpenLink::new(hello, stream)).inspect(|older| older.stream.sever());
+            if let Some(older) = state.accepted.replace(OpenLink::new(hello, stream)) {
+                older.stream.sever();
+            }
         }
         let _serving = self.serving.lock();
         let is_current = self.state.lock().accepted.as_ref().is_some_and(|open| open.generation == generation);
-        let outcome = is_current.then(serve);
+        let outcome = if is_current { Some(serve()) } else { None };
         self.state.lock().accepted.take_if(|open| open.generation == generation);
         stream.sever();
         outcome
@@ -231,6 +247,11 @@ impl ForwardLinks {
     /// Closes the link from the process that sent this hello, and no other: a second process on a copy of the disk has a different nonce.
     pub(super) fn close_accepted(&self, refused: &Hello) {
         let state = self.state.lock();
-        state.accepted.iter().filter(|link| (link.boot, link.nonce) == (refused.boot, refused.nonce)).for_each(|link| link.stream.sever());
+        if let Some(link) = &state.accepted
+            && link.boot == refused.boot
+            && link.nonce == refused.nonce
+        {
+            link.stream.sever();
+        }
     }
 }

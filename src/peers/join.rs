@@ -74,8 +74,8 @@ pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> R
     let serving = Arc::clone(&responder);
     let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut PendingSlot| serving.serve(stream));
     let mut acceptor = PeerPort::start(config.listeners, endpoint.tls.as_ref(), serve)?;
-    let outcome = JoinPoller { config, empty, responder: &responder, leader: None, all_empty_since: None, notices: Notices::default() }
-        .run(&wakeups, stop);
+    let poller = JoinPoller { config, empty, responder: &responder, leader: None, all_empty_since: None, notices: Notices::default() };
+    let outcome = poller.run(&wakeups, stop);
     responder.finished.store(true, Ordering::SeqCst);
     acceptor.stop();
     outcome
@@ -109,10 +109,14 @@ impl JoinPoller<'_> {
         let peers: Vec<String> = self.empty.peers().cloned().collect();
         let mut unchanged = 0;
         loop {
-            let leader = self.leader.take().filter(|(id, _)| !peers.contains(id));
-            let leader = leader.filter(|(id, _)| *id != self.config.endpoint.id);
-            let asked = peers.iter().map(|peer| (peer.clone(), peer.clone())).chain(leader);
-            for (peer, address) in asked.collect::<Vec<_>>() {
+            let mut asked: Vec<(String, String)> = peers.iter().map(|peer| (peer.clone(), peer.clone())).collect();
+            if let Some((id, address)) = self.leader.take()
+                && !peers.contains(&id)
+                && id != self.config.endpoint.id
+            {
+                asked.push((id, address));
+            }
+            for (peer, address) in asked {
                 if stop.load(Ordering::SeqCst) {
                     return Err(Error::Closed);
                 }
@@ -139,16 +143,16 @@ impl JoinPoller<'_> {
         let all_empty_since = self.all_empty_since.take();
         let (level, text) = match step {
             BootstrapStep::Found(record) => {
-                let since = *self.all_empty_since.insert(all_empty_since.unwrap_or_else(Instant::now));
+                let since = all_empty_since.unwrap_or_else(Instant::now);
+                self.all_empty_since = Some(since);
                 if let Some(cluster) = self.responder.known_to() {
-                    (
-                        log::Level::Warn,
-                        format!("not bootstrapping, because {cluster} knows this node: name one of its members with --peers"),
-                    )
+                    let text = format!("not bootstrapping, because {cluster} knows this node: name one of its members with --peers");
+                    (log::Level::Warn, text)
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return PollOutcome::Changed;
                 } else {
-                    let (cluster, members) = (record.cluster, record.members.len());
+                    let cluster = record.cluster;
+                    let members = record.members.len();
                     log::info!(target: "founded", "bootstrap: this node founds cluster {cluster:032x} with {members} members");
                     return PollOutcome::Admitted(Invitation::founded(record));
                 }
@@ -178,14 +182,19 @@ impl JoinPoller<'_> {
 
     /// Asks one node which cluster it belongs to.
     fn ask(&mut self, peer: &str, address: &str) -> BootstrapReply {
-        let stream = dial(self.config, peer, address).inspect(|stream| self.responder.pin_certificate(peer, stream));
+        let stream = dial(self.config, peer, address);
+        if let Ok(stream) = &stream {
+            self.responder.pin_certificate(peer, stream);
+        }
         match stream.and_then(|stream| introduce_as_empty(self.config, &stream, peer)) {
             Ok(Hello { invitation: Some(invitation), .. }) => BootstrapReply::Member(invitation),
             Ok(welcome) if welcome.cluster != 0 => BootstrapReply::Silent("it belongs to a cluster but sent no invitation".to_owned()),
             Ok(welcome) => BootstrapReply::Empty { uuid: welcome.uuid, members: welcome.members },
             Err(HandshakeError::Refused(Rejection { text, grounds })) => match grounds {
                 Some(RejectionCause::NoMember { leader, .. }) => {
-                    self.leader = leader.or(self.leader.take());
+                    if leader.is_some() {
+                        self.leader = leader;
+                    }
                     BootstrapReply::Outside(text)
                 }
                 Some(RejectionCause::Empty(_)) => BootstrapReply::Silent(text),
@@ -198,7 +207,8 @@ impl JoinPoller<'_> {
 
 /// Asks a peer whether this node is a member of its cluster, using the hello of an empty node.
 fn greet_as_empty(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Hello, HandshakeError> {
-    dial(config, peer, address).and_then(|stream| introduce_as_empty(config, &stream, peer))
+    let stream = dial(config, peer, address)?;
+    introduce_as_empty(config, &stream, peer)
 }
 
 fn dial(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Arc<Stream>, HandshakeError> {
@@ -223,11 +233,18 @@ pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &Members
         }
         _ => false,
     };
-    let newer = thread::scope(|scope| {
-        let asked: Vec<_> = others.iter().map(|(id, at)| (id, scope.spawn(|| has_moved_on(greet_as_empty(config, id, at))))).collect();
-        asked.into_iter().find_map(|(id, answer)| answer.join().is_ok_and(|newer| newer).then(|| (*id).to_owned()))
-    });
-    newer.map_or(Ok(()), |newer| Err(old_copy(&config.endpoint.id, &newer, cluster)))
+    thread::scope(|scope| {
+        let mut asked = Vec::new();
+        for (id, address) in &others {
+            asked.push((id, scope.spawn(|| has_moved_on(greet_as_empty(config, id, address)))));
+        }
+        for (id, answer) in asked {
+            if let Ok(true) = answer.join() {
+                return Err(old_copy(&config.endpoint.id, id, cluster));
+            }
+        }
+        Ok(())
+    })
 }
 
 /// The error for a node that would lead alone although `other` shows that the cluster has gained members.
@@ -279,8 +296,8 @@ struct JoinResponder {
 
 impl JoinResponder {
     fn serve(&self, stream: &Stream) {
-        if let Err(error) = exchange::receive(stream, &self.timing, |hello| Ok(self.answer(stream, hello)))
-            && !self.finished.load(Ordering::SeqCst)
+        let Err(error) = exchange::receive(stream, &self.timing, |hello| Ok(self.answer(stream, hello))) else { return };
+        if !self.finished.load(Ordering::SeqCst)
             && let Some(left_out) = self.unknown_peer_throttle.allow()
         {
             log::warn!(
@@ -295,23 +312,24 @@ impl JoinResponder {
     /// does not repeat.
     fn note(&self, hello: &Hello) {
         let mut known = self.known.lock();
-        let before = known.take().filter(|known| known.cluster == hello.cluster && known.at.elapsed() < BOOTSTRAP_HOLDOFF);
-        let by = before.map_or_else(|| hello.id.escape_debug().to_string(), |known| known.by);
+        let by = match known.take() {
+            Some(before) if before.cluster == hello.cluster && before.at.elapsed() < BOOTSTRAP_HOLDOFF => before.by,
+            _ => hello.id.escape_debug().to_string(),
+        };
         *known = Some(KnownBy { by, cluster: hello.cluster, at: Instant::now() });
     }
 
     /// Describes the running cluster that has recently dialed this node, if any.
     fn known_to(&self) -> Option<String> {
         let known = self.known.lock();
-        known
-            .as_ref()
-            .filter(|known| known.at.elapsed() < BOOTSTRAP_HOLDOFF)
-            .map(|known| format!("{} of cluster {:032x}", known.by, known.cluster))
+        let recent = known.as_ref().filter(|known| known.at.elapsed() < BOOTSTRAP_HOLDOFF)?;
+        Some(format!("{} of cluster {:032x}", recent.by, recent.cluster))
     }
 
     /// Remembers the certificate that `peer` presented on a connection that this node dialed.
     fn pin_certificate(&self, peer: &str, stream: &Stream) {
-        if let Some(certificate) = stream.certificate().filter(|_| self.hello.members.iter().any(|member| member == peer)) {
+        let is_initial_member = self.hello.members.iter().any(|member| member == peer);
+        if is_initial_member && let Some(certificate) = stream.certificate() {
             self.certificates.lock().insert(peer.to_owned(), certificate);
         }
     }

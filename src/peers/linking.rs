@@ -9,12 +9,13 @@ use crate::peers::outbound::LinkWorker;
 use crate::peers::shared::PeerContext;
 use crate::peers::wire::handshake::LinkClass;
 use crate::raft::{self, NodeId};
-use crate::runtime::mailbox::bounded;
+use crate::runtime::mailbox::{Sender, bounded};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crate::storage::files::membership::{Member, Role};
 use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 /// Capacity of a control link's queue. The messages are small, and only the newest matter.
 const CONTROL_QUEUE: usize = 1024;
@@ -35,15 +36,11 @@ pub(crate) fn sync_links(shared: &Arc<PeerContext>) -> Result<()> {
     if shared.is_stopping() {
         return Ok(());
     }
-    links.retain(|peer, links| {
-        let stays = known_members.member(*peer).is_some();
-        if !stays {
-            links.end();
-            // The peer redials and is then told that it was removed.
-            shared.registry.sever(*peer);
-        }
-        stays
-    });
+    for (peer, departed) in links.extract_if(.., |peer, _| known_members.member(*peer).is_none()) {
+        departed.end();
+        // The peer redials and is then told that it was removed.
+        shared.registry.sever(peer);
+    }
     // Skip a member with this node's id. It has the same address: one of the two disks is replacing the other.
     for member in known_members.members().filter(|member| member.id != shared.endpoint.id) {
         if let Entry::Vacant(free) = links.entry(member.number) {
@@ -63,31 +60,52 @@ fn sync_forward_link(shared: &Arc<PeerContext>, member: &Member, links: &PeerLin
     links.forward.start_dialer_once(|| {
         let to = Dialer { shared: Arc::clone(shared), peer, id: member.id.clone() };
         let dialer = ForwardDialer::new(to, Arc::clone(&links.forward), service);
-        links.threads.lock().push(spawn_with_stack(CONNECTION_STACK, &format!("peer-forward-{peer}"), move || dialer.run())?);
+        let thread = spawn_with_stack(CONNECTION_STACK, &format!("peer-forward-{peer}"), move || dialer.run())?;
+        links.threads.lock().push(thread);
         Ok(())
     })
 }
 
 /// Like [`sync_links`], but only logs a failure. A periodic task retries.
 pub(crate) fn try_sync_links(shared: &Arc<PeerContext>) {
-    if let Err(error) = sync_links(shared)
-        && shared.notices.changed("links to new members", &error.to_string())
-    {
+    let Err(error) = sync_links(shared) else { return };
+    if shared.notices.changed("links to new members", &error.to_string()) {
         log::warn!(target: "link_lost", "no link to a new member: {error}");
     }
 }
 
 fn start(shared: &Arc<PeerContext>, peer: NodeId, id: &str) -> Result<PeerLinks> {
-    let start = |class, capacity| {
-        let ((sender, queue), (kick, kicked)) = (bounded(capacity), bounded(1));
-        let handle = LinkHandle::new(sender);
-        let to = Dialer { shared: Arc::clone(shared), peer, id: id.to_owned() };
-        let worker = LinkWorker { to, class, queue, kick: kicked, handle: handle.clone() };
-        let thread = spawn_with_stack(CONNECTION_STACK, &format!("peer-{}-{peer}", name(class)), move || worker.run());
-        thread.map(|thread| (handle, kick, thread))
+    let to = Dialer { shared: Arc::clone(shared), peer, id: id.to_owned() };
+    let control = start_worker(to.clone(), LinkClass::Control, CONTROL_QUEUE)?;
+    let bulk = match start_worker(to, LinkClass::Bulk, BULK_QUEUE) {
+        Ok(bulk) => bulk,
+        Err(error) => {
+            control.handle.end();
+            return Err(error);
+        }
     };
-    let (control, kick_control, control_thread) = start(LinkClass::Control, CONTROL_QUEUE)?;
-    let (bulk, kick_bulk, bulk_thread) = start(LinkClass::Bulk, BULK_QUEUE).inspect_err(|_| control.end())?;
-    let threads = Mutex::new(vec![control_thread, bulk_thread]);
-    Ok(PeerLinks { control, bulk, forward: Arc::default(), kicks: [kick_control, kick_bulk], threads })
+    Ok(PeerLinks {
+        control: control.handle,
+        bulk: bulk.handle,
+        forward: Arc::default(),
+        kicks: [control.kick, bulk.kick],
+        threads: Mutex::new(vec![control.thread, bulk.thread]),
+    })
+}
+
+struct StartedWorker {
+    handle: LinkHandle,
+    /// Cuts the worker's backoff short.
+    kick: Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+fn start_worker(to: Dialer, class: LinkClass, capacity: usize) -> Result<StartedWorker> {
+    let thread_name = format!("peer-{}-{}", name(class), to.peer);
+    let (sender, queue) = bounded(capacity);
+    let (kick, kicked) = bounded(1);
+    let handle = LinkHandle::new(sender);
+    let worker = LinkWorker { to, class, queue, kick: kicked, handle: handle.clone() };
+    let thread = spawn_with_stack(CONNECTION_STACK, &thread_name, move || worker.run())?;
+    Ok(StartedWorker { handle, kick, thread })
 }

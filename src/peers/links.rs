@@ -80,7 +80,8 @@ impl LinkHandle {
         }
         let small =
             outgoing.records.iter().all(LogSlice::is_staged) && outgoing.records.iter().map(LogSlice::bytes).sum::<u64>() <= DIRECT_BYTES;
-        match if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { SendOutcome::Nothing } {
+        let outcome = if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { SendOutcome::Nothing };
+        match outcome {
             SendOutcome::Complete => true,
             SendOutcome::Partial => self.queue.try_send(LinkWork::Finish).is_ok(),
             SendOutcome::Nothing => self.enqueue(LinkWork::Send(outgoing)),
@@ -100,8 +101,12 @@ impl LinkHandle {
 
 /// Appends a message and its records to `buffer`.
 pub(crate) fn encode(outgoing: &Outgoing, buffer: &mut Vec<u8>) -> Result<()> {
-    let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|slice| slice.write_to(out));
-    messages::encode(buffer, &outgoing.envelope, records)
+    messages::encode(buffer, &outgoing.envelope, |out| {
+        for slice in &outgoing.records {
+            slice.write_to(out)?;
+        }
+        Ok(())
+    })
 }
 
 pub(crate) struct PeerLinks {
@@ -125,7 +130,8 @@ impl PeerLinks {
 
     /// Closes all links to this peer permanently. Their threads exit soon.
     pub(crate) fn end(&self) {
-        [&self.control, &self.bulk].into_iter().for_each(LinkHandle::end);
+        self.control.end();
+        self.bulk.end();
         self.forward.end();
         self.kick();
     }
@@ -154,9 +160,14 @@ impl OutboundLinks {
     /// Closes all links and joins their threads.
     pub(crate) fn stop(&self) {
         let all = std::mem::take(&mut *self.0.write());
-        all.values().for_each(|links| links.end());
-        for thread in all.values().flat_map(|links| std::mem::take(&mut *links.threads.lock())) {
-            let _ = thread.join();
+        for links in all.values() {
+            links.end();
+        }
+        for links in all.values() {
+            let threads = std::mem::take(&mut *links.threads.lock());
+            for thread in threads {
+                let _ = thread.join();
+            }
         }
     }
 }

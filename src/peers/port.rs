@@ -58,8 +58,10 @@ impl PeerPort {
                 return Ok(());
             }
             let stream = open.open(|_| Stream::new(socket, tls.clone()));
-            let (serve, mut pending) = (Arc::clone(&serve), PendingSlot(Some(unauthenticated.open(|_| Arc::clone(&stream)))));
-            spawn_with_stack(CONNECTION_STACK, "peer-in", move || serve(&stream, &mut pending)).map(drop)
+            let serve = Arc::clone(&serve);
+            let mut pending = PendingSlot(Some(unauthenticated.open(|_| Arc::clone(&stream))));
+            spawn_with_stack(CONNECTION_STACK, "peer-in", move || serve(&stream, &mut pending))?;
+            Ok(())
         };
         Ok(PeerPort { acceptor: Some(Acceptor::start("peer", listeners, take)?), connections })
     }

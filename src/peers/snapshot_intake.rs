@@ -66,14 +66,18 @@ impl SnapshotIntake {
         let mut state = self.state.lock();
         while let Some((current, other)) = &state.current {
             if current.term > begin.term {
-                let (current, term) = (current.term, begin.term);
-                return Err(ClaimError::Refused(format!("a snapshot of term {current} is being received, this one is of term {term}")));
+                let reason = format!("a snapshot of term {} is being received, this one is of term {}", current.term, begin.term);
+                return Err(ClaimError::Refused(reason));
             }
             other.sever();
-            let (same, last, term) = (*current == begin, current.last, current.term);
-            if self.freed.wait_until(&mut state, until).timed_out() && state.current.is_some() {
-                let reason = || format!("another snapshot, up to {last} of term {term}, is still being received");
-                return Err(if same { ClaimError::Busy } else { ClaimError::Refused(reason()) });
+            let current = *current;
+            let timed_out = self.freed.wait_until(&mut state, until).timed_out();
+            if timed_out && state.current.is_some() {
+                if current == begin {
+                    return Err(ClaimError::Busy);
+                }
+                let Begin { last, term, .. } = current;
+                return Err(ClaimError::Refused(format!("another snapshot, up to {last} of term {term}, is still being received")));
             }
         }
         state.current = Some((begin, stream.clone()));

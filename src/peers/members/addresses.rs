@@ -27,7 +27,10 @@ impl Addresses {
         if let Some(address) = dial.get(&member.id) {
             return vec![address.clone()];
         }
-        let mut addresses: Vec<String> = self.0.lock().get(&member.number).cloned().into_iter().collect();
+        let mut addresses = Vec::new();
+        if let Some(advertised) = self.0.lock().get(&member.number) {
+            addresses.push(advertised.clone());
+        }
         for address in [&member.address, &member.id] {
             if !addresses.contains(address) {
                 addresses.push(address.clone());

@@ -79,7 +79,7 @@ impl EmptyNode {
     pub fn answered(&mut self, peer: &str, answer: BootstrapReply) {
         let known = matches!(self.answers.get(peer), Some(BootstrapReply::Member(_)));
         let named = self.members.iter().any(|id| id == peer) && peer != self.own.id;
-        if matches!(answer, BootstrapReply::Member(_)) || named && !known {
+        if matches!(answer, BootstrapReply::Member(_)) || (named && !known) {
             self.answers.insert(peer.to_owned(), answer);
         }
     }
@@ -87,9 +87,10 @@ impl EmptyNode {
     /// Returns what to do next.
     pub fn step(&self) -> BootstrapStep {
         let invitations = || {
-            self.answers
-                .iter()
-                .filter_map(|(peer, answer)| if let BootstrapReply::Member(invitation) = answer { Some((peer, invitation)) } else { None })
+            self.answers.iter().filter_map(|(peer, answer)| match answer {
+                BootstrapReply::Member(invitation) => Some((peer, invitation)),
+                _ => None,
+            })
         };
         // A disk that was admitted twice has a different number in each membership. Only the newest is valid.
         if let Some((member, invitation)) = invitations().max_by_key(|(_, invitation)| invitation.members.id) {
@@ -102,8 +103,12 @@ impl EmptyNode {
                 None => self.adopt(member, invitation),
             };
         }
-        let outside = self.answers.values().find_map(|answer| if let BootstrapReply::Outside(text) = answer { Some(text) } else { None });
-        outside.map_or_else(|| self.step_without_cluster(), |text| BootstrapStep::Apply(text.clone()))
+        for answer in self.answers.values() {
+            if let BootstrapReply::Outside(text) = answer {
+                return BootstrapStep::Apply(text.clone());
+            }
+        }
+        self.step_without_cluster()
     }
 
     fn adopt(&self, peer: &str, invitation: &Invitation) -> BootstrapStep {
@@ -153,10 +158,12 @@ impl EmptyNode {
 
 fn same_uuid(initial_members: &[InitialMember]) -> Option<String> {
     let mut seen: BTreeMap<u128, &str> = BTreeMap::new();
-    initial_members.iter().find_map(|member| {
-        let twin = seen.insert(member.uuid, &member.id)?;
-        Some(format!("{twin} and {}", member.id))
-    })
+    for member in initial_members {
+        if let Some(twin) = seen.insert(member.uuid, &member.id) {
+            return Some(format!("{twin} and {}", member.id));
+        }
+    }
+    None
 }
 
 // Names in release 0.1.0.

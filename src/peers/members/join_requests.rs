@@ -23,10 +23,12 @@ struct PendingJoin {
 impl JoinRequests {
     /// Records or refreshes a request. Returns whether it was added as a new one.
     pub(crate) fn record(&self, request: JoinRequest) -> bool {
-        let (mut list, last_seen) = (self.0.lock(), Instant::now());
+        let mut list = self.0.lock();
+        let last_seen = Instant::now();
         list.retain(|pending| pending.last_seen.elapsed() < REQUEST_TTL);
         if let Some(pending) = list.iter_mut().find(|pending| pending.request.uuid == request.uuid) {
-            (pending.request, pending.last_seen) = (request, last_seen);
+            pending.request = request;
+            pending.last_seen = last_seen;
             return false;
         }
         if list.len() == JOIN_REQUESTS_MAX {
@@ -45,7 +47,9 @@ impl JoinRequests {
 
     /// Marks the nodes that respond at their addresses as verified, and all others as not.
     pub(crate) fn set_verified(&self, present: &[JoinRequest]) {
-        self.0.lock().iter_mut().for_each(|pending| pending.verified = present.contains(&pending.request));
+        for pending in self.0.lock().iter_mut() {
+            pending.verified = present.contains(&pending.request);
+        }
     }
 }
 

@@ -37,7 +37,8 @@ impl KnownMembers {
     /// Combines the memberships in the local log with one that was `reported` from elsewhere.
     pub fn of(bootstrap: &BootstrapRecord, position: &Position, reported: &MembershipEntry) -> KnownMembers {
         let known = |members: &Option<MembershipEntry>| members.clone().unwrap_or_else(|| MembershipEntry::founded(bootstrap));
-        let (in_force, committed) = (known(&position.members), known(&position.committed_members));
+        let in_force = known(&position.members);
+        let committed = known(&position.committed_members);
         // Up to its commit index, the local log has every valid membership. Any other one in that range was truncated.
         let is_lost = reported.id.index <= position.commit;
         KnownMembers { reported: if is_lost { in_force.clone() } else { reported.clone() }, in_force, committed }
@@ -99,8 +100,8 @@ impl KnownMembers {
 
     /// Returns the invitation for the sender of `hello`, or `None` if the committed membership does not include it.
     pub fn invitation_of(&self, hello: &Hello, bootstrap: &BootstrapRecord) -> Option<Invitation> {
-        self.committed.membership.with_uuid(hello.uuid).filter(|member| member.id == hello.id)?;
-        Some(Invitation { founding: bootstrap.clone(), members: self.committed.clone() })
+        let member = self.committed.membership.with_uuid(hello.uuid)?;
+        (member.id == hello.id).then(|| self.tell(bootstrap))
     }
 
     /// Returns the rejection cause for a node that is not a member.
@@ -121,8 +122,15 @@ impl KnownMembers {
         if number.0 <= self.last_number() || self.member(number).is_some() {
             return;
         }
-        let (id, address) = (hello.id.clone(), hello.reached_at().to_owned());
-        let member = Member { number, role: Role::Learner, plan: Plan::Stay, replaces: None, uuid: hello.uuid, id, address };
+        let member = Member {
+            number,
+            role: Role::Learner,
+            plan: Plan::Stay,
+            replaces: None,
+            uuid: hello.uuid,
+            id: hello.id.clone(),
+            address: hello.reached_at().to_owned(),
+        };
         Arc::make_mut(&mut self.reported.membership).members.push(member);
     }
 

@@ -43,7 +43,8 @@ struct WatermarkTable {
 impl Watermarks {
     /// Loads the watermarks from the newest payload of their slot file. `own` is this node's number and `term` its durable term.
     pub fn open(file: SlotFile, payload: &[u8], known_members: &KnownMembers, own: NodeId, term: u64) -> Result<Watermarks> {
-        let (stored, now) = (decode_stored(payload)?, remembered(payload, known_members, own)?);
+        let stored = decode_stored(payload)?;
+        let now = remembered(payload, known_members, own)?;
         Ok(Watermarks {
             own,
             table: Mutex::new(WatermarkTable { now, stored }),
@@ -80,7 +81,8 @@ impl Watermarks {
             return Ok(Err(IdentityError::Leap { id: hello.id.clone(), theirs: hello.term, highest }));
         }
         if let Some(mark) = peer.and_then(|peer| table.now.get_mut(&peer)) {
-            (mark.boot, mark.nonce) = (hello.boot, hello.nonce);
+            mark.boot = hello.boot;
+            mark.nonce = hello.nonce;
             mark.term_seen = mark.term_seen.max(hello.term);
         }
         drop(table);
@@ -163,7 +165,8 @@ pub fn forget(payload: &[u8], known_members: &KnownMembers, own: NodeId, id: &st
 
 /// Checks that the payload of a `marks` file can be decoded.
 pub fn check(payload: &[u8]) -> Result<()> {
-    decode_stored(payload).map(drop)
+    decode_stored(payload)?;
+    Ok(())
 }
 
 fn decode_stored(payload: &[u8]) -> Result<BTreeMap<NodeId, Watermark>> {

@@ -92,11 +92,15 @@ impl NodeStats {
         let flags = [self.leads, self.live, self.ready, self.short_of_room, self.damaged, self.differs];
         out.push(VITALS);
         out.push(flags.iter().enumerate().map(|(bit, flag)| u8::from(*flag) << bit).sum());
-        let NodeStats { applied, keys, index_bytes, disk_bytes, free_bytes, size_bytes, uptime_ms, term, .. } = *self;
-        let numbers = [applied, keys, index_bytes, disk_bytes, free_bytes, size_bytes, uptime_ms, term];
-        numbers.iter().for_each(|number| out.put_u64(*number));
+        for number in
+            [self.applied, self.keys, self.index_bytes, self.disk_bytes, self.free_bytes, self.size_bytes, self.uptime_ms, self.term]
+        {
+            out.put_u64(number);
+        }
         let rates = [self.clients, self.reads, self.writes, self.syncs];
-        rates.iter().chain(&self.read_us).chain(&self.write_us).for_each(|number| out.put_u32(*number));
+        for number in rates.into_iter().chain(self.read_us).chain(self.write_us) {
+            out.put_u32(number);
+        }
         out.put_blob(self.version.as_bytes());
         out.put_blob(self.trouble.as_bytes());
         put_item(out, SENT, &self.sent.to_le_bytes());
@@ -111,7 +115,7 @@ impl NodeStats {
     }
 
     fn decode_with_url(fields: &mut Fields<'_>) -> Result<(NodeStats, Option<String>)> {
-        let (flags, mut admin_url) = (fields.u8()?, None);
+        let flags = fields.u8()?;
         let flag = |bit: u8| flags & (1 << bit) != 0;
         let mut stats = NodeStats {
             leads: flag(0),
@@ -138,6 +142,7 @@ impl NodeStats {
             trouble: fields.text(TROUBLE_MAX)?,
             ..NodeStats::default()
         };
+        let mut admin_url = None;
         get_list(fields, |tag, item| {
             let mut item = Fields::new(item);
             match tag {
@@ -156,14 +161,18 @@ impl NodeStats {
 pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, admin_url: Option<&str>) -> Result<()> {
     let head = |head: &mut Vec<u8>| {
         stats.encode(head);
-        admin_url.iter().for_each(|url| put_item(head, ADMIN_URL, url.as_bytes()));
+        if let Some(url) = admin_url {
+            put_item(head, ADMIN_URL, url.as_bytes());
+        }
     };
     frame::write(out, head, |_| Ok(()))
 }
 
 /// Returns the URL of the sender's admin port, if this is a frame of node stats that has one.
 pub(crate) fn admin_url(frame: &Frame) -> Option<String> {
-    NodeStats::decode_with_url(&mut Fields::new(frame.head.strip_prefix(&[VITALS])?)).ok()?.1
+    let rest = frame.head.strip_prefix(&[VITALS])?;
+    let (_, admin_url) = NodeStats::decode_with_url(&mut Fields::new(rest)).ok()?;
+    admin_url
 }
 
 // The name in release 0.1.0.
