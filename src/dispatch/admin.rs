@@ -39,7 +39,7 @@ pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction
             Event::Reads(Arc::clone(&attached.raft.read_index))
         }
         MemberAction::ReadLeases(command) => {
-            attached.raft.read_index.lease.deliver(ReadLeaseInput::Command(command, reply_to));
+            attached.raft.read_index.lease().deliver(ReadLeaseInput::Command(command, reply_to));
             Event::Reads(Arc::clone(&attached.raft.read_index))
         }
     };

@@ -35,7 +35,7 @@ pub(crate) fn confirm_by_lease(attached: &Attached, term: u64) -> bool {
     let queue = &attached.raft.read_index;
     let has_lease = queue.has_lease(term, machine_time);
     if has_lease {
-        queue.lease.reads.increment();
+        queue.lease().reads.increment();
     }
     has_lease
 }

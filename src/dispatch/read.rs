@@ -130,7 +130,7 @@ pub(super) fn run(
         && !first.has(PUBLISH)
     {
         let count = answer_confirmed(pipeline, ReadContext { term, ..reader }, pending, reads)?;
-        attached.raft.read_index.lease.reads.add(count as u64);
+        attached.raft.read_index.lease().reads.add(count as u64);
         return Ok(count);
     }
     let arrival = pipeline.arrival;

@@ -119,7 +119,7 @@ fn is_answered_at_once(pipeline: &mut Pipeline, raft: &Receiver<Event<ReplyTo>>)
 }
 
 fn set_lease_end(pipeline: &Pipeline, end: u64) {
-    pipeline.node.attached.get().expect("it is attached").raft.read_index.lease.set_end(end);
+    pipeline.node.attached.get().expect("it is attached").raft.read_index.lease().set_end(end);
 }
 
 #[test]

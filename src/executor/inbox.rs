@@ -242,7 +242,7 @@ impl RaftInbox {
     /// Requests a ReadIndex confirmation. Under a read lease, the read is answered before this returns.
     pub(crate) fn confirm(&self, read: EarlyRead<ReplyTo>) {
         if self.read_index.has_lease(read.term, machine_time) {
-            self.read_index.lease.reads.increment();
+            self.read_index.lease().reads.increment();
             return read.client.complete([(read.slot, Outcome::Proceed)]);
         }
         let read = match &self.direct {

@@ -39,11 +39,11 @@ fn a_read_lease_confirms_only_reads_of_its_term() {
     let queue = ReadIndexQueue::<()>::new();
     queue.set_serving(3);
     assert!(!queue.has_lease(3, || panic!("without a lease no clock is read")));
-    queue.lease.set_end(500);
+    queue.lease().set_end(500);
     assert!(queue.has_lease(3, || 499) && !queue.has_lease(3, || 500));
     queue.set_serving(5);
     assert!(!queue.has_lease(5, || 1), "the lease has ended with its term");
-    queue.lease.set_end(crate::replica::read_lease::shared::ENDLESS);
+    queue.lease().set_end(crate::replica::read_lease::shared::ENDLESS);
     assert!(queue.has_lease(5, || panic!("a sole voter reads no clock")));
     assert!(!queue.has_lease(3, || 1) && !queue.has_lease(0, || 1));
 }

@@ -91,7 +91,7 @@ impl TestNode {
 
     fn input(&mut self, input: ReadLeaseInput) {
         let queue = Arc::new(ReadIndexQueue::new());
-        queue.lease.deliver(input);
+        queue.lease().deliver(input);
         self.replica().handle(Event::Reads(queue));
     }
 

@@ -375,7 +375,7 @@ impl World {
         process.read_queue.set_level(process.replica.level());
         process.read_queue.set_serving(process.replica.serving());
         process.read_queue.set_overdue(process.replica.overdue());
-        process.read_queue.lease.set_end(process.replica.read_lease_end());
+        process.read_queue.lease().set_end(process.replica.read_lease_end());
         process.position.publish(Arc::new(process.replica.position()));
         process.fresh_at = process.replica.fresh_at();
         if let Some((term, time)) = process.replica.leader_time() {

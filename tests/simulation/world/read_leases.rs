@@ -47,7 +47,7 @@ impl World {
 
     fn deliver_read_lease_input(&mut self, node: usize, input: ReadLeaseInput) {
         let Some(process) = &self.members[node].process else { return };
-        process.read_queue.lease.deliver(input);
+        process.read_queue.lease().deliver(input);
         process.inbox.push(Event::Reads(process.read_queue.clone()));
         self.wake_soon(node);
     }
