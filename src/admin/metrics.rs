@@ -30,19 +30,17 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
-    }
-    if let Some(watches) = status.watches.get() {
-        add_watches(&mut text, watches);
+        add_watches(&mut text, &member.watches);
     }
     if let Some(etcd) = status.etcd.get() {
         etcd.each(&mut |metric, help, value| text.value(metric, help, &value));
     }
-    if let Some(lease) = status.read_lease.get() {
+    if let Some(ClusterHandles { read_lease: lease, .. }) = status.member.get() {
         let help = "Whether this node holds a read lease, so that it answers reads without a ReadIndex round.";
         text.gauge("read_lease_held", help, f64::from(lease.is_held(machine_time)));
         text.counter("reads_by_lease_total", "Reads that a read lease has confirmed.", lease.reads.get() as f64);
     }
-    let blocked = status.shared.get().map_or(0, |shared| shared.blocked_clients.load(Ordering::Relaxed));
+    let blocked = status.member.get().map_or(0, |member| member.shared.blocked_clients.load(Ordering::Relaxed));
     text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
     let version = env!("CARGO_PKG_VERSION");
     let revision = option_env!("APEXKV_REVISION").unwrap_or("unknown");

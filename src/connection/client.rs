@@ -46,14 +46,32 @@ pub(crate) trait Forwarding {
 /// A node, its links to the others once it has any, and its watches once it serves any.
 pub(crate) struct Host {
     pub(crate) node: Arc<NodeContext>,
-    pub(crate) forwarder: OnceLock<Arc<Forwarder>>,
-    pub(crate) watches: OnceLock<Arc<Watches>>,
+    /// Empty until the log has been recovered, and in an embedded client port.
+    pub(crate) member: OnceLock<MemberServices>,
+}
+
+/// What only a member of a cluster offers its clients.
+pub(crate) struct MemberServices {
+    pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) watches: Arc<Watches>,
 }
 
 impl Host {
+    pub(crate) fn new(node: Arc<NodeContext>) -> Host {
+        Host { node, member: OnceLock::new() }
+    }
+
+    pub(crate) fn forwarder(&self) -> Option<&Arc<Forwarder>> {
+        self.member.get().map(|member| &member.forwarder)
+    }
+
+    pub(crate) fn watches(&self) -> Option<&Arc<Watches>> {
+        self.member.get().map(|member| &member.watches)
+    }
+
     pub(crate) fn route(&self) -> Route {
         match self.node.serving() {
-            0 => self.forwarder.get().map_or(Route::Relay, |forwarder| forwarder.route()),
+            0 => self.forwarder().map_or(Route::Relay, |forwarder| forwarder.route()),
             term => Route::Local(term),
         }
     }
@@ -153,7 +171,7 @@ impl ConnectedClient {
         let mut sender = None;
         loop {
             if let Some((batch, principal)) = self.forwarded.take() {
-                let is_deposed = |term| self.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(term));
+                let is_deposed = |term| self.host.forwarder().is_some_and(|forwarder| forwarder.is_deposed(term));
                 let returned = batch.finish(&mut self.pipeline, &mut self.history, is_deposed)?;
                 if returned.is_empty() {
                     self.backoff = BACKOFF_MIN;

@@ -64,7 +64,7 @@ impl Port {
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
-        let wakes = self.host.watches.get().map_or(0, |watches| watches.descriptors()) + self.etcd_metrics.connections.get() as usize;
+        let wakes = self.host.watches().map_or(0, |watches| watches.descriptors()) + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
         let rules = SlotPolicy { slots: limits.connections_max.min(descriptors), idle_min: limits.idle_time, members: &members };
         if rules.has_plenty(self.connections.count()) {

@@ -11,8 +11,8 @@ mod accept;
 mod overflow;
 mod protocols;
 
-use crate::connection::client::Host;
-use crate::dispatch::node::{Attached, NodeContext};
+use crate::connection::client::{Host, MemberServices};
+use crate::dispatch::node::{Attached, Backups, NodeContext};
 use crate::error::Result;
 use crate::executor::inbox::{Message, RaftInbox};
 use crate::executor::thread::Executor;
@@ -40,8 +40,9 @@ use crate::watch::node::{WatchLimits, Watches};
 use crate::watch::notifier::Notifier;
 use parking_lot::Mutex;
 use std::net::{IpAddr, TcpListener};
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 pub(crate) use crate::protocols::etcd::EtcdMetrics;
@@ -62,31 +63,70 @@ pub(crate) struct FrontendConfig {
     pub(crate) cluster: Arc<dyn NodeView>,
 }
 
+/// The parts of a cluster member that exist once its log has been recovered.
+pub(crate) struct RecoveredNode {
+    pub(crate) raft: RaftInbox,
+    pub(crate) values: Values,
+    pub(crate) snapshots: SnapshotMaker,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) position: Arc<PublishedPosition>,
+    pub(crate) cluster: u128,
+}
+
+/// What the Raft thread must keep informed.
+pub(crate) struct RaftObservers {
+    /// Is told when entries have been applied.
+    pub(crate) notifier: Notifier,
+    /// Is told when this node has handed leadership over.
+    pub(crate) forwarder: Arc<Forwarder>,
+}
+
+/// The threads that only a cluster member runs. Dropping it stops them, in the order of the fields.
+struct MemberThreads {
+    _redelivery: protocols::Redelivery,
+    _forwarded_calls: etcd::ForwardedCalls,
+}
+
 /// The running client port. Dropping it stops it.
 pub(crate) struct Frontend {
     port: Arc<Port>,
     acceptors: Vec<Acceptor>,
-    redelivery: Option<protocols::Redelivery>,
-    forwarded_calls: Option<etcd::ForwardedCalls>,
+    member_threads: Option<MemberThreads>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Frontend {
-    /// Starts to serve. Until [`Frontend::attach`], only requests that need no leader succeed.
+    /// Starts to serve. Until [`Frontend::serve_member`] or [`Frontend::attach`], only requests that need no leader
+    /// succeed.
     pub(crate) fn start(config: FrontendConfig) -> Result<Frontend> {
         let FrontendConfig { listeners, etcd_listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
         metrics.connections_limit.set(shared.limits.connections_max as u64);
-        let (limits, outlet) = (shared.limits.clone(), Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? }));
-        let (attached, backups, is_stopping, forwarder, watches) = Default::default();
-        let node =
-            Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
-        let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
-        let (etcd, etcd_metrics) = (etcd::Services::new(Arc::clone(&host)), Arc::default());
-        let port = Arc::new(Port { host, etcd, protocols, members, descriptors, etcd_metrics, connections: Connections::new() });
-        let (acceptors, redelivery, forwarded_calls, threads) = Default::default();
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptors, redelivery, forwarded_calls, threads };
+        let limits = shared.limits.clone();
+        let outlet = Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? });
+        let node = Arc::new(NodeContext {
+            shared: Arc::new(shared),
+            outlet: Arc::clone(&outlet),
+            users,
+            tls,
+            attached: OnceLock::new(),
+            backups: Backups::default(),
+            is_stopping: AtomicBool::new(false),
+        });
+        let host = Arc::new(Host::new(node));
+        let port = Arc::new(Port {
+            etcd: etcd::Services::new(Arc::clone(&host)),
+            host,
+            protocols,
+            members,
+            descriptors: system::client_files().max(limits.connections_max),
+            etcd_metrics: Arc::default(),
+            connections: Connections::new(),
+        });
+        // From here on, an error drops the frontend, which stops the threads that have started.
+        let mut frontend = Frontend { port: Arc::clone(&port), acceptors: Vec::new(), member_threads: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
-        frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
+        let flush = move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted());
+        frontend.threads.push(spawn("client-flusher", flush)?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);
         for (name, listener, sockets) in [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)] {
@@ -110,9 +150,39 @@ impl Frontend {
         Arc::clone(&self.port.etcd_metrics)
     }
 
-    /// Connects the port to the Raft thread and the store, and starts the executor.
-    pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
-        let (node, (answers, commands, inbox), contested) = (self.node(), two_lanes(), Arc::default());
+    /// Serves all requests of a cluster member: reads and writes, backups, watches, and forwarding to and from other
+    /// nodes. Also starts to redeliver popped items whose replies were lost. Called once, before the node can lead.
+    pub(crate) fn serve_member(&mut self, recovered: RecoveredNode) -> Result<RaftObservers> {
+        let RecoveredNode { raft, values, snapshots, peers, position, cluster } = recovered;
+        self.serve_backups(snapshots);
+        self.start_executor(raft, values.clone(), false)?;
+        let node = Arc::clone(self.node());
+        let redelivery = protocols::Redelivery::start(&node, &values)?;
+
+        let watch_memory = node.outlet.memory.watch.clone();
+        let watches = Arc::new(Watches::new(values.clone(), cluster, watch_memory, WatchLimits::default()));
+        let notifier = Notifier::start(Arc::clone(&watches))?;
+
+        self.etcd().attach(etcd::Headers::new(cluster, peers.own(), Arc::clone(&position), Arc::clone(&values.store)));
+        let (forwarded_calls, serve_calls) = etcd::ForwardedCalls::start(Arc::clone(self.etcd()))?;
+        let forwarder = Forwarder::start(node, &peers, position, protocols::DECODE_FORWARDED, serve_calls);
+
+        let services = MemberServices { forwarder: Arc::clone(&forwarder), watches };
+        assert!(self.port.host.member.set(services).is_ok(), "the client port serves a member already");
+        self.member_threads = Some(MemberThreads { _redelivery: redelivery, _forwarded_calls: forwarded_calls });
+        Ok(RaftObservers { notifier, forwarder })
+    }
+
+    /// Connects the port to the Raft thread and the store of a program that embeds it. Such a port forwards no
+    /// requests and has no watches.
+    pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values) -> Result<()> {
+        self.start_executor(raft, values, true)
+    }
+
+    fn start_executor(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
+        let node = self.node();
+        let (answers, commands, inbox) = two_lanes();
+        let contested = Arc::default();
         node.users.attach(Arc::clone(&values.store));
         let attached =
             Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone(), is_embedded };
@@ -129,32 +199,9 @@ impl Frontend {
         Ok(())
     }
 
-    /// Starts forwarding requests to other nodes, and serving theirs. It must follow [`Frontend::attach`].
-    pub(crate) fn forward(&mut self, peers: &Arc<Peers>, position: Arc<PublishedPosition>, cluster: u128) -> Result<Arc<Forwarder>> {
-        let store = Arc::clone(&self.node().attached.get().expect("the port is attached").values.store);
-        self.etcd().attach(etcd::Headers::new(cluster, peers.own(), Arc::clone(&position), store));
-        let (calls, serve_calls) = etcd::ForwardedCalls::start(Arc::clone(self.etcd()))?;
-        self.forwarded_calls = Some(calls);
-        let start = || Forwarder::start(Arc::clone(self.node()), peers, position, protocols::DECODE_FORWARDED, serve_calls);
-        Ok(Arc::clone(self.port.host.forwarder.get_or_init(start)))
-    }
-
     /// Enables backups, which are refused until then.
     pub(crate) fn serve_backups(&self, snapshots: SnapshotMaker) {
         assert!(self.node().backups.maker.set(snapshots).is_ok(), "the client port serves backups already");
-    }
-
-    /// Enables watches, which are refused until then. The Raft thread must tell the returned notifier when it has applied entries.
-    pub(crate) fn serve_watches(&self, values: Values, cluster: u128) -> Result<Notifier> {
-        let watches = Arc::new(Watches::new(values, cluster, self.node().outlet.memory.watch.clone(), WatchLimits::default()));
-        assert!(self.port.host.watches.set(Arc::clone(&watches)).is_ok(), "the client port serves watches already");
-        Notifier::start(watches)
-    }
-
-    /// Starts to redeliver popped items whose replies were lost.
-    pub(crate) fn redeliver(&mut self, values: &Values) -> Result<()> {
-        self.redelivery = Some(protocols::Redelivery::start(self.node(), values)?);
-        Ok(())
     }
 
     /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for their threads. Calling
@@ -173,8 +220,11 @@ impl Frontend {
                 log::warn!(target: "clients_left", "{left} client connections did not close in time");
             }
         }
-        host.forwarder.get().filter(|_| !self.threads.is_empty()).into_iter().for_each(|forwarder| forwarder.flush(timeout));
-        (self.redelivery, self.forwarded_calls) = (None, None);
+        let was_running = !self.threads.is_empty();
+        if was_running && let Some(forwarder) = host.forwarder() {
+            forwarder.flush(timeout);
+        }
+        self.member_threads = None;
         node.outlet.flusher.stop();
         // Ignore errors: the executor has stopped already.
         let _ = node.attached.get().map(|attached| attached.executor.send(Message::Stop));

@@ -167,7 +167,7 @@ pub(super) struct WatchConnection {
 
 impl WatchConnection {
     fn new(client: &ConnectedClient, format: ReplyFormat) -> Result<WatchConnection, Fault> {
-        let watches = Arc::clone(client.host.watches.get().ok_or(Fault::overload(NOT_SERVING))?);
+        let watches = Arc::clone(client.host.watches().ok_or(Fault::overload(NOT_SERVING))?);
         if !client.session.caller.permissions().include(Need::User) {
             return Err(client.session.caller.principal().denial());
         }

@@ -37,7 +37,7 @@ impl Connection {
     fn watch(&self, principal: Arc<Principal>, wake: Waker, requires_leader: bool) -> Result<Box<dyn Call>, Status> {
         // The Go client resumes its watches after any error of this code but "no leader".
         let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
-        let (watches, headers) = self.services.host.watches.get().zip(self.services.headers.get()).ok_or(unavailable)?;
+        let (watches, headers) = self.services.host.watches().zip(self.services.headers.get()).ok_or(unavailable)?;
         Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), wake, requires_leader)))
     }
 }

@@ -68,6 +68,6 @@ impl Services {
 
     /// Returns the route to the leader. [`Route::Relay`] means that the leader runs release 0.1.0.
     pub(super) fn route(&self) -> Route {
-        if self.host.forwarder.get().is_some() { self.host.route() } else { Route::None }
+        if self.host.forwarder().is_some() { self.host.route() } else { Route::None }
     }
 }

@@ -49,7 +49,7 @@ fn services_with(users: Arc<Users>) -> Arc<Services> {
         backups: Default::default(),
         is_stopping: Default::default(),
     });
-    Services::new(Arc::new(Host { node, forwarder: Default::default(), watches: Default::default() }))
+    Services::new(Arc::new(Host::new(node)))
 }
 
 fn put(services: &Arc<Services>, origin: Origin, value_bytes: usize) -> Result<Unary, Status> {

@@ -267,7 +267,7 @@ fn is_in_vain(call: &mut ForwardedCall, job: &Job, now: Instant) -> bool {
     if !job.operation.writes() {
         return !matches!(services.route(), Route::Link(_, term) if term == call.term());
     }
-    if !services.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(call.term())) {
+    if !services.host.forwarder().is_some_and(|forwarder| forwarder.is_deposed(call.term())) {
         return false;
     }
     call.note_deposed(now)

@@ -38,7 +38,7 @@ pub(crate) struct Sleeper {
 
 impl Sleeper {
     pub(super) fn new(client: &ConnectedClient) -> Result<Sleeper, Fault> {
-        let watches = Arc::clone(client.host.watches.get().ok_or(Fault::failed(NO_LINKS))?);
+        let watches = Arc::clone(client.host.watches().ok_or(Fault::failed(NO_LINKS))?);
         let wake = Arc::new(Wake::new().ok().filter(|wake| has_spare_files(&wake.descriptor())).ok_or(Fault::overload(NO_DESCRIPTOR))?);
         Ok(Sleeper { waiter: Waiter::new(Arc::clone(&watches), Arc::clone(&wake) as Arc<dyn Watcher>), watches, wake })
     }
