@@ -58,7 +58,11 @@ impl AdmissionControl {
     /// Reserves `bytes`, at least 1, until [`AdmissionControl::release`].
     pub(crate) fn try_enter(&self, bytes: usize, writes: bool) -> Result<(), Blocked> {
         let before = self.in_flight.fetch_add(bytes, SeqCst);
-        self.check(before, writes).inspect_err(|_| self.release(bytes))
+        let checked = self.check(before, writes);
+        if checked.is_err() {
+            self.release(bytes);
+        }
+        checked
     }
 
     /// Reserves `bytes` more for work that was already admitted and outlasts its request.
@@ -79,7 +83,12 @@ impl AdmissionControl {
     pub(crate) fn wait(&self, why: Blocked, writes: bool, deadline: Instant) {
         let mut guard = self.lock.lock();
         self.waiters.fetch_add(1, SeqCst);
-        while self.check(self.in_flight(), writes) == Err(why) && !self.changed.wait_until(&mut guard, deadline).timed_out() {}
+        while self.check(self.in_flight(), writes) == Err(why) {
+            let waited = self.changed.wait_until(&mut guard, deadline);
+            if waited.timed_out() {
+                break;
+            }
+        }
         self.waiters.fetch_sub(1, SeqCst);
     }
 
@@ -101,7 +110,8 @@ impl AdmissionControl {
     }
 
     pub(crate) fn set_state(&self, state: AdmissionState) {
-        if self.state.swap(state as u8, SeqCst) != state as u8 {
+        let before = self.state.swap(state as u8, SeqCst);
+        if before != state as u8 {
             self.wake();
         }
     }

@@ -17,7 +17,10 @@ pub fn age_at(now: u64, fresh_at: u64) -> Option<u64> {
     match fresh_at {
         NO_STATE => None,
         UNKNOWN_AGE => Some(u64::MAX),
-        leads if leads & LEADS > 0 => Some(if now < leads & !LEADS { 0 } else { u64::MAX }),
+        leads if leads & LEADS > 0 => {
+            let valid_until = leads & !LEADS;
+            Some(if now < valid_until { 0 } else { u64::MAX })
+        }
         at => Some(now.checked_sub(at).unwrap_or(u64::MAX)),
     }
 }
@@ -45,7 +48,8 @@ impl StateAge {
 
     /// Resets the tracking when this node becomes leader.
     pub(crate) fn become_leader(&mut self) {
-        (self.stamps, self.pending) = (BTreeMap::new(), None);
+        self.stamps.clear();
+        self.pending = None;
     }
 
     /// Forgets the timestamp of a peer that restarted: if its machine rebooted, its clock was reset.

@@ -51,10 +51,13 @@ impl CommitAnnouncer {
         let follower = self.followers.entry(peer).or_default();
         if index > follower.announced {
             follower.announced = index;
-            if follower.due_at.take().is_some() {
+            if follower.due_at.is_some() {
+                follower.due_at = None;
                 let is_quick = now <= follower.since + WAIT_MS;
                 self.streak = if is_quick { (self.streak + 1).min(2 * STREAK) } else { self.streak.saturating_sub(LATE_PENALTY) };
-                (self.vain_waits, self.burst, self.immediate_left) = (0, self.burst / BURST_GROWTH, 0);
+                self.vain_waits = 0;
+                self.burst /= BURST_GROWTH;
+                self.immediate_left = 0;
             }
         }
     }
@@ -72,13 +75,19 @@ impl CommitAnnouncer {
         let wait = if self.streak >= STREAK { LONG_WAIT_MS } else { WAIT_MS };
         if is_idle && self.immediate_left > 0 {
             self.immediate_left -= 1;
-        } else if now < *follower.due_at.get_or_insert(now + wait) {
-            return false;
-        } else if now >= self.vain_at + WAIT_MS {
-            (self.streak, self.vain_waits, self.vain_at) = (0, VAIN_WAITS_MAX.min(self.vain_waits + 1), now);
-            if self.vain_waits == VAIN_WAITS_MAX {
-                self.burst = BURST_MAX.min(self.burst.max(1) * BURST_GROWTH);
-                self.immediate_left = self.burst;
+        } else {
+            let due_at = *follower.due_at.get_or_insert(now + wait);
+            if now < due_at {
+                return false;
+            }
+            if now >= self.vain_at + WAIT_MS {
+                self.streak = 0;
+                self.vain_waits = VAIN_WAITS_MAX.min(self.vain_waits + 1);
+                self.vain_at = now;
+                if self.vain_waits == VAIN_WAITS_MAX {
+                    self.burst = BURST_MAX.min(self.burst.max(1) * BURST_GROWTH);
+                    self.immediate_left = self.burst;
+                }
             }
         }
         *follower = Follower { announced: index, due_at: None, since: now };

@@ -14,7 +14,8 @@ pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Appli
     if failed.iter().all(Option::is_none) {
         return;
     }
-    let (requests, records) = (std::mem::take(&mut batch.requests), std::mem::take(&mut batch.records));
+    let requests = std::mem::take(&mut batch.requests);
+    let records = std::mem::take(&mut batch.records);
     for ((request, record), failed) in requests.into_iter().zip(record::split(&records)).zip(failed) {
         assert!(matches!(request, Request::Write { .. }), "a batch with bound records has a {request:?}");
         if let Some(operation) = failed {
@@ -49,7 +50,9 @@ fn failed_operations(records: &[u8], applier: &Applier) -> Vec<Option<u16>> {
         });
         if first.is_none() {
             for removal in operations(record).filter(|operation| operation.change() == Some(Change::Removed)) {
-                removed_at.entry(removal.key()).and_modify(|at| *at = u64::MAX);
+                if let Some(at) = removed_at.get_mut(removal.key()) {
+                    *at = u64::MAX;
+                }
             }
         }
         failed.push(first.map(|operation| operation as u16));

@@ -45,7 +45,8 @@ impl BulkLoad {
     pub(crate) fn tick(&mut self, ms: u64) {
         self.quiet_ms += ms;
         if self.quiet_ms >= QUIET_MS {
-            (self.bucket, self.is_on) = (0, false);
+            self.bucket = 0;
+            self.is_on = false;
         }
     }
 

@@ -21,7 +21,9 @@ impl MaintenanceTask {
     }
 
     pub(super) fn failed(&mut self, retry: bool, retry_at: u64) {
-        *self = MaintenanceTask { running: false, blocked: !retry, retry_at };
+        self.running = false;
+        self.blocked = !retry;
+        self.retry_at = retry_at;
     }
 }
 
@@ -33,6 +35,14 @@ pub(super) struct Scrub {
     pub(super) after: u32,
     /// When the next round may start.
     pub(super) next_round: u64,
+}
+
+/// The end of the time for which the history may pin the inputs of a merge.
+#[derive(Debug)]
+pub(super) struct HistoryRelease {
+    pub(super) due_at: u64,
+    /// The history is then compacted up to this revision.
+    pub(super) revision: u64,
 }
 
 /// The state of all maintenance tasks. Times are milliseconds since startup.
@@ -55,8 +65,8 @@ pub(crate) struct Maintenance {
     pub(crate) disk_bytes: u64,
     /// The free space of the file system, if the host reports it.
     pub(crate) free_bytes: Option<u64>,
-    /// For the merges whose inputs the history may still pin: when it must release them, and up to which revision that compacts it.
-    pub(super) history_releases: VecDeque<(u64, u64)>,
+    /// One for each merge whose inputs the history may still pin, oldest first.
+    pub(super) history_releases: VecDeque<HistoryRelease>,
     pub(super) clearing_floor: bool,
     /// The vote floor that the manifest holds.
     pub(super) stored_floor: Option<EntryId>,

@@ -166,18 +166,18 @@ pub type Message = (Vec<u8>, Vec<u8>);
 impl Value {
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
-        size_of::<Value>()
-            + match self {
-                Value::Text(text) => text.len(),
-                Value::Error(text) => text.len(),
-                Value::Bytes(bytes) | Value::Encoded(bytes) => bytes.len(),
-                Value::List(values) => values.iter().map(Value::bytes).sum(),
-                Value::Publishing(value, messages) => {
-                    value.bytes() + messages.iter().map(|(channel, message)| channel.len() + message.len()).sum::<usize>()
-                }
-                Value::Map(pairs) => pairs.iter().map(|(name, value)| name.bytes() + value.bytes()).sum(),
-                _ => 0,
+        let contents = match self {
+            Value::Text(text) => text.len(),
+            Value::Error(text) => text.len(),
+            Value::Bytes(bytes) | Value::Encoded(bytes) => bytes.len(),
+            Value::List(values) => values.iter().map(Value::bytes).sum(),
+            Value::Publishing(value, messages) => {
+                value.bytes() + messages.iter().map(|(channel, message)| channel.len() + message.len()).sum::<usize>()
             }
+            Value::Map(pairs) => pairs.iter().map(|(name, value)| name.bytes() + value.bytes()).sum(),
+            _ => 0,
+        };
+        size_of::<Value>() + contents
     }
 }
 

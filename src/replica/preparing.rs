@@ -75,7 +75,8 @@ struct Shortage {
 
 impl PrepareAttempt {
     fn fail(&mut self, reason: String, now: u64, retry_ms: u64) {
-        (self.failed_at, self.retry_at) = (now, now + retry_ms);
+        self.failed_at = now;
+        self.retry_at = now + retry_ms;
         if self.shortage.as_ref().is_none_or(|shortage| *shortage.reason != *reason) {
             let remedy = "delete keys or enlarge the disk, and writes resume automatically";
             let refusal = format!("no space for the next log segment: {reason}; {remedy}");
@@ -92,7 +93,9 @@ impl SegmentRequests {
 
     /// Records what the log has said to records that are to be appended.
     pub(crate) fn note_space(&mut self, space: LogSpace) {
-        self.is_awaited |= space != LogSpace::Yes;
+        if space != LogSpace::Yes {
+            self.is_awaited = true;
+        }
         if let LogSpace::Oversized(record_bytes) = space {
             self.want(record_bytes);
         }
@@ -108,7 +111,8 @@ impl SegmentRequests {
         if self.requested.is_some() || now < self.filled_retry_at {
             return None;
         }
-        (self.requested, self.requested_at) = (Some(FILLED), now);
+        self.requested = Some(FILLED);
+        self.requested_at = now;
         Some(0)
     }
 
@@ -122,10 +126,13 @@ impl SegmentRequests {
             Some(0)
         } else if self.is_disk_full() && spares < SPARES_READY && now >= self.spare.retry_at {
             Some(SPARE)
+        } else if self.wanted > 0 && now >= self.oversized.retry_at {
+            Some(self.wanted)
         } else {
-            Some(self.wanted).filter(|wanted| *wanted > 0 && now >= self.oversized.retry_at)
+            None
         };
-        (self.requested_at, self.clients_refused) = (now, false);
+        self.requested_at = now;
+        self.clients_refused = false;
         self.requested
     }
 
@@ -137,10 +144,14 @@ impl SegmentRequests {
 
     /// Records that the requested segment is ready.
     pub(crate) fn succeeded(&mut self) {
-        let requested = self.requested.take().filter(|requested| *requested != FILLED).unwrap_or(0);
+        let requested = match self.requested.take() {
+            Some(FILLED) | None => 0,
+            Some(requested) => requested,
+        };
         self.is_awaited = false;
         if requested == SPARE {
-            return self.spare = PrepareAttempt::default();
+            self.spare = PrepareAttempt::default();
+            return;
         }
         if requested > 0 {
             self.oversized = PrepareAttempt::default();
@@ -174,24 +185,30 @@ impl SegmentRequests {
     /// Whether the segment that `space` calls for cannot be created, so that waiting does not help. An oversized segment is created only on
     /// demand, so an old failure says nothing about it.
     pub(crate) fn has_failed(&self, space: LogSpace, now: u64) -> bool {
-        self.is_disk_full() || matches!(space, LogSpace::Oversized(_)) && self.oversized.shortage.is_some() && now < self.oversized.retry_at
+        let oversized_has_failed = self.oversized.shortage.is_some() && now < self.oversized.retry_at;
+        self.is_disk_full() || (matches!(space, LogSpace::Oversized(_)) && oversized_has_failed)
     }
 
     /// Returns why there is no space for the next segment, or `None` if no shortage is known.
     pub(crate) fn reason(&self, now: u64) -> Option<Arc<str>> {
-        let oversized = self.oversized.shortage.as_ref().filter(|_| now < self.oversized.failed_at + FORGOTTEN_MS);
-        self.regular.shortage.as_ref().or(oversized).map(|shortage| Arc::clone(&shortage.reason))
+        let is_oversized_recent = now < self.oversized.failed_at + FORGOTTEN_MS;
+        let attempt = if !self.is_disk_full() && is_oversized_recent { &self.oversized } else { &self.regular };
+        attempt.shortage.as_ref().map(|shortage| Arc::clone(&shortage.reason))
     }
 
     /// Returns the error for a client whose write does not fit into the log, for the reason `space`.
     pub(crate) fn refuse(&mut self, space: LogSpace) -> Busy {
-        self.clients_refused |= space == LogSpace::NoSegment;
+        if space == LogSpace::NoSegment {
+            self.clients_refused = true;
+        }
         let (attempt, unknown) = match space {
             LogSpace::Oversized(_) => (&self.oversized, "a larger log segment is being prepared for this value; try again"),
             LogSpace::NoSegment | LogSpace::Yes => (&self.regular, "no log segment is ready: the disk is slow; try again"),
         };
-        let disk_full = |shortage: &Shortage| Busy { cause: Cause::Disk, text: Text::Shared(Arc::clone(&shortage.refusal)) };
-        attempt.shortage.as_ref().map_or(unknown.into(), disk_full)
+        match &attempt.shortage {
+            Some(shortage) => Busy { cause: Cause::Disk, text: Text::Shared(Arc::clone(&shortage.refusal)) },
+            None => unknown.into(),
+        }
     }
 }
 

@@ -22,7 +22,8 @@ pub(crate) struct RestartState {
 
 impl RestartState {
     pub(super) fn can_help(&self, status: &DataStatus) -> bool {
-        status.running && if self.needs_intact_peer { status.whole } else { status.filled }
+        let has_enough = if self.needs_intact_peer { status.whole } else { status.filled };
+        status.running && has_enough
     }
 }
 
@@ -32,6 +33,7 @@ pub fn suffice(voters: usize, is_initial: bool, lasts: &[EntryId], own: Option<E
     let majority = quorum::majority(voters);
     // With two initial voters, every commit needed both. After a membership change, the other voter may lack entries that this node
     // committed together with a former member.
-    let has_all = is_initial && voters == 2 || own.is_some_and(|own| lasts.iter().any(|last| *last >= own));
-    lasts.len() >= majority || lasts.len() + 1 >= majority && has_all
+    let is_initial_pair = is_initial && voters == 2;
+    let has_all = is_initial_pair || own.is_some_and(|own| lasts.iter().any(|last| *last >= own));
+    lasts.len() >= majority || (lasts.len() + 1 >= majority && has_all)
 }

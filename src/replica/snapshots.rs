@@ -38,9 +38,13 @@ impl SnapshotTransfer {
     /// otherwise be compacted.
     pub(super) fn is_pinning(&mut self, matched: Option<u64>, compactable: u64, now: u64) -> bool {
         if let Some(matched) = matched.filter(|matched| *matched > self.reached) {
-            (self.reached, self.advanced_at) = (matched, now);
+            self.reached = matched;
+            self.advanced_at = now;
         }
-        let Some(matched) = matched.filter(|_| self.ended.is_some()) else { return self.ended.is_none() };
+        if self.ended.is_none() {
+            return true;
+        }
+        let Some(matched) = matched else { return false };
         let caught_up = matched >= self.last && self.reached >= compactable;
         !caught_up && now < self.advanced_at + PINNED_MS
     }
@@ -62,7 +66,8 @@ impl Snapshots {
     /// Records that a snapshot was sent, or that sending it failed.
     pub(crate) fn ended(&mut self, peer: NodeId, now: u64) {
         if let Some(transfer) = self.transfers.get_mut(&peer) {
-            (transfer.ended, transfer.advanced_at) = (Some(now), now);
+            transfer.ended = Some(now);
+            transfer.advanced_at = now;
         }
     }
 

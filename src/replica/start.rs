@@ -67,7 +67,11 @@ pub fn recovered(hard_state: HardState, log: &Log, commit: u64) -> Recovered {
     let (base, runs) = log.outline();
     let (first, later) = log.memberships().split_first().expect("one membership is always in effect");
     let mut log_terms = LogTerms::new(base, first.membership.config());
-    runs.iter().for_each(|run| log_terms.extend(run.term, run.count));
-    later.iter().for_each(|entry| log_terms.push_config(entry.id.index, entry.membership.config()));
+    for run in runs {
+        log_terms.extend(run.term, run.count);
+    }
+    for entry in later {
+        log_terms.push_config(entry.id.index, entry.membership.config());
+    }
     Recovered { hard_state, outline: log_terms, commit }
 }

@@ -32,8 +32,14 @@ const PUBLISHED_MAX: u64 = 2 * TICK_MAX;
 pub struct LeaderTime {
     /// On the leader: the current time; 0 while it is unknown.
     now: u64,
-    /// The remembered term, and the highest time that its leader broadcast; 0 for none.
-    heard: (u64, u64),
+    heard: HeardTime,
+}
+
+/// The remembered term, and the highest time that its leader broadcast; both 0 for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct HeardTime {
+    term: u64,
+    time: u64,
 }
 
 impl LeaderTime {
@@ -44,7 +50,7 @@ impl LeaderTime {
 
     /// The current time on the leader, and elsewhere the last one that was broadcast; 0 while it is unknown.
     pub(crate) fn known(&self) -> u64 {
-        self.now.max(self.heard.1)
+        self.now.max(self.heard.time)
     }
 
     /// On the leader: advances the time by `ms`.
@@ -57,22 +63,22 @@ impl LeaderTime {
     /// Records the time that the leader of `term` broadcast. `last_term` is the term of this node's last log entry.
     pub fn hear(&mut self, term: u64, time: u64, last_term: u64) {
         if time > 0 && term == last_term {
-            let before = if self.heard.0 == term { self.heard.1 } else { 0 };
-            self.heard = (term, before.max(time));
+            let before = if self.heard.term == term { self.heard.time } else { 0 };
+            self.heard = HeardTime { term, time: before.max(time) };
         }
     }
 
     /// Records that entries from the leader of `term` were appended to the log.
     pub fn appended(&mut self, term: u64) {
-        if self.heard.0 != term {
-            self.heard = (0, 0);
+        if self.heard.term != term {
+            self.heard = HeardTime::default();
         }
     }
 
     /// Called when this node becomes leader. `last_term` is the term of the last entry before its no-op.
     pub fn lead(&mut self, last_term: u64) {
-        if self.heard.0 != last_term {
-            self.heard = (0, 0);
+        if self.heard.term != last_term {
+            self.heard = HeardTime::default();
         }
         self.now = 0;
     }
@@ -81,13 +87,13 @@ impl LeaderTime {
     /// The time is never below that of a record in the log: otherwise a later leader could continue from the older record, and expire keys
     /// early.
     pub fn learn(&mut self, record: u64) {
-        self.now = self.heard.1.max(record).max(1);
+        self.now = self.heard.time.max(record).max(1);
     }
 
     /// Called when this node is no longer the leader of `term`. `last_term` is the term of its last log entry.
     pub fn step_down(&mut self, term: u64, last_term: u64) {
         if self.now > 0 && term == last_term {
-            self.heard = (term, self.now);
+            self.heard = HeardTime { term, time: self.now };
         }
         self.now = 0;
     }

@@ -24,11 +24,9 @@ impl CatchUpRounds {
     pub(crate) fn update(&mut self, matched: u64, last: u64, now_ms: u64, limit_ms: u64) {
         let is_short = now_ms - self.since_ms < limit_ms;
         if matched >= self.goal {
-            *self = CatchUpRounds {
-                goal: last,
-                since_ms: now_ms,
-                short_rounds: if is_short { self.short_rounds.saturating_add(1) } else { 0 },
-            };
+            self.goal = last;
+            self.since_ms = now_ms;
+            self.short_rounds = if is_short { self.short_rounds.saturating_add(1) } else { 0 };
         } else if !is_short {
             self.short_rounds = 0;
         }

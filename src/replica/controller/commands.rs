@@ -62,9 +62,9 @@ pub fn judge(view: &ClusterView<'_>, command: &MembershipCommand) -> CommandVerd
         MembershipCommand::Add { id, learns } => add(view, id, *learns),
         MembershipCommand::Remove { member, accepts_less } => with_member(view, *member, |member| remove(view, member, *accepts_less)),
         MembershipCommand::Promote(member) => with_member(view, *member, |member| promote(view, member)),
-        MembershipCommand::Replace { member, id } => match (view.replacement_of(*member), view.membership.member(*member)) {
-            (Some(new), old) => replacement_progress(view, new, old),
-            (None, _) => with_member(view, *member, |old| replace(view, old, if id.is_empty() { &old.id } else { id })),
+        MembershipCommand::Replace { member, id } => match view.replacement_of(*member) {
+            Some(new) => replacement_progress(view, new, view.membership.member(*member)),
+            None => with_member(view, *member, |old| replace(view, old, if id.is_empty() { &old.id } else { id })),
         },
         MembershipCommand::Transfer(member) => with_member(view, *member, |member| transfer(view, member)),
     }
@@ -113,7 +113,8 @@ fn wait_for_node(view: &ClusterView<'_>, id: &str) -> CommandVerdict {
 
 /// Refuses a node that has the name of a member, but a different data directory.
 fn refuse_duplicate_name(view: &ClusterView<'_>, old: &Member) -> CommandVerdict {
-    let (id, number) = (&old.id, old.number.0);
+    let id = &old.id;
+    let number = old.number.0;
     let silent = view.health(old.number).silent_ms / 1000;
     CommandVerdict::Refused(if view.is_silent(old.number) {
         format!("{id} is a member and has been silent for {silent} s. To replace it: apexkv-client member replace {id}")
@@ -128,7 +129,8 @@ fn remove(view: &ClusterView<'_>, member: &Member, accepts_less: bool) -> Comman
     if member.role == Role::Learner {
         return CommandVerdict::Change(next, message);
     }
-    let (before, after) = (view.quorum_of(view.membership), view.quorum_of(&next));
+    let before = view.quorum_of(view.membership);
+    let after = view.quorum_of(&next);
     if after.voters == 0 {
         return CommandVerdict::Refused(format!("{} is the only voter", member.id));
     }
@@ -136,11 +138,13 @@ fn remove(view: &ClusterView<'_>, member: &Member, accepts_less: bool) -> Comman
         return CommandVerdict::Refused(format!("{} cannot be removed: {}", member.id, explain_lost_quorum(view, &next)));
     }
     if after.may_fail() < before.may_fail() && !accepts_less {
-        let (voters, left, live) = (before.voters, after.voters, after.live);
         let then = if after.may_fail() == 0 { "none".to_owned() } else { after.may_fail().to_string() };
-        let now = before.may_fail();
         return CommandVerdict::Asks(format!(
-            "{voters} voters become {left}, with {live} live: afterwards {then} may fail, instead of {now}"
+            "{} voters become {}, with {} live: afterwards {then} may fail, instead of {}",
+            before.voters,
+            after.voters,
+            after.live,
+            before.may_fail()
         ));
     }
     if member.number == view.own {
@@ -156,7 +160,8 @@ fn hand_over(view: &ClusterView<'_>, to: Option<&Member>, what: String) -> Comma
         return CommandVerdict::HandOver(number, what);
     }
     CommandVerdict::Waits(if view.may_hand_over {
-        format!("{what}, as soon as {} can lead", to.map_or("another voter", |_| "it"))
+        let successor = if to.is_some() { "it" } else { "another voter" };
+        format!("{what}, as soon as {successor} can lead")
     } else {
         "no node has taken over as leader; the leader tries again in a few seconds".to_owned()
     })
@@ -169,7 +174,8 @@ fn explain_lost_quorum(view: &ClusterView<'_>, next: &Membership) -> String {
         let voters = next.members.iter().filter(|member| member.role == Role::Voter && view.health(member.number).live == live);
         voters.map(|member| &*member.id).collect::<Vec<_>>().join(", ")
     };
-    let (voters, live, needed) = (quorum.voters, quorum.live, quorum.needed());
+    let Quorum { voters, live } = quorum;
+    let needed = quorum.needed();
     let verb = if live == 1 { "is" } else { "are" };
     let named = if live == 0 { String::new() } else { format!(" ({})", names(true)) };
     format!(
@@ -183,7 +189,9 @@ fn promote(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
         return progress(view, member);
     }
     let mut next = view.membership.clone();
-    next.members.iter_mut().filter(|other| other.number == member.number).for_each(|learner| learner.plan = Plan::Vote);
+    for learner in next.members.iter_mut().filter(|other| other.number == member.number) {
+        learner.plan = Plan::Vote;
+    }
     CommandVerdict::Change(next, format!("{}: becomes a voter as soon as it has caught up", member.id))
 }
 
@@ -224,9 +232,11 @@ fn replacement_progress(view: &ClusterView<'_>, new: &Member, old: Option<&Membe
 }
 
 fn transfer(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
+    if member.number == view.own {
+        return CommandVerdict::Done(format!("{} is the leader", member.id));
+    }
     let contact = view.health(member.number);
     match member.role {
-        _ if member.number == view.own => CommandVerdict::Done(format!("{} is the leader", member.id)),
         Role::Learner => CommandVerdict::Refused(format!("{} is a learner, so it cannot lead", member.id)),
         Role::Voter if !(contact.live && contact.able) => {
             CommandVerdict::Refused(format!("{} does not respond or cannot lead now", member.id))
@@ -237,40 +247,54 @@ fn transfer(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
 
 /// Reports the progress of a member that was added, promoted, or is replacing another.
 fn progress(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
-    let (id, contact) = (&member.id, view.health(member.number));
+    let id = &member.id;
     if member.role == Role::Voter {
         return CommandVerdict::Done(format!("{id} is a voter: {}", view.describe()));
     }
-    let voters = view.membership.config().voters.len();
-    let ready = view.is_fit(member.number);
-    // If a second learner is waiting for promotion, both will become voters.
-    let others = view.membership.members.iter().filter(|other| other.role == Role::Learner && other.plan != Plan::Stay).count() > 1;
-    match member.plan {
-        _ if view.is_silent(member.number) => CommandVerdict::Waits(format!("{id} has been silent for {} s", contact.silent_ms / 1000)),
-        _ if contact.live && contact.caught_up && !ready => {
-            CommandVerdict::Waits(format!("{id}: caught up, but its disk is full or has corrupt data; see apexkv-client status"))
-        }
-        _ if !ready => CommandVerdict::Waits(format!("{id}: learner, catching up (member {}); {} %", member.number.0, contact.percent)),
-        Plan::Stay => CommandVerdict::Done(format!("{id} has caught up, and stays a learner")),
-        _ if let Some(old) = view.replaced_by(member).filter(|old| view.mending && view.is_silent(old.number)) => {
-            CommandVerdict::Waits(format!(
-                "{id}: caught up; another node is repairing its log and may need the old disk. \
+    if view.is_silent(member.number) || !view.is_fit(member.number) {
+        return CommandVerdict::Waits(explain_unfit_learner(view, member));
+    }
+    if member.plan == Plan::Stay {
+        return CommandVerdict::Done(format!("{id} has caught up, and stays a learner"));
+    }
+    if view.mending
+        && let Some(old) = view.replaced_by(member)
+        && view.is_silent(old.number)
+    {
+        return CommandVerdict::Waits(format!(
+            "{id}: caught up; another node is repairing its log and may need the old disk. \
              To give that disk up: apexkv-client member remove {}",
-                old.number.0
-            ))
-        }
-        _ if voters == VOTERS_MAX => {
-            CommandVerdict::Done(format!("{id} has caught up, and stays a learner: there are {VOTERS_MAX} voters"))
-        }
-        Plan::VoteIfUseful if voters % 2 == 1 && member.replaces.is_none() && !others => {
-            let (more, fail) = (voters + 1, Quorum { voters, live: voters }.may_fail());
-            let why = format!("{more} voters would tolerate no more failures than {voters}, which is {fail}");
-            CommandVerdict::Done(format!(
-                "{id} has caught up, and stays a learner until a second learner has, too: {why}. \
-                 To promote it anyway: apexkv-client member promote {id}"
-            ))
-        }
-        _ => CommandVerdict::Waits(format!("{id}: caught up; being promoted to voter")),
+            old.number.0
+        ));
+    }
+    let voters = view.membership.config().voters.len();
+    if voters == VOTERS_MAX {
+        return CommandVerdict::Done(format!("{id} has caught up, and stays a learner: there are {VOTERS_MAX} voters"));
+    }
+    // If a second learner is waiting for promotion, both will become voters.
+    let awaiting_promotion = view.membership.members.iter().filter(|other| other.role == Role::Learner && other.plan != Plan::Stay).count();
+    let is_useful = voters.is_multiple_of(2) || member.replaces.is_some() || awaiting_promotion > 1;
+    if member.plan == Plan::VoteIfUseful && !is_useful {
+        let fail = Quorum { voters, live: voters }.may_fail();
+        let why = format!("{} voters would tolerate no more failures than {voters}, which is {fail}", voters + 1);
+        return CommandVerdict::Done(format!(
+            "{id} has caught up, and stays a learner until a second learner has, too: {why}. \
+             To promote it anyway: apexkv-client member promote {id}"
+        ));
+    }
+    CommandVerdict::Waits(format!("{id}: caught up; being promoted to voter"))
+}
+
+/// Explains why a learner is not ready for promotion.
+fn explain_unfit_learner(view: &ClusterView<'_>, learner: &Member) -> String {
+    let id = &learner.id;
+    let contact = view.health(learner.number);
+    if view.is_silent(learner.number) {
+        format!("{id} has been silent for {} s", contact.silent_ms / 1000)
+    } else if contact.live && contact.caught_up {
+        format!("{id}: caught up, but its disk is full or has corrupt data; see apexkv-client status")
+    } else {
+        format!("{id}: learner, catching up (member {}); {} %", learner.number.0, contact.percent)
     }
 }
 

@@ -41,10 +41,16 @@ pub fn next_step(view: &ClusterView<'_>) -> Option<ControllerAction> {
 
 /// Whether the cluster keeps a quorum after the change and, unless `may_tolerate_less`, its fault tolerance.
 fn is_affordable(view: &ClusterView<'_>, next: &Membership, may_tolerate_less: bool) -> bool {
-    let (before, after) = (view.quorum_of(view.membership), view.quorum_of(next));
+    if next.fault().is_some() {
+        return false;
+    }
     // Learners do not affect the quorum.
-    let same = next.config().voters == view.membership.config().voters;
-    next.fault().is_none() && (same || after.decides() && (may_tolerate_less || after.may_fail() >= before.may_fail()))
+    if next.config().voters == view.membership.config().voters {
+        return true;
+    }
+    let before = view.quorum_of(view.membership);
+    let after = view.quorum_of(next);
+    after.decides() && (may_tolerate_less || after.may_fail() >= before.may_fail())
 }
 
 /// Whether the change permanently gives up a disk while another node is looking for entries that only this disk may have.
@@ -60,8 +66,10 @@ fn finish_move(view: &ClusterView<'_>) -> Vec<Membership> {
 
 /// A planned move at the maximum number of voters: remove the old member first.
 fn free_voter_slot(view: &ClusterView<'_>) -> Vec<Membership> {
-    let is_full = view.membership.config().voters.len() == VOTERS_MAX;
-    let moves = ready(view).filter(|learner| learner.plan == Plan::Vote && is_full);
+    if view.membership.config().voters.len() != VOTERS_MAX {
+        return Vec::new();
+    }
+    let moves = ready(view).filter(|learner| learner.plan == Plan::Vote);
     moves.filter_map(|learner| Some(without(view.membership, view.replaced_by(learner)?.number))).collect()
 }
 
@@ -82,7 +90,8 @@ fn replace(view: &ClusterView<'_>) -> Vec<Membership> {
 fn promote(view: &ClusterView<'_>) -> Vec<Membership> {
     let voters = view.membership.config().voters.len();
     let free = || ready(view).filter(|learner| view.replaced_by(learner).is_none());
-    let helps = voters.is_multiple_of(2) || free().nth(1).is_some() && voters + 2 <= VOTERS_MAX;
+    let has_pair = free().count() >= 2 && voters + 2 <= VOTERS_MAX;
+    let helps = voters.is_multiple_of(2) || has_pair;
     let mut useful: Vec<&Member> = free().filter(|learner| helps || learner.plan == Plan::Vote || learner.replaces.is_some()).collect();
     // A vacancy goes to the learner that was meant to fill it.
     useful.sort_by_key(|learner| learner.replaces.is_none());
@@ -112,10 +121,10 @@ fn add_replacement(view: &ClusterView<'_>) -> Vec<Membership> {
     let change = |request: &JoinRequest| {
         let old = view.named(&request.id)?;
         let is_gone = view.health(old.number).silent_ms >= timeout;
-        let may =
-            is_gone && old.number != view.own && view.join_request(&request.id).is_some() && view.replacement_of(old.number).is_none();
+        let is_replaceable = is_gone && old.number != view.own && view.replacement_of(old.number).is_none();
+        let is_only_request = view.join_request(&request.id).is_some();
         let is_reached = request.address == old.address || request.address == old.id;
-        if may && is_reached { with_replacement(view.membership, request, old.number) } else { None }
+        if is_replaceable && is_only_request && is_reached { with_replacement(view.membership, request, old.number) } else { None }
     };
     view.applicants.iter().filter_map(change).collect()
 }
@@ -124,14 +133,18 @@ fn add_replacement(view: &ClusterView<'_>) -> Vec<Membership> {
 fn update_addresses(view: &ClusterView<'_>) -> Vec<Membership> {
     let mut next = view.membership.clone();
     for member in &mut next.members {
-        let reported = view.addresses.iter().find(|(number, _)| *number == member.number);
-        member.address = reported.map_or_else(|| member.address.clone(), |(_, address)| address.clone());
+        if let Some((_, address)) = view.addresses.iter().find(|(number, _)| *number == member.number) {
+            member.address = address.clone();
+        }
     }
     if next == *view.membership { Vec::new() } else { vec![next] }
 }
 
 /// Adds the nodes that ask to join automatically.
 fn admit(view: &ClusterView<'_>) -> Vec<Membership> {
+    if view.replace_after_ms.is_none() {
+        return Vec::new();
+    }
     let change = |request: &JoinRequest| {
         let plan = match request.wish {
             JoinMode::Wait => return None,
@@ -141,7 +154,7 @@ fn admit(view: &ClusterView<'_>) -> Vec<Membership> {
         let is_new = view.named(&request.id).is_none() && view.join_request(&request.id).is_some();
         if is_new { with_learner(view.membership, request, plan, None) } else { None }
     };
-    if view.replace_after_ms.is_none() { Vec::new() } else { view.applicants.iter().filter_map(change).collect() }
+    view.applicants.iter().filter_map(change).collect()
 }
 
 /// Returns the membership with one more learner, or `None` if it is full or a member already has this data directory.

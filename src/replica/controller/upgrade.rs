@@ -52,7 +52,8 @@ impl UpgradeBlockers {
 
     /// Names the members and the remedy.
     pub(crate) fn describe(&self) -> String {
-        let (too_old, down) = (self.too_old.join(", "), self.down.join(", "));
+        let too_old = self.too_old.join(", ");
+        let down = self.down.join(", ");
         let mut text = format!("feature level {LEVEL_MAX} needs every member");
         if !too_old.is_empty() {
             text.push_str(&format!("; too old: {too_old} (restart with the new release)"));

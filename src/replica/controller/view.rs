@@ -101,7 +101,8 @@ impl<'a> ClusterView<'a> {
         // The list may be older than the membership.
         let is_new = |request: &&JoinRequest| self.membership.with_uuid(request.uuid).is_none();
         let mut named = self.applicants.iter().filter(|request| request.id == id).filter(is_new);
-        named.next().filter(|_| named.next().is_none())
+        let first = named.next()?;
+        if named.next().is_some() { None } else { Some(first) }
     }
 
     /// Returns the member that `member` replaces, as long as it has not been removed.

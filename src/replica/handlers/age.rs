@@ -14,23 +14,24 @@ impl<C: Clone> Replica<C> {
     /// committed then. The special results are [`NO_STATE`], [`UNKNOWN_AGE`], and [`LEADS`] with a time;
     /// [`age_at`](crate::replica::age::age_at) decodes all of them.
     pub fn fresh_at(&mut self) -> u64 {
-        match self.serving() {
-            // Keys are missing while a quarantined log is being fetched again.
-            _ if self.is_without_state() || self.node.floor().term > 0 => NO_STATE,
-            // An unapplied entry may create the first user. Until it is applied, unauthenticated clients could read everything.
-            0 if self.applier.store().users() == 0
-                && (self.applier.users() > 0 || self.to_apply.is_some_and(|goal| self.applier.applied() < goal)) =>
-            {
-                NO_STATE
-            }
-            0 => self.age.fresh_at(self.applier.applied()).max(UNKNOWN_AGE),
-            _ => {
-                let (age, timeout) = (&mut self.age, self.node.patience());
-                // This value is used after the node steps down: another leader may have committed entries since this node last heard from a
-                // majority.
-                age.fresh_at = age.now.saturating_sub(timeout);
-                LEADS | (age.now + timeout)
-            }
+        // Keys are missing while a quarantined log is being fetched again.
+        if self.is_without_state() || self.node.floor().term > 0 {
+            return NO_STATE;
         }
+        if self.serving() > 0 {
+            let timeout = self.node.patience();
+            // This value is used after the node steps down: another leader may have committed entries since this node
+            // last heard from a majority.
+            self.age.fresh_at = self.age.now.saturating_sub(timeout);
+            return LEADS | (self.age.now + timeout);
+        }
+        // An unapplied entry may create the first user. Until it is applied, unauthenticated clients could read
+        // everything.
+        let applied = self.applier.applied();
+        let is_behind = self.to_apply.is_some_and(|goal| applied < goal);
+        if self.applier.store().users() == 0 && (self.applier.users() > 0 || is_behind) {
+            return NO_STATE;
+        }
+        self.age.fresh_at(applied).max(UNKNOWN_AGE)
     }
 }

@@ -10,12 +10,18 @@ impl<C: Clone> Replica<C> {
         let mut left = self.limits.apply_turn;
         while self.applier.applied() < commit && left > 0 {
             let budget = left.min(self.limits.apply_slice);
-            left = match self.applier.is_next_large() {
-                false => left.saturating_sub(self.apply_slice(commit, budget)),
-                // The turn ends with the entry, so that a run of large entries does not starve the work that needs a whole state.
-                true if self.apply_part(budget) => 0,
-                true => left - budget,
-            };
+            if self.applier.is_next_large() {
+                let is_applied = self.apply_part(budget);
+                if is_applied {
+                    // The turn ends with the entry, so that a run of large entries does not starve the work that needs
+                    // a whole state.
+                    break;
+                }
+                left -= budget;
+            } else {
+                let done = self.apply_slice(commit, budget);
+                left = left.saturating_sub(done);
+            }
         }
     }
 
@@ -30,7 +36,7 @@ impl<C: Clone> Replica<C> {
         }
         let Some(applied) = slice.apply_part(usize::try_from(budget).unwrap_or(usize::MAX)) else { return false };
         if let Some((waiter, before)) = self.waiting.take_large_write(index) {
-            waiter.answer((applied.id, applied.effect), before, |key| slice.lookup(key), &mut self.actions.replies);
+            waiter.answer(applied.id, applied.effect, before, |key| slice.lookup(key), &mut self.actions.replies);
         }
         true
     }
@@ -49,7 +55,7 @@ impl<C: Clone> Replica<C> {
             let applied = slice.apply_next();
             done += (applied.operations.max(1) + waiter.as_ref().map_or(0, WaitingWrite::lookups)) as u64;
             if let Some(waiter) = waiter {
-                waiter.answer((applied.id, applied.effect), before, |key| slice.lookup(key), &mut self.actions.replies);
+                waiter.answer(applied.id, applied.effect, before, |key| slice.lookup(key), &mut self.actions.replies);
             }
         }
         done

@@ -18,7 +18,8 @@ const FIRST_UPGRADE: &str = "this new cluster is waiting for all its members to 
 impl<C: Clone> Replica<C> {
     pub(crate) fn on_client(&mut self, batch: ClientBatch<C>) {
         if let Some(outcome) = self.refusal() {
-            return PendingRequests::refuse(&batch, &outcome, true, &mut self.actions.replies);
+            PendingRequests::refuse(&batch, &outcome, true, &mut self.actions.replies);
+            return;
         }
         let deadline = self.now + u64::from(batch.deadline_ms);
         if let Some(refusal) = self.held.blocker().cloned() {
@@ -34,7 +35,8 @@ impl<C: Clone> Replica<C> {
             self.submit(batch, deadline);
         }
         while let Some(HeldBatch { batch, deadline, .. }) = self.held.pop_front() {
-            if !self.submit(batch, deadline) {
+            let may_proceed = self.submit(batch, deadline);
+            if !may_proceed {
                 break;
             }
             self.held.note_progress();
@@ -60,7 +62,8 @@ impl<C: Clone> Replica<C> {
         match self.write(&mut batch, deadline) {
             Ok(()) => {}
             Err(refusal) if self.admission_control && refusal.is_temporary() => {
-                return !self.held.push_front(HeldBatch { batch, deadline, refusal });
+                let blocks = self.held.push_front(HeldBatch { batch, deadline, refusal });
+                return !blocks;
             }
             Err(refusal) if refusal.reason == RefusalReason::OtherTerm => {
                 self.refuse(&batch, refusal, true);
@@ -100,7 +103,8 @@ impl<C: Clone> Replica<C> {
         let clock = self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);
-        let (clocks, writes) = (u64::from(clock.is_some()), batch.write_count());
+        let clocks = u64::from(clock.is_some());
+        let writes = batch.write_count();
         if writes == 0 {
             return Ok(());
         }
@@ -149,7 +153,8 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_disk));
         }
         // The disk is often faster than the network: a long uncommitted log could grow, and the next leader would inherit it.
-        let (commit, last) = (self.node.commit(), self.node.last().index);
+        let commit = self.node.commit();
+        let last = self.node.last().index;
         // Small operations take more bytes in memory than in the log.
         let waiting = || self.log.bytes(commit + 1, last - commit).max(self.applier.pending_bytes());
         if last > commit && waiting() + bytes as u64 > self.limits.uncommitted_bytes {

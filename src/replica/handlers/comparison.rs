@@ -20,12 +20,15 @@ impl<C: Clone> Replica<C> {
             // The next leader collects its own checkpoints.
             self.comparison.reported.clear();
             self.comparison.alarm = None;
-            return self.report_checkpoints(newest);
+            self.report_checkpoints(newest);
+            return;
         }
         let Some(newest) = newest.filter(|newest| newest.index != self.comparison.newest) else { return };
         let fresh: Vec<Checkpoint> = self.applier.checkpoints().after(self.comparison.newest).collect();
         self.comparison.newest = newest.index;
-        fresh.iter().for_each(|checkpoint| self.compare_at(checkpoint.index));
+        for checkpoint in fresh {
+            self.compare_at(checkpoint.index);
+        }
     }
 
     /// Reports new checkpoints to the leader, and periodically resends the latest.
@@ -35,14 +38,15 @@ impl<C: Clone> Replica<C> {
         let newest_index = newest.map_or(0, |newest| newest.index);
         if newest_index != self.comparison.newest || is_resend_due {
             let reported = self.comparison.newest.min(newest_index.saturating_sub(1));
-            self.actions
-                .notes
-                .extend(self.applier.checkpoints().after(reported).map(|checkpoint| (leader, ReplicaMessage::StateHash(checkpoint))));
+            for checkpoint in self.applier.checkpoints().after(reported) {
+                self.actions.notes.push((leader, ReplicaMessage::StateHash(checkpoint)));
+            }
             self.comparison.newest = newest_index;
         }
         if is_resend_due {
             let current = Checkpoint { index: self.applier.applied(), hash: self.applier.hash() };
-            let is_idle = std::mem::replace(&mut self.comparison.applied, current.index) == current.index;
+            let is_idle = self.comparison.applied == current.index;
+            self.comparison.applied = current.index;
             if is_idle && current.index > newest_index && current.hash.is_known() {
                 self.actions.notes.push((leader, ReplicaMessage::StateHash(current)));
             }
@@ -52,8 +56,10 @@ impl<C: Clone> Replica<C> {
 
     /// The hash of this node's state after an entry, if it is still known.
     fn hash_at(&self, index: u64) -> Option<StateHash> {
-        let present = (index == self.applier.applied()).then(|| self.applier.hash()).filter(|hash| hash.is_known());
-        present.or_else(|| self.applier.checkpoints().at(index))
+        if index == self.applier.applied() && self.applier.hash().is_known() {
+            return Some(self.applier.hash());
+        }
+        self.applier.checkpoints().at(index)
     }
 
     /// Handles a peer's message about state hashes or leader time.
@@ -77,14 +83,19 @@ impl<C: Clone> Replica<C> {
 
     /// On the leader: compares the known hashes after an entry.
     fn compare_at(&mut self, index: u64) {
-        let own = (self.node.id(), self.hash_at(index));
         // Ignore the hashes of removed nodes.
         let config = self.node.config();
         let is_member = |peer: &NodeId| config.voters.contains(peer) || config.learners.contains(peer);
         self.comparison.reported.retain(|peer, _| is_member(peer));
-        let reported = self.comparison.reported.iter().map(|(peer, checkpoints)| (*peer, checkpoints.at(index)));
-        let known = reported.chain([own]).filter_map(|(node, hash)| Some((node, hash?)));
-        let hashes: BTreeMap<NodeId, StateHash> = known.collect();
+        let mut hashes = BTreeMap::new();
+        for (peer, checkpoints) in &self.comparison.reported {
+            if let Some(hash) = checkpoints.at(index) {
+                hashes.insert(*peer, hash);
+            }
+        }
+        if let Some(hash) = self.hash_at(index) {
+            hashes.insert(self.node.id(), hash);
+        }
         match compare_hashes(&self.node.config().voters, &hashes) {
             HashVerdict::Agreed { majority: false } => {}
             HashVerdict::Agreed { majority: true } => {

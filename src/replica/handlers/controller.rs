@@ -45,12 +45,14 @@ impl<C: Clone> Replica<C> {
         if self.controller.leads_since.is_none() {
             self.controller.leads_since = Some(self.now);
         }
-        if let Some(proposal) = self.controller.proposal.take()
-            && !self.propose_if_confirmed(&proposal)
-            && self.now < proposal.until
-        {
-            self.controller.proposal = Some(proposal);
-            return;
+        if let Some(proposal) = self.controller.proposal.take() {
+            if self.is_confirmed(&proposal) {
+                // If there is no space for the entry, the next observation or the repeated command decides again.
+                let _ = self.change_members(&proposal.next);
+            } else if self.now < proposal.until {
+                self.controller.proposal = Some(proposal);
+                return;
+            }
         }
         if self.now < self.controller.due {
             return;
@@ -75,22 +77,19 @@ impl<C: Clone> Replica<C> {
     /// Starts a membership change. A change that affects only learners is proposed immediately.
     fn propose(&mut self, next: &Membership) -> Result<(), ConfigChangeError> {
         if next.config().voters == self.membership().config().voters {
-            return self.change_members(next).map(drop);
+            self.change_members(next)?;
+            return Ok(());
         }
         let entry = self.propose_noop()?.index;
         self.controller.proposal = Some(PendingVoterChange { next: next.clone(), entry, until: self.now + self.limits.disk_stall_ms });
         Ok(())
     }
 
-    /// Whether a majority of the future voters has the change's no-op. If so, this proposes the change, unless there is no space for it.
-    fn propose_if_confirmed(&mut self, proposal: &PendingVoterChange) -> bool {
+    /// Whether a majority of the future voters has the change's no-op.
+    fn is_confirmed(&self, proposal: &PendingVoterChange) -> bool {
         let voters = proposal.next.config().voters;
         let durable = |voter: NodeId| self.node.contact(voter).map_or(self.node.durable(), |contact| contact.matched);
-        let is_confirmed = quorum::reached(&voters, |voter| durable(voter) >= proposal.entry);
-        if is_confirmed {
-            let _ = self.change_members(&proposal.next);
-        }
-        is_confirmed
+        quorum::reached(&voters, |voter| durable(voter) >= proposal.entry)
     }
 
     /// Starts a handover. If no node takes over within an election timeout, this one remains the leader.
@@ -101,7 +100,10 @@ impl<C: Clone> Replica<C> {
 
     /// Records each member's progress and liveness.
     fn observe(&mut self) {
-        let (own, now, last, timeout) = (self.node.id(), self.now, self.node.last().index, self.node.patience());
+        let own = self.node.id();
+        let now = self.now;
+        let last = self.node.last().index;
+        let timeout = self.node.patience();
         let mut contacts = BTreeMap::new();
         let mut catch_up = std::mem::take(&mut self.controller.catch_up);
         for member in &self.membership().members {
@@ -114,17 +116,15 @@ impl<C: Clone> Replica<C> {
             // The end of a catch-up round is noticed only at the next observation, so the round seems longer than it was.
             rounds.update(progress.matched, last, now, timeout + OBSERVE_MS);
             let silent_ms = u64::from(progress.silent);
-            contacts.insert(
-                member.number,
-                MemberHealth {
-                    silent_ms,
-                    // A node that cannot lead, because of a full disk or a corrupt value, still counts as live if it keeps up.
-                    live: silent_ms < timeout && (progress.able || progress.matched >= self.controller.committed),
-                    able: progress.able,
-                    caught_up: rounds.has_caught_up(),
-                    percent: rounds.percent(progress.matched),
-                },
-            );
+            let health = MemberHealth {
+                silent_ms,
+                // A node that cannot lead, because of a full disk or a corrupt value, still counts as live if it keeps up.
+                live: silent_ms < timeout && (progress.able || progress.matched >= self.controller.committed),
+                able: progress.able,
+                caught_up: rounds.has_caught_up(),
+                percent: rounds.percent(progress.matched),
+            };
+            contacts.insert(member.number, health);
         }
         catch_up.retain(|member, _| contacts.contains_key(member));
         self.controller.committed = self.node.commit();
@@ -133,7 +133,8 @@ impl<C: Clone> Replica<C> {
         let status = Arc::make_mut(&mut self.controller.status);
         // Drop the join requests of nodes that are members now. If one is removed before the next list arrives, it must not rejoin.
         status.applicants.retain(|request| membership.with_uuid(request.uuid).is_none());
-        (status.contacts, status.replace_after_ms) = (contacts, self.limits.replace_after_ms);
+        status.contacts = contacts;
+        status.replace_after_ms = self.limits.replace_after_ms;
     }
 
     /// Checks whether a change may be proposed now. A new leader must wait, because at first all members seem live to it.

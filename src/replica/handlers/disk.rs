@@ -15,7 +15,7 @@ impl<C: Clone> Replica<C> {
             return;
         }
         if let Some((job, last)) = self.log.next_job(self.node.commit()) {
-            self.disk.sequence = (last > 0).then(|| self.node.issue_write(last));
+            self.disk.sequence = if last > 0 { Some(self.node.issue_write(last)) } else { None };
             self.disk.write_since = Some(self.now);
             if let Job::Batch(batch) = &job {
                 self.preparing.bulk_load.note_batch(batch.bytes());

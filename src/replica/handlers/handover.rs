@@ -1,7 +1,7 @@
 //! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the *drain*), and then
 //! starts a leadership transfer. So no request fails: each one either completes on this leader, or has not started and goes to the next.
 
-use crate::raft::{ConfigChangeError, NodeId};
+use crate::raft::NodeId;
 use crate::replica::Replica;
 use crate::replica::admission::AdmissionState;
 use crate::replica::handover::HandoverPhase;
@@ -81,21 +81,17 @@ impl<C: Clone> Replica<C> {
             // A stopping node does not reopen admission: it could not complete the requests.
             HandoverPhase::Transferring { .. } if self.handover.stopping => {
                 self.handover.give_up_at.get_or_insert(self.now + STOP_WAIT_MS);
-                if !self.is_transferring() {
+                if self.node.accepts_proposals() {
                     self.node.transfer(None);
                 }
             }
-            HandoverPhase::Transferring { .. } if !self.is_transferring() => self.handover.phase = HandoverPhase::Idle,
+            // The core rejects proposals during a leadership transfer.
+            HandoverPhase::Transferring { .. } if self.node.accepts_proposals() => self.handover.phase = HandoverPhase::Idle,
             HandoverPhase::AwaitingSuccessor { until } if self.now >= until || self.node.leader().is_some() => {
                 self.handover.phase = HandoverPhase::Idle
             }
             _ => {}
         }
-    }
-
-    /// Whether this leader's core rejects proposals, as it does during a leadership transfer.
-    fn is_transferring(&self) -> bool {
-        self.node.may_change() == Err(ConfigChangeError::NotLeading)
     }
 
     /// Called when this node is no longer the leader of `term`.
@@ -111,15 +107,18 @@ impl<C: Clone> Replica<C> {
     /// Whether the process was asked to stop, and has nothing left to wait for. After a handover it waits until it knows the next leader:
     /// its clients' requests are forwarded there.
     pub(crate) fn has_stopped(&self) -> bool {
-        self.handover.stopping
-            && match self.handover.phase {
-                HandoverPhase::Idle => true,
-                HandoverPhase::Draining { .. } => false,
-                HandoverPhase::Transferring { .. } => {
-                    self.node.config().voters.len() < 2 && self.is_clock_saved()
-                        || self.handover.give_up_at.is_some_and(|at| self.now >= at)
-                }
-                HandoverPhase::AwaitingSuccessor { .. } => self.node.leader().is_some(),
+        if !self.handover.stopping {
+            return false;
+        }
+        match self.handover.phase {
+            HandoverPhase::Idle => true,
+            HandoverPhase::Draining { .. } => false,
+            HandoverPhase::Transferring { .. } => {
+                let is_alone = self.node.config().voters.len() < 2;
+                let has_given_up = self.handover.give_up_at.is_some_and(|at| self.now >= at);
+                (is_alone && self.is_clock_saved()) || has_given_up
             }
+            HandoverPhase::AwaitingSuccessor { .. } => self.node.leader().is_some(),
+        }
     }
 }

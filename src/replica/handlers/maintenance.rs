@@ -2,6 +2,7 @@
 
 use crate::raft::{EntryId, NodeId, PeerProgress};
 use crate::replica::Replica;
+use crate::replica::maintenance::HistoryRelease;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
@@ -31,7 +32,8 @@ impl<C: Clone> Replica<C> {
         }
         self.send_snapshots(lagging);
         if self.snapshots.is_installing() {
-            return self.install();
+            self.install();
+            return;
         }
         self.update_vote_floor();
         self.request_hint();
@@ -47,7 +49,8 @@ impl<C: Clone> Replica<C> {
                 if self.may_gain_space() {
                     // Merges can do more now.
                     self.maintenance.reclaiming_space = true;
-                    (self.maintenance.check_at, self.maintenance.merge.retry_at) = (self.now, self.now);
+                    self.maintenance.check_at = self.now;
+                    self.maintenance.merge.retry_at = self.now;
                 }
                 self.applier.forget_effects(self.log.hinted());
             }
@@ -57,8 +60,8 @@ impl<C: Clone> Replica<C> {
                 self.node.compacted(retirement.last());
             }
             Completion::Merged(_) => {
-                let release = (self.now + HISTORY_PIN_MS, self.applier.store().history().pins_dropped());
-                self.maintenance.history_releases.push_back(release);
+                let revision = self.applier.store().history().pins_dropped();
+                self.maintenance.history_releases.push_back(HistoryRelease { due_at: self.now + HISTORY_PIN_MS, revision });
                 self.maintenance.merge.running = false;
                 self.maintenance.check_at = self.now;
             }
@@ -91,6 +94,7 @@ impl<C: Clone> Replica<C> {
     /// Handles corruption found on this node. A leader must be able to read its whole log, so this node transfers leadership.
     pub(crate) fn on_corruption(&mut self, text: String) {
         if self.membership().is_sole_voter(self.node.id()) {
+            // Only the text names the file, because the public `Event::Damaged` cannot get another field.
             self.maintenance.corrupt_through = self.maintenance.corrupt_through.max(self.log.end_of_file_in(&text));
         }
         self.maintenance.corruption = Some(text.into());
@@ -112,7 +116,11 @@ impl<C: Clone> Replica<C> {
     /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
     fn check_files(&mut self) {
         // The next merge may need the space of the files that the history releases. It cannot release those of a half-applied entry.
-        if self.now < self.maintenance.check_at || self.applier.is_within_entry() || !self.release_dropped_files() {
+        if self.now < self.maintenance.check_at || self.applier.is_within_entry() {
+            return;
+        }
+        let is_released = self.release_dropped_files();
+        if !is_released {
             return;
         }
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
@@ -122,20 +130,29 @@ impl<C: Clone> Replica<C> {
         self.actions.discard.add(self.log.take_unpinned());
         self.reclaim_space();
         self.seal_if_quiet();
-        if !self.maintenance.retiring {
-            let (needed, retain) = (self.needed_log(), self.limits.retain_log_bytes);
-            let retain = if self.maintenance.reclaiming_space { retain.min(self.log.least_retained()) } else { retain };
-            let corrupt = self.log.next_retirement(0, self.maintenance.corrupt_through + 1);
-            if let Some(retirement) = corrupt.or_else(|| self.log.next_retirement(retain, needed)) {
-                self.maintenance.retiring = true;
-                self.actions.jobs.push(Job::Retire(retirement));
-            }
-        }
+        self.request_retirement();
         if self.maintenance.merge.may_begin(self.now)
             && let Some(job) = self.log.next_merge(self.preparing.is_disk_full()).or_else(|| self.tombstone_merge())
         {
             self.maintenance.merge.running = true;
             self.actions.merge = Some(job);
+        }
+    }
+
+    /// Retires the next old segments from the log, one request at a time.
+    fn request_retirement(&mut self) {
+        if self.maintenance.retiring {
+            return;
+        }
+        let needed = self.needed_log();
+        let mut retain = self.limits.retain_log_bytes;
+        if self.maintenance.reclaiming_space {
+            retain = retain.min(self.log.least_retained());
+        }
+        let corrupt = self.log.next_retirement(0, self.maintenance.corrupt_through + 1);
+        if let Some(retirement) = corrupt.or_else(|| self.log.next_retirement(retain, needed)) {
+            self.maintenance.retiring = true;
+            self.actions.jobs.push(Job::Retire(retirement));
         }
     }
 
@@ -146,10 +163,11 @@ impl<C: Clone> Replica<C> {
             || self.log.merges_lack_room()
             || self.maintenance.free_bytes.is_some_and(|free| free < LOW_DISK_SEGMENTS * self.log.usual_bytes());
         let history = self.applier.store().history();
-        while let Some((_, revision)) = self.maintenance.history_releases.pop_front_if(|(at, _)| is_low || *at <= self.now) {
-            history.compact(revision);
+        while let Some(release) = self.maintenance.history_releases.pop_front_if(|release| is_low || release.due_at <= self.now) {
+            history.compact(release.revision);
         }
-        !history.trim()
+        let has_chunks_left = history.trim();
+        !has_chunks_left
     }
 
     /// Whether writes are too few to drive compaction. A full disk has rules of its own.
@@ -161,15 +179,22 @@ impl<C: Clone> Replica<C> {
     /// idle node does this once. Each node decides for itself, because segments are local.
     fn seal_if_quiet(&mut self) {
         let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.usual_bytes() / QUIET_GAIN_DIVISOR;
-        if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) && self.log.end_early() {
-            // A merge before the hint would copy the garbage.
+        if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) {
+            self.seal_early();
+        }
+    }
+
+    /// Seals the last segment if it can, and delays merges: before its hint is written, they would copy the garbage.
+    fn seal_early(&mut self) {
+        let is_sealed = self.log.end_early();
+        if is_sealed {
             self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;
         }
     }
 
     /// A merge that drops obsolete tombstones, if the log is quiet.
     fn tombstone_merge(&mut self) -> Option<MergeJob> {
-        self.is_quiet().then(|| self.log.next_tombstone_merge(&mut self.maintenance.tombstones)).flatten()
+        if self.is_quiet() { self.log.next_tombstone_merge(&mut self.maintenance.tombstones) } else { None }
     }
 
     /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values until the deletes are
@@ -181,9 +206,8 @@ impl<C: Clone> Replica<C> {
 
     /// On a full disk, seals the last segment early if its hint frees enough space.
     fn reclaim_space(&mut self) {
-        if self.may_gain_space() && self.log.end_early() {
-            // Delay merges until the hint is written: without it they would copy the deleted values.
-            self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;
+        if self.may_gain_space() {
+            self.seal_early();
         }
         self.maintenance.reclaiming_space =
             self.preparing.is_disk_full() && (self.maintenance.reclaiming_space || self.log.has_many_spares());
@@ -208,7 +232,8 @@ impl<C: Clone> Replica<C> {
         let applied = if self.now >= self.limits.scrub_round_ms { self.applier.applied() } else { 0 };
         match self.log.next_scrub_up_to(scrub.after, applied) {
             Some((id, job)) => {
-                (scrub.running, scrub.after) = (true, id);
+                scrub.running = true;
+                scrub.after = id;
                 self.actions.scrub = Some(job);
             }
             None => scrub.after = 0,
@@ -219,14 +244,15 @@ impl<C: Clone> Replica<C> {
     /// receiving or has just received a snapshot, while there is space, and for any follower that can still catch up, unless the log is far
     /// too long.
     fn needed_log(&mut self) -> u64 {
-        let (node, first) = (&self.node, self.log.first());
+        let node = &self.node;
+        let first = self.log.first();
         let peers = node.config().voters.iter().chain(&node.config().learners);
         let much_too_long = self.log.log_bytes() > self.limits.retain_log_bytes.saturating_mul(LAGGING_FACTOR);
         let crowded = self.maintenance.reclaiming_space && self.log.has_many_spares();
         let is_waited_for = |contact: &PeerProgress| {
             let is_recent = contact.still < RESTART_TICKS;
             // The match index of a node that has just restarted is not known yet.
-            let can_catch_up = contact.matched + 1 >= first || contact.matched == 0 && is_recent;
+            let can_catch_up = contact.matched + 1 >= first || (contact.matched == 0 && is_recent);
             !much_too_long && can_catch_up && (!crowded || is_recent)
         };
         let waited_for = peers.filter_map(|peer| node.contact(*peer)).filter(is_waited_for);
@@ -237,14 +263,19 @@ impl<C: Clone> Replica<C> {
     /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever acknowledged. Until
     /// then, persists the floor whenever it is lowered.
     fn update_vote_floor(&mut self) {
-        let (floor, durable) = (self.node.floor(), self.node.durable());
+        let floor = self.node.floor();
+        if floor.term == 0 {
+            return;
+        }
+        let durable = self.node.durable();
         let position = self.node.outline().term_of(durable).map(|term| EntryId { term, index: durable });
-        if floor.term > 0 && !self.maintenance.clearing_floor && position.is_some_and(|position| position >= floor) {
+        if !self.maintenance.clearing_floor && position.is_some_and(|position| position >= floor) {
             self.maintenance.clearing_floor = true;
             self.actions.jobs.push(Job::Heal);
         }
         // The old floor may be an estimate that no log can reach. After a restart, no leader of its term may be left to correct it again.
-        if floor.term > 0 && floor < *self.maintenance.stored_floor.get_or_insert(floor) {
+        let stored_floor = *self.maintenance.stored_floor.get_or_insert(floor);
+        if floor < stored_floor {
             self.maintenance.stored_floor = Some(floor);
             self.actions.jobs.push(Job::LowerFloor(floor));
         }

@@ -32,16 +32,21 @@ impl<C: Clone> Replica<C> {
         if !self.may_collect_orphans() {
             return;
         }
-        let bytes_max = if self.are_disks_full() { BYTES_MAX_DISK_FULL } else { BYTES_MAX }.min(self.log.usual_bytes() / 4);
-        let (mut keys, mut bytes) = (Vec::<Box<[u8]>>::new(), 0);
+        let bytes_max = if self.are_disks_full() { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
+        let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
+        let mut keys: Vec<Box<[u8]>> = Vec::new();
+        let mut bytes = 0;
         self.applier.store().visit_orphaned_elements(|key| {
             bytes += Operation::Remove { key }.bytes() as u64;
-            let fits = keys.is_empty() || keys.len() < ELEMENTS_MAX && bytes <= bytes_max;
-            keys.extend(fits.then(|| key.into()));
+            let fits = keys.is_empty() || (keys.len() < ELEMENTS_MAX && bytes <= bytes_max);
+            if fits {
+                keys.push(key.into());
+            }
             fits
         });
         let mut record = Vec::new();
-        encode_operations(&mut record, &keys.iter().map(|key| Operation::Remove { key }).collect::<Vec<_>>());
+        let removals: Vec<_> = keys.iter().map(|key| Operation::Remove { key }).collect();
+        encode_operations(&mut record, &removals);
         match self.propose_own(record, 1) {
             Ok(entry) => {
                 self.collector.last_entry = entry.index;

@@ -9,12 +9,13 @@ use crate::storage::files::record;
 impl<C: Clone> Replica<C> {
     pub(crate) fn on_peer(&mut self, incoming: Incoming) {
         let Incoming { envelope, mut records } = incoming;
-        let (from, term) = (envelope.from, envelope.term);
+        let from = envelope.from;
+        let term = envelope.term;
         let (first_sent, commit) = match &envelope.message {
             Message::Append { prev, commit, .. } => (prev.index + 1, Some(*commit)),
             _ => (0, None),
         };
-        let has_space = records.is_empty() || !self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records);
+        let has_space = records.is_empty() || (!self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records));
         let plan = self.node.step(envelope, has_space);
         if self.node.leader() == Some(from) {
             self.to_apply = self.to_apply.or(commit);
@@ -36,26 +37,20 @@ impl<C: Clone> Replica<C> {
     /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it. Reads use the
     /// leader's applied state, so a follower that is ahead of it could send a watcher an event that the next read contradicts.
     pub(crate) fn announce_commit(&mut self) {
-        let (node, announcer, applied) = (&self.node, &mut self.announcer, self.applier.applied());
-        let limit = |message: &mut Message| {
-            let (commit, verified) = match message {
-                Message::Append { prev, entries, commit, .. } => (commit, prev.index + entries.count()),
-                Message::Heartbeat { commit, .. } => (commit, u64::MAX),
-                _ => return None,
-            };
-            *commit = applied.min(*commit);
-            Some(verified.min(*commit))
-        };
+        let node = &self.node;
+        let applied = self.applier.applied();
         for Outgoing { envelope, .. } in &mut self.actions.send {
-            if let Some(index) = limit(&mut envelope.message) {
-                announcer.note_sent(envelope.to, index, self.now);
+            if let Some(index) = limit_commit(&mut envelope.message, applied) {
+                self.announcer.note_sent(envelope.to, index, self.now);
             }
         }
-        announcer.retain(|peer| node.matched(peer).is_some());
+        self.announcer.retain(|peer| node.matched(peer).is_some());
+        let is_idle = applied == node.last().index;
         for &to in node.config().voters.iter().chain(&node.config().learners) {
-            if let Some(mut message) = node.heartbeat_for(to)
-                && limit(&mut message).is_some_and(|index| announcer.is_due(to, index, applied == node.last().index, self.now))
-            {
+            let Some(mut message) = node.heartbeat_for(to) else { continue };
+            let Some(index) = limit_commit(&mut message, applied) else { continue };
+            let is_due = self.announcer.is_due(to, index, is_idle, self.now);
+            if is_due {
                 let envelope = Envelope { from: node.id(), to, term: node.term(), message };
                 self.actions.send.push(Outgoing { envelope, records: Vec::new() });
             }
@@ -74,4 +69,16 @@ impl<C: Clone> Replica<C> {
             LinkChange::Arriving => self.node.arriving(peer),
         }
     }
+}
+
+/// Lowers the commit index in a message to `applied`. Returns the index up to which the message lets its receiver apply
+/// entries, or `None` if it carries no commit index.
+fn limit_commit(message: &mut Message, applied: u64) -> Option<u64> {
+    let (commit, verified) = match message {
+        Message::Append { prev, entries, commit, .. } => (commit, prev.index + entries.count()),
+        Message::Heartbeat { commit, .. } => (commit, u64::MAX),
+        _ => return None,
+    };
+    *commit = applied.min(*commit);
+    Some(verified.min(*commit))
 }

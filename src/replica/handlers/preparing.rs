@@ -35,7 +35,9 @@ impl<C: Clone> Replica<C> {
         if self.node.config().voters.len() > 1 && longest(records) > REMOVAL_MAX {
             return false;
         }
-        let (node, last, first) = (&self.node, self.node.last().index, self.log.first());
+        let node = &self.node;
+        let last = self.node.last().index;
+        let first = self.log.first();
         let contacts = node.config().voters.iter().filter_map(|peer| node.contact(*peer));
         let is_progressing = |contact: &PeerProgress| u64::from(contact.silent) < node.patience() && contact.still < GIVEN_UP_TICKS;
         // A follower that lacks compacted entries needs a snapshot instead.
@@ -48,14 +50,18 @@ impl<C: Clone> Replica<C> {
     /// need the next segment. Records that continue the log do not: refusing them while the next segment is being prepared would stall the
     /// cluster at every segment rotation.
     pub(crate) fn has_space_for_append(&mut self, first: u64, records: &[u8]) -> bool {
-        let (staged, bytes) = (self.log.staged_bytes(), records.len());
+        let staged = self.log.staged_bytes();
+        let bytes = records.len();
         let continues = first > self.node.last().index;
         let space = if continues { self.log.room(bytes) } else { self.log.room_after_truncation(bytes) };
         self.preparing.note_space(space);
-        let fits = space == LogSpace::Yes && !self.preparing.is_disk_full() || {
+        let has_room = space == LogSpace::Yes;
+        let fits = if has_room && !self.preparing.is_disk_full() {
+            true
+        } else {
             let purpose = Purpose::of(records);
             // Deletes leave some space for the records of new leaders.
-            space == LogSpace::Yes && purpose != Purpose::Remove || self.log.spare_takes(bytes, purpose, !continues)
+            (has_room && purpose != Purpose::Remove) || self.log.spare_takes(bytes, purpose, !continues)
         };
         fits && (staged == 0 || staged + bytes as u64 <= self.limits.stage_bytes)
     }

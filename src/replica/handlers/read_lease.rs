@@ -29,11 +29,14 @@ impl<C: Clone> Replica<C> {
 
     /// Returns when the read lease ends, or 0 if there is none. The host publishes it after each flush, before it sends any message.
     pub(crate) fn read_lease_end(&self) -> u64 {
-        let (voters, own) = (&self.node.config().voters, self.node.id());
-        match () {
-            () if *voters == [own] && self.serving() > 0 => ENDLESS,
-            () if self.wants_read_lease() => self.read_leases.grants.end(voters, own),
-            () => 0,
+        let voters = &self.node.config().voters;
+        let own = self.node.id();
+        if *voters == [own] && self.serving() > 0 {
+            ENDLESS
+        } else if self.wants_read_lease() {
+            self.read_leases.grants.end(voters, own)
+        } else {
+            0
         }
     }
 
@@ -53,29 +56,37 @@ impl<C: Clone> Replica<C> {
 
     /// Called when this node wins or loses leadership. Its promise stays.
     pub(crate) fn forget_grants(&mut self) {
-        (self.read_leases.grants, self.read_leases.proposed) = (Grants::default(), 0);
+        self.read_leases.grants = Grants::default();
+        self.read_leases.proposed = 0;
     }
 
     /// Follows the setting in the applied state, first in memory and then in the promise note.
     pub(crate) fn follow_read_lease_setting(&mut self) {
-        let (leases, applied) = (&mut self.read_leases, self.applier.applied());
-        if leases.is_supported && std::mem::replace(&mut leases.looked_up_at, applied) != applied {
+        let leases = &mut self.read_leases;
+        let applied = self.applier.applied();
+        if leases.is_supported && leases.looked_up_at != applied {
+            leases.looked_up_at = applied;
             let promise_ms = u32::try_from(self.applier.expires_at(READ_LEASES)).unwrap_or(0);
-            if std::mem::replace(&mut leases.promise_ms, promise_ms) != promise_ms {
+            if leases.promise_ms != promise_ms {
+                leases.promise_ms = promise_ms;
                 log::info!(target: "read_leases", "{}", describe(promise_ms));
             }
         }
         // The job also writes term and vote, so it must not replace newer ones.
-        if let Some(state) = self.node.settled_hard_state()
-            && leases.promise.begin_storing(leases.promise_ms, leases.clock)
-        {
+        let Some(state) = self.node.settled_hard_state() else { return };
+        let must_store = leases.promise.begin_storing(leases.promise_ms, leases.clock);
+        if must_store {
             self.actions.jobs.push(promise_note::job(state, leases.promise_ms));
         }
     }
 
     /// On the leader: asks the voters to renew their promises, if that is due.
     pub(crate) fn ask_for_promises(&mut self) {
-        if !self.wants_read_lease() || !self.read_leases.grants.take_ask(self.now, self.read_leases.promise_ms) {
+        if !self.wants_read_lease() {
+            return;
+        }
+        let is_due = self.read_leases.grants.take_ask(self.now, self.read_leases.promise_ms);
+        if !is_due {
             return;
         }
         let ask = Ask { term: self.node.term(), stamp: self.read_leases.clock, promise_ms: self.read_leases.promise_ms };
@@ -89,8 +100,11 @@ impl<C: Clone> Replica<C> {
             match input {
                 ReadLeaseInput::Message { from, message: ReadLeaseMessage::Ask(ask), arrived } => self.on_ask(from, ask, arrived),
                 ReadLeaseInput::Message { from, message: ReadLeaseMessage::Grant(ask), .. } => self.on_grant(from, ask),
-                // Ignore errors: the client has disconnected.
-                ReadLeaseInput::Command(command, answer) => drop(answer.try_send(self.execute_read_lease_command(command))),
+                ReadLeaseInput::Command(command, answer) => {
+                    let verdict = self.execute_read_lease_command(command);
+                    // Ignore errors: the client has disconnected.
+                    let _ = answer.try_send(verdict);
+                }
             }
         }
     }
@@ -99,7 +113,11 @@ impl<C: Clone> Replica<C> {
         let follows = self.node.leader() == Some(from) && ask.term == self.node.term() && self.node.may_write();
         let leases = &mut self.read_leases;
         // Promises beyond the setting would keep the note from ever getting shorter.
-        if follows && ask.promise_ms <= leases.promise_ms && leases.promise.extend(arrived, ask.promise_ms) {
+        if !follows || ask.promise_ms > leases.promise_ms {
+            return;
+        }
+        let has_promised = leases.promise.extend(arrived, ask.promise_ms);
+        if has_promised {
             self.node.set_bound(true);
             leases.outbox.push((from, ReadLeaseMessage::Grant(ask)));
         }
@@ -114,9 +132,12 @@ impl<C: Clone> Replica<C> {
 
     /// Evaluates an operator's command, and starts to execute it. The error is the leader, if this node knows it.
     fn execute_read_lease_command(&mut self, command: ReadLeaseCommand) -> Result<CommandVerdict, Option<NodeId>> {
-        let (shortest, longest) = (*PROMISE_MS.start(), *PROMISE_MS.end());
+        if !self.node.is_leader() {
+            return Err(self.node.leader());
+        }
+        let shortest = *PROMISE_MS.start();
+        let longest = *PROMISE_MS.end();
         let wanted_ms = match command {
-            _ if !self.node.is_leader() => return Err(self.node.leader()),
             ReadLeaseCommand::Off => 0,
             ReadLeaseCommand::On(None) => self.node.patience().clamp(shortest.into(), longest.into()) as u32,
             ReadLeaseCommand::On(Some(promise_ms)) if PROMISE_MS.contains(&promise_ms) => promise_ms,
@@ -147,7 +168,8 @@ impl<C: Clone> Replica<C> {
 }
 
 fn setting_record(promise_ms: u32) -> Vec<u8> {
-    let (key, mut record) = (READ_LEASES, Vec::new());
+    let key = READ_LEASES;
+    let mut record = Vec::new();
     match promise_ms {
         0 => encode_operation(&mut record, &Operation::Remove { key }),
         _ => encode_operation(&mut record, &Operation::SetWithLife { key, value: b"", life: promise_ms.into() }),

@@ -26,14 +26,20 @@ impl<C: Clone> Replica<C> {
     /// Takes over the reads of direct rounds that have ended, and starts new ones if it can.
     pub(crate) fn supervise_direct_rounds(&mut self) {
         let reads = self.check_direct_rounds();
-        if reads.is_empty() { self.grant_direct_rounds() } else { self.on_reads(reads) }
+        if reads.is_empty() {
+            self.grant_direct_rounds();
+        } else {
+            self.on_reads(reads);
+        }
     }
 
     /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
     pub(crate) fn answer_upgrade_requests(&mut self) {
-        for answer in self.read_queue.as_ref().map_or(Vec::new(), |queue| queue.take_upgrade_requests()) {
+        let Some(queue) = &self.read_queue else { return };
+        for answer in queue.take_upgrade_requests() {
+            let verdict = self.execute_upgrade();
             // Ignore errors: the client has disconnected.
-            let _ = answer.try_send(self.execute_upgrade());
+            let _ = answer.try_send(verdict);
         }
     }
 
@@ -46,7 +52,8 @@ impl<C: Clone> Replica<C> {
     /// value may be stale.
     fn on_reads(&mut self, reads: Vec<EarlyRead<C>>) {
         if let Some(outcome) = self.refusal() {
-            return self.refuse_reads(reads, &outcome);
+            self.refuse_reads(reads, &outcome);
+            return;
         }
         self.note_own_round();
         let term = self.node.term();
@@ -75,7 +82,8 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn on_backup(&mut self, request: BackupRequest<C>) {
         let BackupRequest { client, slot, deadline_ms, state } = request;
         if let Some(outcome) = self.refusal() {
-            return self.actions.replies.push(Reply { client, slot, outcome });
+            self.actions.replies.push(Reply { client, slot, outcome });
+            return;
         }
         let ticket = self.node.read().expect("a leader admits reads");
         self.waiting.add_read(client, slot, ticket, self.now + u64::from(deadline_ms), Some(state));

@@ -42,8 +42,8 @@ impl<C: Clone> Replica<C> {
             // A node with corruption that has its state serves clients better than a leader without a state. Two such nodes must not keep
             // transferring leadership to each other.
             let lacks_state = self.is_without_state();
-            let better =
-                statuses.iter().filter(|(_, other)| other.running && (other.whole || lacks_state && other.filled && other.has_state));
+            let is_better = |other: &DataStatus| other.whole || (lacks_state && other.filled && other.has_state);
+            let better = statuses.iter().filter(|(_, other)| other.running && is_better(other));
             if let Some((successor, _)) = better.max_by_key(|(_, other)| other.whole) {
                 self.node.transfer(Some(*successor));
             }
@@ -56,7 +56,8 @@ impl<C: Clone> Replica<C> {
         // files, and a full disk cannot hold both.
         let has_space = !self.preparing.is_disk_full() || self.maintenance.lacks_hints();
         let is_initial_membership = self.log.has_initial_members(self.membership_entry());
-        if suffice(voters.len(), is_initial_membership, &lasts, Some(self.node.last().max(self.node.floor()))) && !is_needed && has_space {
+        let own_last = self.node.last().max(self.node.floor());
+        if suffice(voters.len(), is_initial_membership, &lasts, Some(own_last)) && !is_needed && has_space {
             log::warn!(target: "begins_anew", "restarting to repair this node's corrupt files from the other nodes");
             self.actions.begin_anew = true;
         }
@@ -69,10 +70,14 @@ impl<C: Clone> Replica<C> {
             self.note_peer_repair();
         }
         let floor = self.node.floor();
-        // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking now.
-        let whole = floor.term == 0 && self.maintenance.corruption.is_none();
-        let (filled, has_state) = (floor.term == 0, !self.is_without_state());
-        let status = DataStatus { running: true, whole, filled, has_state, last: self.node.last().max(floor) };
+        let status = DataStatus {
+            running: true,
+            // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking now.
+            whole: floor.term == 0 && self.maintenance.corruption.is_none(),
+            filled: floor.term == 0,
+            has_state: !self.is_without_state(),
+            last: self.node.last().max(floor),
+        };
         let holding = query.wanted.as_ref().map(|wanted| self.find_entries(wanted));
         // Ignore errors: the peer may have disconnected.
         let _ = query.answer.try_send(RepairReply { standing: status, holding });
@@ -80,7 +85,7 @@ impl<C: Clone> Replica<C> {
 
     /// Returns the prefix of the wanted entries that this log has, or the reason why it lacks them.
     fn find_entries(&mut self, wanted: &EntryRequest) -> RepairEntries {
-        let (first, last) = (wanted.first, wanted.last);
+        let EntryRequest { first, last, .. } = *wanted;
         if first < self.log.first() {
             return RepairEntries::Missing { through: last.min(self.log.first() - 1), why: MissingReason::Compacted };
         }

@@ -15,15 +15,15 @@ impl<C: Clone> Replica<C> {
     /// Returns the first entry that followers need after their snapshots. If it were compacted, a follower would need another snapshot as
     /// soon as it had installed one, and would never catch up.
     pub(crate) fn pinned_log(&mut self) -> u64 {
-        let (now, node, retain) = (self.now, &self.node, self.limits.retain_log_bytes);
+        let retain = self.limits.retain_log_bytes;
         let compactable = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
-        self.snapshots.transfers.retain(|peer, transfer| transfer.is_pinning(node.matched(*peer), compactable, now));
+        self.snapshots.transfers.retain(|peer, transfer| transfer.is_pinning(self.node.matched(*peer), compactable, self.now));
         if self.preparing.is_disk_full() {
             return u64::MAX;
         }
         // Always allow a few segments, even if the log's retention limit is lower.
-        let (log_bytes, max_bytes) =
-            (self.log.log_bytes(), retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor));
+        let max_bytes = retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor);
+        let log_bytes = self.log.log_bytes();
         let kept = self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
         kept.map(SnapshotTransfer::needed).min().unwrap_or(u64::MAX)
     }
@@ -36,17 +36,20 @@ impl<C: Clone> Replica<C> {
                 None => true,
                 Some(ended) => self.now < ended + RETRY_MS,
             });
+            if waits {
+                continue;
+            }
             // A snapshot lists every file, so it is created only when it is sent.
-            let Some(snapshot) = (!waits).then(|| self.log.snapshot()).flatten() else { continue };
-            let (from, term, last) = (self.node.id(), self.node.term(), snapshot.last);
-            let (reached, bytes) = (last.index, snapshot.bytes());
-            self.snapshots
-                .transfers
-                .insert(peer, SnapshotTransfer { last: last.index, reached, advanced_at: self.now, bytes, ended: None });
+            let Some(snapshot) = self.log.snapshot() else { continue };
+            let term = self.node.term();
+            let last = snapshot.last;
+            let transfer =
+                SnapshotTransfer { last: last.index, reached: last.index, advanced_at: self.now, bytes: snapshot.bytes(), ended: None };
+            self.snapshots.transfers.insert(peer, transfer);
             // A follower that already has the snapshot's last entry replies to this message. It would not reply to the files, because it
             // discards them.
-            let message = Message::Snapshot { last };
-            self.actions.send.push(Outgoing { envelope: Envelope { from, to: peer, term, message }, records: Vec::new() });
+            let envelope = Envelope { from: self.node.id(), to: peer, term, message: Message::Snapshot { last } };
+            self.actions.send.push(Outgoing { envelope, records: Vec::new() });
             self.actions.snapshots.push(OutgoingSnapshot { to: peer, term, snapshot });
         }
     }

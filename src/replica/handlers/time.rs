@@ -21,8 +21,6 @@ pub(super) const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
 const OVERDUE_EVERY: u64 = 2;
 
-const ONLY_LONG_KEYS: &str = "the keys that are due are too long for a full disk";
-
 impl<C: Clone> Replica<C> {
     /// Returns the term and the leader time, if this node is the leader and knows the time.
     pub fn leader_time(&self) -> Option<(u64, u64)> {
@@ -57,14 +55,14 @@ impl<C: Clone> Replica<C> {
 
     /// Returns the milliseconds until a key expires, or until [`Replica::overdue`] must be refreshed.
     pub(crate) fn ms_to_expiry(&self) -> u64 {
-        let (time, clock) = (self.clock.time.now(), &self.clock);
-        let Some(expires_at) = self.applier.store().next_end().filter(|_| time > 0) else { return u64::MAX };
-        let waits = clock.last_expiry > self.applier.applied() || self.now < clock.retry_at || !self.held.may_overtake();
-        match expires_at.saturating_sub(time) {
-            _ if waits && !self.admission_control => u64::MAX,
-            0 if waits => OVERDUE_EVERY,
-            left => left,
+        let time = self.clock.time.now();
+        let Some(expires_at) = self.applier.store().next_end() else { return u64::MAX };
+        let waits = self.clock.last_expiry > self.applier.applied() || self.now < self.clock.retry_at || !self.held.may_overtake();
+        if time == 0 || (waits && !self.admission_control) {
+            return u64::MAX;
         }
+        let left = expires_at.saturating_sub(time);
+        if waits && left == 0 { OVERDUE_EVERY } else { left }
     }
 
     /// Initializes the leader time as soon as this node serves clients, because replies report remaining TTLs.
@@ -79,39 +77,52 @@ impl<C: Clone> Replica<C> {
         if self.refusal().is_some() {
             return;
         }
-        let (term, time) = (self.node.term(), self.clock.time.now());
+        let time = self.clock.time.now();
         if self.now >= self.clock.broadcast_at {
             self.clock.broadcast_at = self.now + BROADCAST_INTERVAL_MS;
-            let peers = self.node.config().voters.iter().chain(&self.node.config().learners).filter(|peer| **peer != self.node.id());
-            let (commit, age) = (self.node.commit(), &self.age);
-            // Until its no-op is applied, a leader's commit index may not cover everything that was committed.
-            let stamp = |peer| if time > 0 { age.stamp_of(peer) } else { 0 };
-            self.actions.notes.extend(peers.map(|peer| (*peer, ReplicaMessage::LeaderTime { term, time, commit, stamp: stamp(*peer) })));
+            self.broadcast_time(time);
         }
-        let Some(expires_at) = self.applier.store().next_end().filter(|_| time > 0 && self.now >= self.clock.retry_at) else { return };
-        if self.record_clock().and_then(|()| if expires_at <= time { self.expire_keys(time) } else { Ok(()) }).is_err() {
+        let Some(expires_at) = self.applier.store().next_end() else { return };
+        if time == 0 || self.now < self.clock.retry_at {
+            return;
+        }
+        let mut is_refused = self.record_clock().is_err();
+        if !is_refused && expires_at <= time {
+            is_refused = !self.expire_keys(time);
+        }
+        if is_refused {
             self.clock.retry_at = self.now + RETRY_AFTER;
         }
     }
 
-    /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group is not applied.
-    fn expire_keys(&mut self, time: u64) -> Result<(), Busy> {
+    fn broadcast_time(&mut self, time: u64) {
+        let config = self.node.config();
+        for &peer in config.voters.iter().chain(&config.learners).filter(|peer| **peer != self.node.id()) {
+            // Until its no-op is applied, a leader's commit index may not cover everything that was committed.
+            let stamp = if time > 0 { self.age.stamp_of(peer) } else { 0 };
+            let note = ReplicaMessage::LeaderTime { term: self.node.term(), time, commit: self.node.commit(), stamp };
+            self.actions.notes.push((peer, note));
+        }
+    }
+
+    /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group
+    /// is not applied. Returns false if the log refuses them all, or if the keys are too long for a full disk.
+    fn expire_keys(&mut self, time: u64) -> bool {
         if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() || self.applier.is_within_entry() {
-            return Ok(());
+            return true;
         }
         let limits = if self.are_disks_full() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
         let store = self.applier.store();
         // Each has a budget of its own, so that neither starves the other.
         let groups = [orphan_records(&store.orphans(limits)), expiry_records(&store.ended(time, limits))];
-        let mut result = Err(Busy::new(Cause::Disk, ONLY_LONG_KEYS));
+        let mut has_proposed = false;
         for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {
-            let proposed = self.propose_own(records, count).map(|first| {
-                self.clock.last_expiry = first.index + count - 1;
-                self.held.note_overtaken();
-            });
-            result = result.or(proposed);
+            let Ok(first) = self.propose_own(records, count) else { continue };
+            self.clock.last_expiry = first.index + count - 1;
+            self.held.note_overtaken();
+            has_proposed = true;
         }
-        result
+        has_proposed
     }
 
     /// Returns a new clock record if the latest one is too old.
@@ -130,10 +141,10 @@ impl<C: Clone> Replica<C> {
     /// At shutdown, the leader proposes a clock record if any key has a TTL. If the log refuses it, keys merely expire later.
     pub(crate) fn save_clock(&mut self) {
         let has_advanced = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded);
-        if has_advanced
-            && self.applier.store().next_end().is_some()
-            && let Ok(entry) = self.propose_own(self.clock.record(), 1)
-        {
+        if !has_advanced || self.applier.store().next_end().is_none() {
+            return;
+        }
+        if let Ok(entry) = self.propose_own(self.clock.record(), 1) {
             self.clock.note_record();
             self.clock.shutdown_record = entry.index;
         }
@@ -177,7 +188,9 @@ impl<C: Clone> Replica<C> {
 /// Returns a record for each expired key, and their number.
 fn expiry_records(expired: &[(Box<[u8]>, u64)]) -> (Vec<u8>, u64) {
     let mut records = Vec::new();
-    expired.iter().for_each(|(key, version)| encode_operation(&mut records, &Operation::End { key, version: *version }));
+    for (key, version) in expired {
+        encode_operation(&mut records, &Operation::End { key, version: *version });
+    }
     (records, expired.len() as u64)
 }
 

@@ -43,8 +43,11 @@ impl<C: Clone> Replica<C> {
             return;
         }
         let blockers = self.upgrade_blockers();
-        if blockers.is_empty() && self.propose_upgrade().is_ok() {
-            return;
+        if blockers.is_empty() {
+            let proposed = self.propose_upgrade();
+            if proposed.is_ok() {
+                return;
+            }
         }
         let is_late = self.controller.leads_since.is_some_and(|since| self.now >= since + FIRST_UPGRADE_WAIT_MS);
         if self.awaits_first_upgrade() && (is_late || !blockers.too_old.is_empty()) {
@@ -84,9 +87,14 @@ impl<C: Clone> Replica<C> {
     fn upgrade_blockers(&self) -> UpgradeBlockers {
         // The link of a machine that has lost power stays open for some seconds.
         let responds = |member| self.node.contact(member).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
-        UpgradeBlockers::find(self.membership(), |member| match member == self.node.id() {
-            true => Some(LEVEL_MAX),
-            false => self.controller.levels.as_ref()?.of(member).filter(|_| responds(member)),
+        UpgradeBlockers::find(self.membership(), |member| {
+            if member == self.node.id() {
+                Some(LEVEL_MAX)
+            } else if responds(member) {
+                self.controller.levels.as_ref()?.of(member)
+            } else {
+                None
+            }
         })
     }
 
@@ -95,6 +103,8 @@ impl<C: Clone> Replica<C> {
         if self.controller.proposal.is_some() {
             return Err(ConfigChangeError::UnderWay);
         }
-        self.change_members(&Membership { level: LEVEL_MAX, ..Membership::clone(self.membership()) }).map(drop)
+        let upgraded = Membership { level: LEVEL_MAX, ..Membership::clone(self.membership()) };
+        self.change_members(&upgraded)?;
+        Ok(())
     }
 }

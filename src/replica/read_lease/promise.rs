@@ -45,6 +45,7 @@ impl Promise {
 
     /// Records that this note is durable.
     pub(in crate::replica) fn stored(&mut self, promise_ms: u32) {
-        (self.stored_ms, self.storing_ms) = (promise_ms, None);
+        self.stored_ms = promise_ms;
+        self.storing_ms = None;
     }
 }
