@@ -40,17 +40,20 @@ impl Port {
         stream: TcpStream,
         overflow: &Sender<(Listener, ClientSocket)>,
     ) -> Result<()> {
-        let (Ok(socket), metrics) = (ClientSocket::new(stream), &self.host.node.outlet.metrics) else { return Ok(()) };
+        let Ok(socket) = ClientSocket::new(stream) else { return Ok(()) };
+        let metrics = &self.host.node.outlet.metrics;
         if !self.has_slot(socket.address()) {
             metrics.connections_turned_away.increment();
             // If the queue is full, the connection is closed without a reply.
             let _ = overflow.try_send((listener, socket));
             return Ok(());
         }
-        let (port, connection) = (Arc::clone(self), self.connections.open(|id| Connection::new(id, socket, &self.host.node)));
+        let port = Arc::clone(self);
+        let connection = self.connections.open(|id| Connection::new(id, socket, &self.host.node));
         metrics.connections_accepted.increment();
         metrics.connections_open.raise();
-        let started = spawn_with_stack(CONNECTION_STACK, &format!("client-{}", connection.replies.id()), move || {
+        let thread_name = format!("client-{}", connection.replies.id());
+        let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
             match listener {
                 Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
@@ -58,12 +61,17 @@ impl Port {
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
         });
-        started.map(drop).inspect_err(|_| metrics.connections_open.lower())
+        if let Err(error) = started {
+            metrics.connections_open.lower();
+            return Err(error);
+        }
+        Ok(())
     }
 
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
-        let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
+        let limits = &self.host.node.shared.limits;
+        let members = self.members.lock();
         let wakes = self.host.watches().map_or(0, |watches| watches.descriptors()) + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
         let rules = SlotPolicy { slots: limits.connections_max.min(descriptors), idle_min: limits.idle_time, members: &members };
@@ -83,9 +91,14 @@ impl Port {
                 self.host.node.outlet.metrics.connections_replaced.increment();
                 for evicted in open.iter().filter(|connection| connection.replies.id() == id) {
                     // An unauthenticated client may be active and not read its replies, so do not wait for it.
-                    if evicted.transport.caller.is_unauthenticated() { evicted.replies.close() } else { evicted.stop_receiving() }
+                    if evicted.transport.caller.is_unauthenticated() {
+                        evicted.replies.close();
+                    } else {
+                        evicted.stop_receiving();
+                    }
                 }
-                self.connections.wait_until_at_most(open.len() - 1, EVICTION_TIMEOUT) < open.len()
+                let still_open = self.connections.wait_until_at_most(open.len() - 1, EVICTION_TIMEOUT);
+                still_open < open.len()
             }
         }
     }

@@ -130,10 +130,13 @@ impl Frontend {
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);
         for (name, listener, sockets) in [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)] {
-            let (port, overflow) = (Arc::clone(&port), overflow.clone());
-            if !sockets.is_empty() {
-                frontend.acceptors.push(Acceptor::start(name, &sockets, move |stream| port.accept(listener, stream, &overflow))?);
+            if sockets.is_empty() {
+                continue;
             }
+            let port = Arc::clone(&port);
+            let overflow = overflow.clone();
+            let acceptor = Acceptor::start(name, &sockets, move |stream| port.accept(listener, stream, &overflow))?;
+            frontend.acceptors.push(acceptor);
         }
         Ok(frontend)
     }
@@ -208,13 +211,20 @@ impl Frontend {
     /// it again does nothing.
     pub(crate) fn stop(&mut self) {
         let Port { host, connections, .. } = &*self.port;
-        let (node, timeout) = (&host.node, host.node.shared.limits.stop_time);
+        let node = &host.node;
+        let timeout = host.node.shared.limits.stop_time;
         node.is_stopping.store(true, SeqCst);
         node.outlet.memory.input.close();
-        self.acceptors.drain(..).for_each(Acceptor::stop);
-        connections.all().iter().for_each(|connection| connection.stop_receiving());
+        for acceptor in self.acceptors.drain(..) {
+            acceptor.stop();
+        }
+        for connection in connections.all() {
+            connection.stop_receiving();
+        }
         if connections.wait_until_ended(timeout) > 0 {
-            connections.all().iter().for_each(|connection| connection.replies.close());
+            for connection in connections.all() {
+                connection.replies.close();
+            }
             let left = connections.wait_until_ended(timeout);
             if left > 0 {
                 log::warn!(target: "clients_left", "{left} client connections did not close in time");
@@ -226,9 +236,13 @@ impl Frontend {
         }
         self.member_threads = None;
         node.outlet.flusher.stop();
-        // Ignore errors: the executor has stopped already.
-        let _ = node.attached.get().map(|attached| attached.executor.send(Message::Stop));
-        self.threads.drain(..).for_each(join_thread);
+        if let Some(attached) = node.attached.get() {
+            // Ignore errors: the executor has stopped already.
+            let _ = attached.executor.send(Message::Stop);
+        }
+        for thread in self.threads.drain(..) {
+            join_thread(thread);
+        }
     }
 }
 

@@ -31,13 +31,13 @@ pub(crate) fn run(arrivals: &Receiver<(Listener, ClientSocket)>, limits: &Limits
     let mut refused: Vec<RefusedClient> = Vec::new();
     loop {
         if refused.is_empty() {
-            let Ok(arrival) = arrivals.recv() else { return };
-            refused.push(RefusedClient::new(arrival, limits));
+            let Ok((listener, socket)) = arrivals.recv() else { return };
+            refused.push(RefusedClient::new(listener, socket, limits));
         }
         while refused.len() < HANDLED_MAX
-            && let Ok(arrival) = arrivals.try_recv()
+            && let Ok((listener, socket)) = arrivals.try_recv()
         {
-            refused.push(RefusedClient::new(arrival, limits));
+            refused.push(RefusedClient::new(listener, socket, limits));
         }
         let mut descriptors: Vec<_> = refused.iter().map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
         // Ignore errors: receiving does not wait, so trying all sockets does no harm.
@@ -48,7 +48,7 @@ pub(crate) fn run(arrivals: &Receiver<(Listener, ClientSocket)>, limits: &Limits
 }
 
 impl RefusedClient {
-    fn new((listener, socket): (Listener, ClientSocket), limits: &Limits) -> RefusedClient {
+    fn new(listener: Listener, socket: ClientSocket, limits: &Limits) -> RefusedClient {
         RefusedClient { listener, socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
     }
 

@@ -38,7 +38,8 @@ pub(super) fn listen(name: &str, purpose: &str, flag: &str, has_run: bool, stop:
             Ok(addresses) => BTreeSet::from_iter(addresses),
             Err(error) => return Ok(Err(failed(format!("{error}; {flag} names another address of this machine")))),
         };
-        let (mut listeners, mut failure) = (Vec::new(), "the name resolves to no address".to_string());
+        let mut listeners = Vec::new();
+        let mut failure = "the name resolves to no address".to_string();
         for address in accept::all_families(addresses) {
             match accept::listen(address) {
                 Ok(listener) => listeners.push(listener),
@@ -52,10 +53,12 @@ pub(super) fn listen(name: &str, purpose: &str, flag: &str, has_run: bool, stop:
                 Err(error) => return Err(Error::Config(failed(error.to_string()))),
             }
         }
-        match listeners.is_empty() {
-            false => Ok(Ok(listeners)),
-            true if has_run => Ok(Err(failed(failure))),
-            true => Err(Error::Config(failed(failure))),
+        if !listeners.is_empty() {
+            Ok(Ok(listeners))
+        } else if has_run {
+            Ok(Err(failed(failure)))
+        } else {
+            Err(Error::Config(failed(failure)))
         }
     })
 }
@@ -97,10 +100,14 @@ pub(super) fn track_member_addresses(
 ) -> Result<Arc<Mutex<Vec<IpAddr>>>> {
     let addresses = Arc::new(Mutex::new(Vec::new()));
     let published = Arc::clone(&addresses);
-    let (id, named, position) = (config.id.clone(), config.members.clone(), Arc::clone(position));
+    let id = config.id.clone();
+    let named = config.members.clone();
+    let position = Arc::clone(position);
+    let mut own: Vec<IpAddr> = Vec::new();
     // Do not warn if the operator chose the listen address explicitly.
-    let own = listeners.iter().filter(|_| config.listen_peer == id).filter_map(|listener| listener.local_addr().ok());
-    let mut own: Vec<IpAddr> = own.map(|address| address.ip()).collect();
+    if config.listen_peer == id {
+        own = listeners.iter().filter_map(|listener| listener.local_addr().ok()).map(|address| address.ip()).collect();
+    }
     spawn("member-addresses", move || {
         loop {
             let members: Vec<String> = position.latest().members().iter().map(|member| member.address.clone()).collect();

@@ -51,9 +51,10 @@ pub(super) fn reporter<C: Send + 'static>(
     Arc::new(move |error| {
         let text = error.to_string();
         let mut reported = reported.lock();
-        if reported.len() >= REPORTED_MAX || !reported.insert(text.clone()) {
+        if reported.len() >= REPORTED_MAX || reported.contains(&text) {
             return;
         }
+        reported.insert(text.clone());
         drop(reported);
         let remedy = if position.latest().is_sole_voter() {
             "no other voter has the data, so reads of it fail: restore a backup, or promote a learner that has it and restart this node"

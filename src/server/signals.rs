@@ -17,7 +17,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// SIGHUP is also signalled on the returned channel.
 pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<Event<C>>, settings: &Settings) -> Result<Receiver<()>> {
     let (hung_up, hangups) = bounded(1);
-    let (stop, inbox, settings) = (Arc::clone(stop), inbox.clone(), settings.clone());
+    let stop = Arc::clone(stop);
+    let inbox = inbox.clone();
+    let settings = settings.clone();
     let mut signals = Signals::new([SIGHUP, SIGINT, SIGTERM]).map_err(Error::io("handle signals"))?;
     let handle = move || {
         for signal in signals.forever() {
@@ -31,26 +33,32 @@ pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<E
                 continue;
             }
             mapping::forbid_new_start();
-            if stop.swap(true, Ordering::SeqCst) {
+            let was_stopping = stop.swap(true, Ordering::SeqCst);
+            if was_stopping {
                 std::process::exit(0);
             }
             log_output::say("stopping", "stopping");
             let _ = inbox.send(Event::Shutdown);
         }
     };
-    spawn("signals", handle).map(|_| hangups)
+    spawn("signals", handle)?;
+    Ok(hangups)
 }
 
 /// Applies the settings that can change at run time, and warns about changes to the others. `started` holds the settings from startup.
 fn apply(started: &Settings, newer: &Settings) {
     let Flags { log_level, slow, .. } = newer.flags();
-    let level = (log::max_level() != log_level).then(|| format!("; log-level is {} now", log_level.as_str().to_lowercase()));
+    let mut changes = String::new();
+    if log::max_level() != log_level {
+        changes += &format!("; log-level is {} now", log_level.as_str().to_lowercase());
+    }
     log::set_max_level(log_level);
-    let limit = slow::set_limit(slow).then(|| match slow.is_zero() {
-        true => "; slow requests are not logged now".to_owned(),
-        false => format!("; slow is {slow:?} now"),
-    });
-    let changes: String = level.into_iter().chain(limit).collect();
+    let has_new_limit = slow::set_limit(slow);
+    if has_new_limit && slow.is_zero() {
+        changes += "; slow requests are not logged now";
+    } else if has_new_limit {
+        changes += &format!("; slow is {slow:?} now");
+    }
     log::info!(target: "settings", "SIGHUP: settings reloaded{changes}");
     for name in started.differences(newer).iter().filter(|name| !["log-level", "slow"].contains(&name.as_str())) {
         log::warn!(target: "settings", "{name} changed: takes effect after a restart");
