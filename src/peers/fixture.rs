@@ -109,32 +109,36 @@ impl TestHost {
     }
 
     pub(super) fn start_at(&self, boot: u64, bootstrap: &BootstrapRecord, term: u64, last: EntryId) -> RunningPeers {
-        let own = (number_of(&self.id, bootstrap), MembershipEntry::founded(bootstrap));
-        self.start_with(boot, bootstrap, own, (term, last), Arc::new(|error| panic!("fatal: {error}")))
+        let own = number_of(&self.id, bootstrap);
+        let position = Position { term, last, ..Position::default() };
+        self.start_with(boot, bootstrap, own, MembershipEntry::founded(bootstrap), position, Arc::new(|error| panic!("fatal: {error}")))
     }
 
     /// Starts the member `own`, admitted by the membership `seen`.
     pub(super) fn start_as(&self, boot: u64, bootstrap: &BootstrapRecord, own: NodeId, seen: MembershipEntry) -> RunningPeers {
-        self.start_with(boot, bootstrap, (own, seen), (1, EntryId::default()), Arc::new(|error| panic!("fatal: {error}")))
+        let position = Position { term: 1, ..Position::default() };
+        self.start_with(boot, bootstrap, own, seen, position, Arc::new(|error| panic!("fatal: {error}")))
     }
 
     /// Starts an initial member that calls `fatal` where a real node would exit.
     pub(super) fn start_fatal(&self, bootstrap: &BootstrapRecord, fatal: Fatal) -> RunningPeers {
-        let own = (number_of(&self.id, bootstrap), MembershipEntry::founded(bootstrap));
-        self.start_with(1, bootstrap, own, (1, EntryId::default()), fatal)
+        let own = number_of(&self.id, bootstrap);
+        let position = Position { term: 1, ..Position::default() };
+        self.start_with(1, bootstrap, own, MembershipEntry::founded(bootstrap), position, fatal)
     }
 
     fn start_with(
         &self,
         boot: u64,
         bootstrap: &BootstrapRecord,
-        (own, seen): (NodeId, MembershipEntry),
-        (term, last): (u64, EntryId),
+        own: NodeId,
+        seen: MembershipEntry,
+        recovered: Position,
         fatal: Fatal,
     ) -> RunningPeers {
         let (sender, inbox) = unbounded::<Event<()>>();
         let position = Arc::<PublishedPosition>::default();
-        position.publish(Arc::new(Position { term, last, ..Position::default() }));
+        position.publish(Arc::new(recovered));
         let (watermarks_file, watermarks_payload) = SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact");
         let config = PeersConfig {
             endpoint: self.endpoint(boot),
@@ -181,9 +185,12 @@ impl RunningPeers {
 
     /// Publishes these memberships as if they were in the log.
     pub(super) fn follow(&self, in_force: &MembershipEntry, committed: &MembershipEntry) {
-        let (members, committed_members) = (Some(in_force.clone()), Some(committed.clone()));
-        let commit = committed.id.index;
-        self.position.publish(Arc::new(Position { members, committed_members, commit, ..Position::clone(&self.position.latest()) }));
+        self.position.publish(Arc::new(Position {
+            members: Some(in_force.clone()),
+            committed_members: Some(committed.clone()),
+            commit: committed.id.index,
+            ..Position::clone(&self.position.latest())
+        }));
         self.peers.membership_changed();
     }
 
@@ -337,7 +344,8 @@ pub(super) fn assert_closed(stream: &mut TcpStream) {
 }
 
 pub(super) fn join(site: &TestHost, members: &[String], stop: &AtomicBool) -> Result<Invitation> {
-    let (endpoint, listeners) = (site.endpoint(1), site.listeners());
+    let endpoint = site.endpoint(1);
+    let listeners = site.listeners();
     bootstrap_or_join(&JoinConfig { endpoint: &endpoint, members, wish: JoinMode::Wait, listeners: &listeners }, stop)
 }
 

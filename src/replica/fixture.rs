@@ -70,8 +70,12 @@ impl Fixture {
     /// Flushes once, and does the work of the disk threads, except scrubbing.
     pub(super) fn turn(&mut self) -> Actions<()> {
         let mut actions = self.replica.flush();
-        actions.jobs.drain(..).for_each(|job| self.write(job));
-        if let Some(min_bytes) = actions.prepare.filter(|_| !self.preparer_hangs) {
+        for job in actions.jobs.drain(..) {
+            self.write(job);
+        }
+        if !self.preparer_hangs
+            && let Some(min_bytes) = actions.prepare
+        {
             let prepared = self.workers.preparer.prepare(min_bytes).map(Job::List);
             self.deliver(prepared, Event::NotPrepared);
             // A spare segment may have taken the space of the reserve.

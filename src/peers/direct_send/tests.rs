@@ -46,12 +46,13 @@ fn a_message_that_was_sent_in_part_is_finished_before_the_next_one() {
     assert_eq!(offer(&direct, b"x"), SendOutcome::Nothing);
     let reader = std::thread::spawn(move || {
         let mut all = Vec::new();
-        far.read_to_end(&mut all).map(|_| all)
+        far.read_to_end(&mut all).expect("readable");
+        all
     });
     direct.write(&stream, b"end").expect("the reader drains the socket");
     direct.remove_queued(1);
     direct.close();
     drop(stream);
-    let all = reader.join().expect("it ends").expect("readable");
+    let all = reader.join().expect("it ends");
     assert!(all == [&large[..], b"end"].concat(), "{} bytes arrived of {}", all.len(), large.len() + 3);
 }

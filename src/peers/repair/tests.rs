@@ -59,7 +59,8 @@ fn write_committed(site: usize, sites: usize, records: &[Vec<u8>], batch_size: u
     let members = (0..sites).map(|other| InitialMember { id: id_of(other), uuid: uuid(other) }).collect();
     directory.found(&BootstrapRecord { cluster: CLUSTER, members }).expect("no disk fault");
     let opened = directory.open_log(&OPTIONS).and_then(OpenOutcome::or_quarantine).expect("no disk fault");
-    let (mut log, mut workers) = (opened.log, opened.workers);
+    let mut log = opened.log;
+    let mut workers = opened.workers;
     let state = HardState { term: 9, vote: None };
     workers.writer.run(Job::HardState { ticket: 1, state }).expect("no disk fault");
     let mut offsets = Vec::new();
@@ -162,10 +163,8 @@ impl RepairNode {
 
 /// Runs one polling round and decision on one node. Returns whether its state changed.
 fn act(sites: &mut [RepairNode], asking: usize) -> bool {
-    let RepairState::Corrupt(log, mut inquiry) = std::mem::replace(&mut sites[asking].state, RepairState::Refused(Mutex::new(None), 0))
-    else {
-        panic!("it is corrupt")
-    };
+    let state = std::mem::replace(&mut sites[asking].state, RepairState::Refused(Mutex::new(None), 0));
+    let RepairState::Corrupt(log, mut inquiry) = state else { panic!("it is corrupt") };
     inquiry.begin();
     for other in (0..sites.len()).filter(|other| *other != asking) {
         let heard = inquire(NodeId(other as u32 + 1), &log, &mut inquiry, &mut |question| Ok(sites[other].answer(question)));
@@ -228,7 +227,8 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
     let records = records(&[1, 1, 2, 4]);
     let all = records.concat();
     let written: Vec<WrittenLog> = (0..3).map(|site| write(site, 3, &records, 1)).collect();
-    let (mut recovered, mut refused) = (0, 0);
+    let mut recovered = 0;
+    let mut refused = 0;
     for mask in fixture::one_in(8, seed, 0..1_u32 << 12) {
         let mut sites: Vec<RepairNode> = Vec::new();
         for (site, written) in written.iter().enumerate() {
@@ -252,11 +252,16 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
                 (RepairState::Corrupt(..), _) => panic!("{what}: waits for ever"),
             }
         }
-        if lost.is_none() { recovered += 1 } else { refused += 1 }
+        if lost.is_none() {
+            recovered += 1;
+        } else {
+            refused += 1;
+        }
     }
     assert!(recovered > 0 && refused > 0, "both outcomes are in the sample");
     if fixture::is_thorough() {
-        assert_eq!((recovered, refused), (2401, 1695));
+        assert_eq!(recovered, 2401);
+        assert_eq!(refused, 1695);
     }
 }
 
@@ -266,7 +271,8 @@ fn corruption_of_uncommitted_entries_stops_no_node() {
     let seed = fixture::seed();
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     for round in 0..400 {
-        let (count, batch_size) = ([2, 3, 5][random.random_range(0..3)], random.random_range(1..3));
+        let count = [2, 3, 5][random.random_range(0..3)];
+        let batch_size = random.random_range(1..3);
         // If corrupt logs end differently and too few others are intact, only a known commit index can vouch for the earlier entries.
         // Without it the nodes wait.
         let commit = if count == 2 || random.random_bool(0.5) { 4 } else { 0 };
@@ -333,8 +339,10 @@ fn diverged(commit: u64) -> Vec<(RepairNode, Vec<u8>)> {
         let written = write_committed(site, 3, &records, 1, commit);
         let device = SimulatedDisk::new(site as u64);
         device.restore(written.image.clone());
-        for entry in (2..4).filter(|_| site < 2) {
-            corrupt(&device, &written.locations[entry], records[entry].len(), 3);
+        if site < 2 {
+            for (location, record) in written.locations[2..4].iter().zip(&records[2..4]) {
+                corrupt(&device, location, record.len(), 3);
+            }
         }
         (RepairNode::start(site, 3, &device), records.concat())
     };

@@ -80,7 +80,12 @@ fn receive(stream: &TcpStream) -> SnapshotFrame {
 
 /// Returns the next reply, skipping repeated acknowledgements of `known`.
 fn receive_after(known: SnapshotPosition, stream: &TcpStream) -> SnapshotFrame {
-    std::iter::repeat_with(|| receive(stream)).find(|answer| *answer != SnapshotFrame::Ack(known)).expect("it goes on until then")
+    loop {
+        let answer = receive(stream);
+        if answer != SnapshotFrame::Ack(known) {
+            return answer;
+        }
+    }
 }
 
 /// A chunk of one record for each of these keys, whose versions rise from `first` on.
@@ -113,7 +118,8 @@ fn a_transfer_continues_where_its_connection_broke() {
     assert_eq!(receive_after(taken, &stream), SnapshotFrame::Ack(SnapshotPosition { file: 1, record: 1 }));
     send(&stream, &SnapshotFrame::End(initial_membership()));
     let (received, term, unwanted) = pair.wait_received();
-    assert_eq!((received.last, term), (LAST, 1));
+    assert_eq!(received.last, LAST);
+    assert_eq!(term, 1);
     assert!(matches!(receive(&stream), SnapshotFrame::Ack(_)), "nothing is decided yet");
     unwanted.send(()).expect("the receiver waits");
     let until = Instant::now() + DEADLINE;

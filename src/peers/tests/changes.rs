@@ -27,7 +27,8 @@ fn entry(index: u64) -> EntryId {
 fn grown(bootstrap: &BootstrapRecord, site: &TestHost) -> MembershipEntry {
     let mut next = Membership::founded(bootstrap);
     next.last_number += 1;
-    let (number, id) = (NodeId(next.last_number), site.id.clone());
+    let number = NodeId(next.last_number);
+    let id = site.id.clone();
     let member = Member { number, role: Role::Learner, plan: Plan::Stay, replaces: None, uuid: site.uuid, address: id.clone(), id };
     next.members.push(member);
     MembershipEntry { id: entry(9), membership: Arc::new(next) }
@@ -43,7 +44,8 @@ fn two_and_one() -> (Vec<TestHost>, BootstrapRecord) {
 #[test]
 fn a_new_member_is_linked_also_to_nodes_that_have_not_heard_of_it_and_learns_that_it_was_removed() {
     let (sites, bootstrap) = two_and_one();
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.wait_up(NodeId(2));
     let invitation = grown(&bootstrap, &sites[2]);
     // Only the first node has the entry in its log.
@@ -77,7 +79,8 @@ fn refuse_next(site: &TestHost, grounds: impl Fn(&Hello) -> RejectionCause) {
         stream.set_read_timeout(Some(DEADLINE)).expect("a limit above zero");
         let Ok(Some(frame)) = frame::read(&mut stream) else { continue };
         let Ok(Greeting::Hello(hello)) = Greeting::decode(&frame) else { panic!("a hello comes first") };
-        return refuse(&mut stream, grounds(&hello));
+        refuse(&mut stream, grounds(&hello));
+        return;
     }
 }
 

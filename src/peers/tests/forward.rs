@@ -53,7 +53,8 @@ fn each_byte(mut stream: &Stream, take: impl Fn(u8) -> io::Result<()>) -> io::Er
 }
 
 fn write(mut stream: &Stream, byte: u8) -> io::Result<()> {
-    stream.write_all(&[byte]).and_then(|()| stream.flush())
+    stream.write_all(&[byte])?;
+    stream.flush()
 }
 
 impl Dialed {
@@ -90,13 +91,15 @@ fn forward_hello(site: &TestHost, bootstrap: &BootstrapRecord, boot: u64, attemp
 /// Opens a forwarding link by hand. The first payload byte is sent in the same write as the end of the handshake.
 fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream {
     let (mut stream, Greeting::Welcome(welcome)) = dial(site, hello) else { panic!("the hello is refused") };
-    assert_eq!((welcome.features, welcome.invitation), (OFFERS_FORWARDING | FORWARD_LINK | SUPPORTS_LEVEL_2, None));
+    assert_eq!(welcome.features, OFFERS_FORWARDING | FORWARD_LINK | SUPPORTS_LEVEL_2);
+    assert_eq!(welcome.invitation, None);
     stream.write_all(&[acceptance(bootstrap), vec![7]].concat()).expect("the connection is open");
     stream
 }
 
 fn open_and_check(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream {
-    let (mut stream, mut echo) = (open(site, bootstrap, hello), [0]);
+    let mut stream = open(site, bootstrap, hello);
+    let mut echo = [0];
     stream.read_exact(&mut echo).expect("the link is served");
     assert_eq!(echo, [7]);
     stream
@@ -104,7 +107,8 @@ fn open_and_check(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) ->
 
 fn assert_echoes(stream: &mut TcpStream) {
     let mut echo = [0];
-    stream.write_all(&[8]).and_then(|()| stream.read_exact(&mut echo)).expect("the link is served");
+    stream.write_all(&[8]).expect("the link is open");
+    stream.read_exact(&mut echo).expect("the link is served");
     assert_eq!(echo, [8]);
 }
 
@@ -115,12 +119,16 @@ fn links_open_in_both_directions_although_raft_connected_first_and_reopen_until_
         if has_tls {
             certify(&mut sites, &[0, 1], Mode::Require);
         }
-        let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+        let a = sites[0].start(1, &bootstrap);
+        let b = sites[1].start(1, &bootstrap);
         a.wait_up(B);
         b.wait_up(A);
-        let (of_a, of_b) = (serve(&a), serve(&b));
-        let (first, back) = (next_link(&of_a, B), next_link(&of_b, A));
-        assert_eq!((a.peers.forward_link(B), b.peers.forward_link(A)), (LinkState::Up, LinkState::Up));
+        let of_a = serve(&a);
+        let of_b = serve(&b);
+        let first = next_link(&of_a, B);
+        let back = next_link(&of_b, A);
+        assert_eq!(a.peers.forward_link(B), LinkState::Up);
+        assert_eq!(b.peers.forward_link(A), LinkState::Up);
         assert_eq!(first.stream.certificate().is_some(), has_tls);
 
         first.stream.sever();
@@ -156,7 +164,8 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
 #[test]
 fn a_node_that_has_no_service_yet_is_down_and_not_taken_for_0_1_0() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     let links = serve(&a);
     wait_state(&a, B, &LinkState::Down("it is starting or stopping".to_owned()));
     let _of_b = serve(&b);
@@ -249,8 +258,10 @@ fn a_learner_dials_and_is_dialed_once_it_votes_and_links_end_with_the_membership
         MembershipEntry { id: EntryId { term: 1, index }, membership: Arc::new(membership) }
     };
     let learning = membership(5, |membership| membership.members[1].role = Role::Learner);
-    let (a, b) = (sites[0].start_as(1, &bootstrap, A, learning.clone()), sites[1].start_as(1, &bootstrap, B, learning));
-    let (of_a, of_b) = (serve(&a), serve(&b));
+    let a = sites[0].start_as(1, &bootstrap, A, learning.clone());
+    let b = sites[1].start_as(1, &bootstrap, B, learning);
+    let of_a = serve(&a);
+    let of_b = serve(&b);
     let from_learner = next_link(&of_b, A);
     assert_eq!(a.peers.forward_link(B), LinkState::Down("it is not a voter".to_owned()));
 
@@ -277,8 +288,10 @@ fn a_link_reopens_at_the_address_of_the_control_link_when_no_other_address_works
         address.clone_into(&mut membership.members[1].address);
         MembershipEntry { id: EntryId { term: 1, index }, membership: Arc::new(membership) }
     };
-    let (a, b) = (sites[0].start_as(1, &bootstrap, A, at(5, &address)), sites[1].start(1, &bootstrap));
-    let (links, _of_b) = (serve(&a), serve(&b));
+    let a = sites[0].start_as(1, &bootstrap, A, at(5, &address));
+    let b = sites[1].start(1, &bootstrap);
+    let links = serve(&a);
+    let _of_b = serve(&b);
     let link = next_link(&links, B);
     a.send_until_received(&b, &heartbeat(1, 2, 1));
     let moved = at(6, "unresolvable");

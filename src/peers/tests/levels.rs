@@ -11,7 +11,8 @@ use std::sync::Arc;
 fn a_supported_level_is_that_of_the_current_hello() {
     let (mut sites, bootstrap) = sites(2);
     sites[0].timing = long_timeouts();
-    let (node, peer) = (sites[0].start(1, &bootstrap), NodeId(2));
+    let node = sites[0].start(1, &bootstrap);
+    let peer = NodeId(2);
     let levels = node.peers.supported_levels();
     for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1)] {
         let link = welcomed(&sites[0], &bootstrap, Hello { features, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) });

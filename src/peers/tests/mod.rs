@@ -29,32 +29,31 @@ fn empty_nodes_bootstrap_one_cluster_and_link_up_in_every_start_order() {
         let members: Vec<String> = sites.iter().map(|site| site.id.clone()).collect();
         let never = AtomicBool::new(false);
         let running: BTreeMap<usize, (BootstrapRecord, RunningPeers)> = thread::scope(|scope| {
-            let starts: Vec<_> = order
-                .iter()
-                .zip(0u64..)
-                .map(|(&at, delay)| {
-                    let (site, members, never) = (&sites[at], &members, &never);
-                    scope.spawn(move || {
-                        // This makes the start order likely, not certain.
-                        thread::sleep(Duration::from_millis(60 * delay));
-                        let bootstrap = join(site, members, never).expect("bootstrap completes").founding;
-                        let running = site.start(1, &bootstrap);
-                        (at, (bootstrap, running))
-                    })
-                })
-                .collect();
+            let mut starts = Vec::new();
+            for (at, delay) in order.into_iter().zip(0u64..) {
+                let site = &sites[at];
+                let members = &members;
+                let never = &never;
+                starts.push(scope.spawn(move || {
+                    // This makes the start order likely, not certain.
+                    thread::sleep(Duration::from_millis(60 * delay));
+                    let bootstrap = join(site, members, never).expect("bootstrap completes").founding;
+                    let running = site.start(1, &bootstrap);
+                    (at, (bootstrap, running))
+                }));
+            }
             starts.into_iter().map(|start| start.join().expect("no panic")).collect()
         });
         for (at, (bootstrap, node)) in &running {
             assert_eq!(bootstrap, &running[&0].0, "{order:?}");
             let mut others: Vec<NodeId> = node.peers.others().keys().copied().collect();
             while !others.is_empty() {
-                let up = node.wait("open link", |event| match event {
+                let (up, fresh) = node.wait("open link", |event| match event {
                     Event::Link(peer, LinkChange::Up { fresh }) => Some((peer, fresh)),
                     _ => None,
                 });
-                assert!(up.1, "{order:?}: node {at} hears {} for the first time", up.0);
-                others.retain(|peer| *peer != up.0);
+                assert!(fresh, "{order:?}: node {at} hears {up} for the first time");
+                others.retain(|peer| *peer != up);
             }
         }
     }
@@ -96,13 +95,16 @@ fn a_wiped_node_waits_and_can_be_stopped() {
 #[test]
 fn messages_arrive_on_both_links_and_addresses_are_learned() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
-    assert!(a.wait_up(NodeId(2)) && b.wait_up(NodeId(1)));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
+    assert!(a.wait_up(NodeId(2)));
+    assert!(b.wait_up(NodeId(1)));
     let received = a.send_until_received(&b, &heartbeat(1, 2, 5));
     assert_eq!(received.envelope, heartbeat(1, 2, 5).envelope);
     let (outgoing, bytes) = append(1, 2, 100);
     let received = a.send_until_received(&b, &outgoing);
-    assert_eq!((received.envelope, received.records), (outgoing.envelope, bytes));
+    assert_eq!(received.envelope, outgoing.envelope);
+    assert_eq!(received.records, bytes);
     assert!(a.peers.alive(NodeId(2)) && b.peers.alive(NodeId(1)));
     assert_eq!(a.peers.client_address(NodeId(2)), Some(format!("client-of-{}", sites[1].id)));
     assert_eq!(a.peers.client_address(NodeId(1)), Some(format!("client-of-{}", sites[0].id)));
@@ -111,14 +113,17 @@ fn messages_arrive_on_both_links_and_addresses_are_learned() {
 #[test]
 fn a_follower_replies_to_a_read_index_round_without_its_raft_thread() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     let reply = |round| Message::HeartbeatReply { round, verified: 0, able: true, short: false };
     let answer = Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: reply(0) };
     b.position.publish(Arc::new(Position { term: 1, answer: Some(answer), ..Position::default() }));
     let until = Instant::now() + DEADLINE;
     // Now and then a heartbeat goes to the Raft thread, which does not exist here. So repeat.
     while Instant::now() < until {
-        (1..=2).for_each(|round| a.peers.send(heartbeat(1, 2, round)));
+        for round in 1..=2 {
+            a.peers.send(heartbeat(1, 2, round));
+        }
         while let Ok(event) = a.inbox.recv_timeout(Duration::from_millis(50)) {
             if let Event::Peer(Incoming { envelope, .. }) = event {
                 assert!([reply(1), reply(2)].contains(&envelope.message), "{envelope:?}");
@@ -132,13 +137,16 @@ fn a_follower_replies_to_a_read_index_round_without_its_raft_thread() {
 #[test]
 fn control_messages_keep_their_order() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.send_until_received(&b, &heartbeat(1, 2, 0));
-    (1..=500).for_each(|round| a.peers.send(heartbeat(1, 2, round)));
+    for round in 1..=500 {
+        a.peers.send(heartbeat(1, 2, round));
+    }
     let mut next = 0;
     while next < 500 {
         let Message::Heartbeat { round, .. } = b.wait_message().envelope.message else { panic!("only heartbeats were sent") };
-        assert!(round == next + 1 || round == 0 && next == 0, "{round} after {next}");
+        assert!(round == next + 1 || (round == 0 && next == 0), "{round} after {next}");
         next = round;
     }
 }
@@ -146,7 +154,8 @@ fn control_messages_keep_their_order() {
 #[test]
 fn an_append_of_sixteen_mebibytes_arrives_whole() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.wait_up(NodeId(2));
     let (small, _) = append(1, 2, 10);
     a.send_until_received(&b, &small);
@@ -180,7 +189,8 @@ fn a_stopped_peer_is_down_immediately_and_comes_back_fresh() {
 #[test]
 fn a_broken_connection_is_made_again() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.wait_up(NodeId(2));
     b.wait_up(NodeId(1));
     a.send_until_received(&b, &heartbeat(1, 2, 1));
@@ -357,8 +367,10 @@ fn the_members_are_told_only_to_members_that_need_them() {
     for unknown in [Hello { id: "unknown:1".to_owned(), ..empty.clone() }, Hello { uuid: 1, ..empty }] {
         for link in [LinkClass::Founding, LinkClass::Control, LinkClass::Repair] {
             let reason = refused(&sites[0], Hello { link, ..unknown.clone() });
-            let secrets = sites.iter().map(|site| format!("{:032x}", site.uuid));
-            assert!(secrets.into_iter().all(|secret| !reason.contains(&secret[8..])), "{reason}");
+            for site in &sites {
+                let secret = format!("{:032x}", site.uuid);
+                assert!(!reason.contains(&secret[8..]), "{reason}");
+            }
         }
     }
 }
@@ -384,7 +396,8 @@ fn a_hello_of_a_newer_protocol_gets_a_refusal_that_names_both_ranges() {
 #[test]
 fn garbage_closes_its_connection_and_no_other() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.wait_up(NodeId(2));
     for garbage in [&b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"[..], &[0xff; 4096], &[0; 64], b""] {
         let mut stream = TcpStream::connect(&sites[0].id).expect("the site listens");
@@ -407,7 +420,9 @@ fn a_bad_message_on_a_good_link_ends_it() {
         a.wait_up(NodeId(2));
         let mut bytes = Vec::new();
         messages::encode(&mut bytes, &outgoing.envelope, |_| Ok(())).expect("within the limits");
-        bytes[frame::PREFIX_BYTES] ^= u8::from(flip);
+        if flip {
+            bytes[frame::PREFIX_BYTES] ^= 1;
+        }
         link.write_all(&bytes).expect("the link is open");
         assert_closed(&mut link);
         match a.wait("end", Some) {
@@ -436,7 +451,8 @@ fn a_silent_link_is_closed() {
 #[test]
 fn an_idle_link_stays() {
     let (sites, bootstrap) = sites(2);
-    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let a = sites[0].start(1, &bootstrap);
+    let b = sites[1].start(1, &bootstrap);
     a.wait_up(NodeId(2));
     b.wait_up(NodeId(1));
     let until = Instant::now() + timing().silence * 2;
@@ -542,7 +558,8 @@ fn entries_for_a_peer_that_is_away_are_reported_as_dropped() {
 fn links_with_tls_carry_messages_of_any_size() {
     let (mut sites, bootstrap) = sites(2);
     certify(&mut sites, &[0, 1], Mode::Require);
-    let (one, two) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let one = sites[0].start(1, &bootstrap);
+    let two = sites[1].start(1, &bootstrap);
     one.wait_up(NodeId(2));
     two.wait_up(NodeId(1));
     for size in [1, 16 << 10, 5 << 20] {
@@ -558,7 +575,8 @@ fn a_certificate_is_valid_for_one_node_only() {
     let (mut sites, bootstrap) = sites(3);
     // The third node shows the certificate of the second one, which is on the same host.
     certify(&mut sites, &[0, 1, 1], Mode::Require);
-    let (one, two) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let one = sites[0].start(1, &bootstrap);
+    let two = sites[1].start(1, &bootstrap);
     let _posing = sites[2].start(1, &bootstrap);
     one.wait_up(NodeId(2));
     two.wait_up(NodeId(1));
@@ -573,7 +591,8 @@ fn a_certificate_is_valid_for_one_node_only() {
 fn nodes_with_and_without_tls_find_each_other_while_that_is_allowed() {
     let (mut sites, bootstrap) = sites(2);
     certify(&mut sites[..1], &[0], Mode::Allow);
-    let (one, two) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let one = sites[0].start(1, &bootstrap);
+    let two = sites[1].start(1, &bootstrap);
     one.wait_up(NodeId(2));
     two.wait_up(NodeId(1));
 }

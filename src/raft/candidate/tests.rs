@@ -30,10 +30,14 @@ fn the_first_election_of_a_cluster_waits_for_a_peer_and_a_segment_only() {
         let mut node = Node::new(NodeId(1), Settings::few_ticks(), 7, recovered.clone());
         node.set_disk(segment_after == 0, false);
         node.begin();
-        (0..segment_after).for_each(|_| node.tick(1));
+        for _ in 0..segment_after {
+            node.tick(1);
+        }
         node.set_disk(true, false);
         // The election timeout has grown much longer by now.
-        (0..RETRY_TICKS.1).for_each(|_| node.tick(1));
+        for _ in 0..RETRY_TICKS_MAX {
+            node.tick(1);
+        }
         let sent = node.ready(&EqualSizes).send;
         assert!(sent.iter().any(|envelope| matches!(envelope.message, Message::PreVote { .. })), "{sent:?}");
     }

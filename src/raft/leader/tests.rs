@@ -38,10 +38,15 @@ fn leader(append_bytes: u64, window_bytes: u64) -> Node {
 
 /// Returns the number of entries in each append that is sent to node 2 now.
 fn appends(node: &mut Node) -> Vec<u64> {
-    let counts = node.ready(&EqualSizes).send.into_iter().filter(|envelope| envelope.to == NodeId(2));
-    let counts =
-        counts.filter_map(|envelope| if let Message::Append { entries, .. } = envelope.message { Some(entries.count()) } else { None });
-    counts.collect()
+    let mut counts = Vec::new();
+    for envelope in node.ready(&EqualSizes).send {
+        if envelope.to == NodeId(2)
+            && let Message::Append { entries, .. } = envelope.message
+        {
+            counts.push(entries.count());
+        }
+    }
+    counts
 }
 
 #[test]
@@ -53,7 +58,8 @@ fn small_appends_wait_while_another_is_in_flight_but_not_for_long() {
         appends(node)
     };
     assert_eq!(propose(&mut node, 1), [1]);
-    assert_eq!((propose(&mut node, 1), propose(&mut node, 2)), (vec![], vec![]));
+    assert!(propose(&mut node, 1).is_empty());
+    assert!(propose(&mut node, 2).is_empty());
     receive(&mut node, 2, Message::Appended { matched: 2, round: 0 });
     assert_eq!(appends(&mut node), [3], "after a reply they are sent together");
     // The leader's own disk does not matter, however long it takes.
@@ -81,14 +87,18 @@ fn a_leader_is_obstructed_when_nothing_commits_and_too_few_have_space() {
         deliver(node, 3, beat(able[1]));
         node.is_obstructed(true)
     };
-    assert!((0..9).all(|_| !both_reply(&mut node, [false, false])), "the entry has not waited for long");
+    for _ in 0..9 {
+        assert!(!both_reply(&mut node, [false, false]), "the entry has not waited for long");
+    }
     assert!(both_reply(&mut node, [false, false]));
     assert!(!both_reply(&mut node, [false, true]), "one of two followers is enough");
     assert!(both_reply(&mut node, [false, false]));
     node.step(Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Appended { matched: 1, round: 0 } }, true);
     settle(&mut node);
     assert_eq!(node.commit(), 1);
-    assert!((0..30).all(|_| !both_reply(&mut node, [false, false])), "nothing waits to be committed");
+    for _ in 0..30 {
+        assert!(!both_reply(&mut node, [false, false]), "nothing waits to be committed");
+    }
     let full = |short| Message::HeartbeatReply { round: 0, verified: 0, able: false, short };
     for (peer, short, obstructed) in [(2, true, false), (3, true, true), (3, true, true), (2, false, false)] {
         deliver(&mut node, peer, full(short));

@@ -2,9 +2,9 @@ use super::*;
 
 fn log_with_terms(terms: &[u64]) -> LogTerms {
     let mut log = LogTerms::new(EntryId::default(), Config::default());
-    terms.iter().for_each(|term| {
+    for term in terms {
         log.push(*term);
-    });
+    }
     log
 }
 

@@ -6,7 +6,8 @@ fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
     progress.acknowledge(10, 10);
     assert_eq!(progress.mode, ProgressMode::Replicate);
     progress.probe(11, 0);
-    let (last, window) = (500, 1_000);
+    let last = 500;
+    let window = 1_000;
     assert!(progress.may_send(last, window));
     progress.sent(100, 900, 50);
     // The follower matches up to 10 and has no space for more, so the match index does not advance.
@@ -14,7 +15,8 @@ fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
     assert!(progress.mode == ProgressMode::Probe && !progress.may_send(last, window), "it would be sent a window with every reply");
     progress.tick(50, 600);
     assert!(progress.may_send(last, window));
-    assert!(progress.acknowledge(110, last) && progress.mode == ProgressMode::Replicate, "it has space again");
+    assert!(progress.acknowledge(110, last));
+    assert_eq!(progress.mode, ProgressMode::Replicate, "it has space again");
 }
 
 #[test]
@@ -22,7 +24,8 @@ fn a_follower_that_keeps_restarting_counts_as_stalled() {
     let mut progress = FollowerProgress::new(11);
     progress.acknowledge(5, 10);
     progress.stalled_ticks = 7;
-    (progress.matched, progress.mode) = (0, ProgressMode::Probe);
+    progress.matched = 0;
+    progress.mode = ProgressMode::Probe;
     progress.acknowledge(5, 10);
     assert_eq!(progress.stalled_ticks, 7);
     progress.acknowledge(6, 10);
@@ -37,11 +40,13 @@ fn appends_that_arrive_slowly_are_not_sent_again() {
     for _ in 0..100 {
         progress.note_arriving(600);
         progress.tick(500, 600);
-        assert_eq!((progress.mode, progress.next), (ProgressMode::Replicate, 16), "the append counted as lost while it was arriving");
+        assert_eq!(progress.mode, ProgressMode::Replicate, "the append counted as lost while it was arriving");
+        assert_eq!(progress.next, 16, "the append counted as lost while it was arriving");
     }
     progress.tick(600, 600);
     progress.tick(600, 600);
-    assert_eq!((progress.mode, progress.next), (ProgressMode::Probe, 11), "nothing arrives any more");
+    assert_eq!(progress.mode, ProgressMode::Probe, "nothing arrives any more");
+    assert_eq!(progress.next, 11, "nothing arrives any more");
     progress.sent(5, 5_000_000, 600);
     progress.note_arriving(600);
     progress.tick(599, 600);
@@ -61,5 +66,6 @@ fn appends_in_flight_are_bounded_in_number() {
         sent += 1;
     }
     assert_eq!(sent, APPENDS_UNDER_WAY_MAX);
-    assert!(progress.acknowledge(1, 10_000) && progress.may_send(10_000, u64::MAX), "a reply allows the next append");
+    assert!(progress.acknowledge(1, 10_000));
+    assert!(progress.may_send(10_000, u64::MAX), "a reply allows the next append");
 }

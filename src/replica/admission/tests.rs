@@ -4,19 +4,24 @@ use std::time::Duration;
 #[test]
 fn the_last_request_may_exceed_the_limit_and_a_refused_one_reserves_nothing() {
     let admission = AdmissionControl::new(100);
-    assert_eq!((admission.try_enter(99, true), admission.try_enter(500, true)), (Ok(()), Ok(())));
-    assert_eq!((admission.try_enter(1, false), admission.in_flight()), (Err(Blocked::Backpressure), 599));
+    assert_eq!(admission.try_enter(99, true), Ok(()));
+    assert_eq!(admission.try_enter(500, true), Ok(()));
+    assert_eq!(admission.try_enter(1, false), Err(Blocked::Backpressure));
+    assert_eq!(admission.in_flight(), 599);
     admission.release(500);
-    assert_eq!((admission.try_enter(1, true), admission.in_flight()), (Ok(()), 100));
+    assert_eq!(admission.try_enter(1, true), Ok(()));
+    assert_eq!(admission.in_flight(), 100);
 }
 
 #[test]
 fn paused_writes_admit_reads_and_a_drain_admits_nothing() {
     let admission = AdmissionControl::new(100);
     admission.set_state(AdmissionState::WritesPaused);
-    assert_eq!((admission.try_enter(1, true), admission.try_enter(2, false)), (Err(Blocked::Backpressure), Ok(())));
+    assert_eq!(admission.try_enter(1, true), Err(Blocked::Backpressure));
+    assert_eq!(admission.try_enter(2, false), Ok(()));
     admission.set_state(AdmissionState::Closed);
-    assert_eq!((admission.try_enter(1, true), admission.try_enter(1, false)), (Err(Blocked::Draining), Err(Blocked::Draining)));
+    assert_eq!(admission.try_enter(1, true), Err(Blocked::Draining));
+    assert_eq!(admission.try_enter(1, false), Err(Blocked::Draining));
     assert_eq!(admission.in_flight(), 2);
 }
 
@@ -60,5 +65,6 @@ fn nothing_is_oversized_until_the_threshold_is_known() {
     let admission = AdmissionControl::new(100);
     assert!(!admission.is_oversized(1 << 30));
     admission.set_oversized(1_000);
-    assert_eq!((admission.is_oversized(1_000), admission.is_oversized(1_001)), (false, true));
+    assert!(!admission.is_oversized(1_000));
+    assert!(admission.is_oversized(1_001));
 }

@@ -8,9 +8,11 @@ fn a_follower_counts_its_state_as_fresh_only_once_the_leaders_commit_is_applied(
     age.record_echo(10, 0);
     age.record_echo(10, 500);
     age.record_echo(11, 600);
-    assert_eq!((age.fresh_at(9), age.fresh_at(10)), (0, 500), "under load newer stamps do not replace one that waits");
+    assert_eq!(age.fresh_at(9), 0, "under load newer stamps do not replace one that waits");
+    assert_eq!(age.fresh_at(10), 500, "under load newer stamps do not replace one that waits");
     age.record_echo(11, 600);
-    assert_eq!((age.fresh_at(10), age.fresh_at(20)), (500, 600));
+    assert_eq!(age.fresh_at(10), 500);
+    assert_eq!(age.fresh_at(20), 600);
 }
 
 #[test]

@@ -34,15 +34,18 @@ fn writes_that_are_far_apart_are_announced_immediately_until_they_come_closer() 
 fn pauses_of_a_busy_client_cause_only_a_short_burst_each() {
     let mut announcer = CommitAnnouncer::default();
     for round in 1..5 {
-        let (first, now) = (1_000 * round, 1_000 * round);
+        let first = 1_000 * round;
+        let now = 1_000 * round;
         let waits = [0, 1].map(|write| delay(&mut announcer, first + write, now + 14 * write));
         assert_eq!(waits, [if round > 1 { LONG_WAIT_MS } else { WAIT_MS }, WAIT_MS]);
-        let heartbeats = (first + 2..first + 900).filter(|index| {
-            let is_due = announcer.is_due(PEER, *index, true, now + 20);
-            announcer.note_sent(PEER, *index, now + 20);
-            is_due
-        });
-        assert_eq!(heartbeats.count(), 8);
+        let mut heartbeats = 0;
+        for index in first + 2..first + 900 {
+            if announcer.is_due(PEER, index, true, now + 20) {
+                heartbeats += 1;
+            }
+            announcer.note_sent(PEER, index, now + 20);
+        }
+        assert_eq!(heartbeats, 8);
     }
 }
 
@@ -55,7 +58,9 @@ fn a_client_that_slows_down_loses_the_long_wait() {
         announcer.note_sent(PEER, index, 100 * index + gap);
         wait
     };
-    (1..=1_000).for_each(|index| _ = write(index, 1));
+    for index in 1..=1_000 {
+        write(index, 1);
+    }
     let waits: Vec<u64> = (1_001..=1_006).map(|index| write(index, LONG_WAIT_MS - 1)).collect();
     assert_eq!(waits, [LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, WAIT_MS]);
 }

@@ -3,10 +3,13 @@ use super::*;
 /// The number of batches of this size after which `load` has changed its mind.
 fn batches_until_change(load: &mut BulkLoad, bytes: u64) -> Option<usize> {
     let before = load.is_on();
-    (1..10_000).find(|_| {
+    for count in 1..10_000 {
         load.note_batch(bytes);
-        load.is_on() != before
-    })
+        if load.is_on() != before {
+            return Some(count);
+        }
+    }
+    None
 }
 
 #[test]

@@ -54,7 +54,9 @@ impl LeaderFixture {
             assert_eq!(snapshot.to, THIRD);
             self.offered.push(snapshot.snapshot.last.index);
         }
-        actions.send.into_iter().for_each(|outgoing| self.reply_to(outgoing));
+        for outgoing in actions.send {
+            self.reply_to(outgoing);
+        }
     }
 
     fn reply_to(&mut self, Outgoing { envelope, .. }: Outgoing) {
@@ -251,12 +253,18 @@ fn a_full_node_keeps_its_log_for_a_minute_for_a_stalled_voter() {
     let matched = leading.node.replica.node().last().index;
     leading.third_has(matched);
     leading.pass(1_000);
-    let removed = (0..200).filter(|_| leading.remove(400)).count();
+    let mut removed = 0;
+    for _ in 0..200 {
+        if leading.remove(400) {
+            removed += 1;
+        }
+    }
     assert!((60..200).contains(&removed), "{removed} removals were taken, until no more spare segments may be used");
     leading.pass(30_000);
     assert!(leading.first() <= matched + 1, "the log begins with {}, and the third node has {matched}", leading.first());
     leading.pass(30_000);
-    assert!(leading.first() > matched + 1 && leading.remove(400), "space is freed without waiting for it");
+    assert!(leading.first() > matched + 1, "the log is not kept for it any longer");
+    assert!(leading.remove(400), "space is freed without waiting for it");
 }
 
 #[test]
@@ -342,7 +350,8 @@ fn a_follower_with_corruption_restarts_when_other_nodes_can_repair_it() {
     let last = corrupt_follower(false).node.replica.node().last();
     let behind = DataStatus { running: true, whole: true, filled: true, has_state: true, last: EntryId::default() };
     let whole = DataStatus { last, ..behind };
-    let (corrupt, empty) = (DataStatus { whole: false, ..whole }, DataStatus { whole: false, filled: false, ..whole });
+    let corrupt = DataStatus { whole: false, ..whole };
+    let empty = DataStatus { whole: false, filled: false, ..whole };
     let repairing = DataStatus { last, ..DataStatus::default() };
     // Each case has the others' replies, and whether the node restarts with corrupt entries and with any other corruption.
     let cases: [(&[DataStatus], bool, bool); 9] = [
@@ -409,7 +418,9 @@ fn a_former_leader_dates_its_state_from_when_it_was_last_certain_to_lead() {
     let mut leading = LeaderFixture::new();
     leading.node.replica.set_clock(50_000);
     assert!(leading.node.replica.fresh_at() & LEADS > 0);
-    (0..5_000).for_each(|_| leading.node.replica.tick(1));
+    for _ in 0..5_000 {
+        leading.node.replica.tick(1);
+    }
     assert!(!leading.node.replica.is_leader(), "no other node answers");
     assert_eq!(leading.node.replica.fresh_at(), 50_000 - leading.node.replica.node().patience());
 }
@@ -419,7 +430,9 @@ fn a_former_leader_dates_its_state_from_when_it_was_last_certain_to_lead() {
 fn a_reelected_leader_does_not_evaluate_commands_by_what_it_knew_before() {
     let mut leading = LeaderFixture::new();
     leading.pass(5_000);
-    (0..5_000).for_each(|_| leading.node.replica.tick(1));
+    for _ in 0..5_000 {
+        leading.node.replica.tick(1);
+    }
     assert!(!leading.node.replica.is_leader(), "no other node answers");
     while leading.node.replica.node().may_change().is_err() {
         leading.pass(1);

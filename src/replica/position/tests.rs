@@ -17,7 +17,7 @@ fn other_threads_answer_a_heartbeat_as_the_raft_thread_would_until_the_node_may_
     assert_eq!(answer(&node, heartbeat(1, 1, 0)), None, "it does not know the leader yet");
     node.step(heartbeat(1, 1, 0), true);
     let own = node.ready(&EqualSizes).send;
-    assert_eq!(answer(&node, heartbeat(1, 1, 0)).into_iter().collect::<Vec<_>>(), own);
+    assert_eq!(answer(&node, heartbeat(1, 1, 0)).as_slice(), own);
     for (other, why) in [(heartbeat(1, 1, 1), "a new commit index"), (heartbeat(3, 1, 0), "no leader"), (heartbeat(1, 2, 0), "a new term")]
     {
         assert_eq!(answer(&node, other), None, "{why}");
@@ -43,7 +43,9 @@ fn a_waiting_thread_learns_of_the_leader_immediately() {
             while !published.leader_changed.notify_one() {
                 std::thread::yield_now();
             }
-            (0..100).for_each(|_| std::thread::yield_now());
+            for _ in 0..100 {
+                std::thread::yield_now();
+            }
             published.publish(Arc::new(Position { leader: Some(NodeId(1)), ..Position::default() }));
             assert_eq!(waiting.join().expect("no panic"), Some(NodeId(1)));
         });

@@ -20,7 +20,8 @@ fn regular_segments_do_not_wait_for_an_oversized_one() {
     assert_eq!(preparing.next_request(RETRY - 1, 1, SPARES_READY), None);
     assert_eq!(preparing.next_request(RETRY, 1, SPARES_READY), Some(70), "it was asked for again");
     preparing.succeeded();
-    assert_eq!((preparing.next_request(5 * RETRY, 1, SPARES_READY), preparing.reason(5 * RETRY)), (None, None));
+    assert_eq!(preparing.next_request(5 * RETRY, 1, SPARES_READY), None);
+    assert_eq!(preparing.reason(5 * RETRY), None);
 }
 
 #[test]
@@ -40,7 +41,8 @@ fn a_shortage_lasts_until_there_is_space() {
     preparing.next_request(0, 0, SPARES_READY);
     assert!(!preparing.is_disk_full(), "the disk may only be slow");
     preparing.failed("full".to_owned(), 0, RETRY);
-    assert_eq!((preparing.next_request(0, 0, SPARES_READY), preparing.next_request(0, 0, 1)), (None, Some(SPARE)));
+    assert_eq!(preparing.next_request(0, 0, SPARES_READY), None);
+    assert_eq!(preparing.next_request(0, 0, 1), Some(SPARE));
     preparing.succeeded();
     assert!(preparing.is_disk_full() && preparing.refuse(LogSpace::NoSegment).contains("full"), "a spare segment is not for clients");
     assert_eq!(preparing.next_request(RETRY, 0, SPARES_READY), Some(0));

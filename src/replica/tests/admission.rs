@@ -105,8 +105,11 @@ impl TestLeader {
     /// The followers acknowledge all entries, and keep up from now on.
     fn catch_up(&mut self) {
         self.followers_lag = false;
-        let (term, matched) = (self.replica().node().term(), self.replica().node().last().index);
-        [SECOND, NodeId(3)].into_iter().for_each(|peer| self.receive(peer, term, Message::Appended { matched, round: 0 }));
+        let term = self.replica().node().term();
+        let matched = self.replica().node().last().index;
+        for peer in [SECOND, NodeId(3)] {
+            self.receive(peer, term, Message::Appended { matched, round: 0 });
+        }
         self.pass(50);
     }
 
@@ -150,7 +153,8 @@ impl TestLeader {
 
     /// Lets node 2 request a vote in the next term. Returns the term that this ends.
     fn lose_election(&mut self) -> u64 {
-        let (term, last) = (self.replica().node().term(), self.replica().node().last());
+        let term = self.replica().node().term();
+        let last = self.replica().node().last();
         self.receive(SECOND, term + 1, Message::Vote { last, transfer: true });
         self.turn();
         assert!(!self.replica().is_leader());
@@ -196,7 +200,8 @@ fn nothing_overtakes_a_held_batch() {
     leader.catch_up();
     assert_eq!([2, 3].map(|slot| leader.version(slot) - leader.version(1)), [1, 2]);
     assert!(matches!(leader.outcomes[&4], Outcome::Proceed));
-    assert_eq!((leader.replica().admission(), leader.replica().metrics.busy_quorum.get()), (AdmissionState::Open, 0));
+    assert_eq!(leader.replica().admission(), AdmissionState::Open);
+    assert_eq!(leader.replica().metrics.busy_quorum.get(), 0);
 }
 
 #[test]
@@ -206,8 +211,11 @@ fn a_batch_waits_for_a_slow_disk() {
     let jobs: Vec<Job> = leader.replica().flush().jobs;
     leader.send(set(2, 600));
     leader.pass(100);
-    assert_eq!((leader.outcomes.len(), leader.replica().admission()), (0, AdmissionState::WritesPaused));
-    jobs.into_iter().for_each(|job| leader.node.write(job));
+    assert_eq!(leader.outcomes.len(), 0);
+    assert_eq!(leader.replica().admission(), AdmissionState::WritesPaused);
+    for job in jobs {
+        leader.node.write(job);
+    }
     leader.pass(5);
     assert_eq!(leader.version(2), leader.version(1) + 1);
 }
@@ -215,12 +223,16 @@ fn a_batch_waits_for_a_slow_disk() {
 #[test]
 fn batches_wait_for_the_next_segment_and_fail_once_the_disk_is_known_to_be_full() {
     let mut leader = TestLeader::new(1, Limits::default());
-    (0..10).for_each(|slot| leader.send(set(slot, 600_000)));
+    for slot in 0..10 {
+        leader.send(set(slot, 600_000));
+    }
     assert_eq!(leader.replica().admission(), AdmissionState::WritesPaused);
     leader.pass(30);
     assert!((1..10).all(|slot| leader.version(slot) == leader.version(slot - 1) + 1));
     leader.node.disk.set_free_bytes(Some(0));
-    (10..20).for_each(|slot| leader.send(set(slot, 600_000)));
+    for slot in 10..20 {
+        leader.send(set(slot, 600_000));
+    }
     leader.pass(5);
     assert!((12..20).all(|slot| leader.is_busy(slot, Cause::Disk)), "{:?}", leader.outcomes);
     assert_eq!(leader.replica().admission(), AdmissionState::Open);
@@ -252,7 +264,8 @@ fn each_held_batch_has_its_own_deadline_and_counts_once() {
     assert!(leader.is_busy(3, Cause::Load) && leader.is_busy(4, Cause::Load) && leader.outcomes.len() == 2, "{:?}", leader.outcomes);
     leader.pass(950);
     assert!(leader.is_busy(2, Cause::Load));
-    assert_eq!((leader.replica().admission(), leader.replica().metrics.busy_quorum.get()), (AdmissionState::Open, 2));
+    assert_eq!(leader.replica().admission(), AdmissionState::Open);
+    assert_eq!(leader.replica().metrics.busy_quorum.get(), 2);
 }
 
 #[test]
@@ -313,7 +326,9 @@ fn an_oversized_batch_waits_aside_until_its_segment_is_ready_or_cannot_be_made()
 #[test]
 fn a_batch_at_the_threshold_keeps_its_turn_and_gets_one_clock_record() {
     let mut leader = TestLeader::new(1, Limits::default());
-    let (timed, bytes, before) = (leader.replica().node().term(), leader.oversized, leader.replica().node().last().index);
+    let timed = leader.replica().node().term();
+    let bytes = leader.oversized;
+    let before = leader.replica().node().last().index;
     leader.send(set(1, bytes));
     leader.send(set(2, bytes));
     leader.send(ClientBatch { timed, ..set(3, bytes) });
@@ -332,10 +347,13 @@ fn expiry_and_held_batches_take_turns() {
     let expiring = keys.iter().zip(first..).map(|(key, expires_at)| Operation::SetWithLife { key, value: b"", life: expires_at });
     leader.write(&expiring.collect::<Vec<_>>());
     // Each of these needs a log without any backlog.
-    (0..150).for_each(|slot| leader.send(set(slot, 2_000)));
+    for slot in 0..150 {
+        leader.send(set(slot, 2_000));
+    }
     leader.pass(60);
     assert_eq!(leader.replica().admission(), AdmissionState::WritesPaused);
-    let (written, expired) = (leader.outcomes.len(), keys.iter().filter(|key| leader.store().lookup(*key).is_none()).count());
+    let written = leader.outcomes.len();
+    let expired = keys.iter().filter(|key| leader.store().lookup(*key).is_none()).count();
     leader.pass(60);
     assert!(
         expired >= 35 && leader.outcomes.len() >= written + 10,
@@ -347,19 +365,27 @@ fn expiry_and_held_batches_take_turns() {
 #[test]
 fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
     let mut leader = TestLeader::new(3, Limits::default());
-    let (keys, value): (Vec<[u8; 2]>, _) = ((0..4_000_u16).map(u16::to_be_bytes).collect(), vec![7; 1_038]);
+    let keys: Vec<[u8; 2]> = (0..4_000_u16).map(u16::to_be_bytes).collect();
+    let value = vec![7; 1_038];
     let large = record(&keys.iter().map(|key| Operation::Set { key, value: &value }).collect::<Vec<_>>());
     assert!(large.len() > 4 << 20);
-    (1..=2).for_each(|slot| leader.send(writes(slot, std::slice::from_ref(&large))));
+    for slot in 1..=2 {
+        leader.send(writes(slot, std::slice::from_ref(&large)));
+    }
     leader.pass(30);
-    let (found, mut read) = (leader.store().lookup(&keys[3_999]).expect("it was set"), Vec::new());
+    let found = leader.store().lookup(&keys[3_999]).expect("it was set");
+    let mut read = Vec::new();
     leader.store().read(&keys[3_999], &found, &mut read).expect("the disk works");
-    assert_eq!((leader.store().keys(), found.version, read), (4_000, leader.version(1).max(leader.version(2)), value));
+    assert_eq!(leader.store().keys(), 4_000);
+    assert_eq!(found.version, leader.version(1).max(leader.version(2)));
+    assert_eq!(read, value);
 
     // A follower requests the segment when it first sees the entry, and accepts the entry when it is resent.
     let mut follower = Fixture::of_cluster(3, Vec::new(), Settings::default(), Limits::default());
     assert!(!follower.replica.has_space_for_append(1, &large));
-    (0..3).for_each(|_| drop(follower.turn()));
+    for _ in 0..3 {
+        follower.turn();
+    }
     assert!(follower.replica.has_space_for_append(1, &large));
 }
 
@@ -369,18 +395,22 @@ fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
 fn a_transfer_waits_for_the_requests_in_flight() {
     let mut leader = TestLeader::new(3, Limits::default());
     assert!(matches!(leader.request_transfer(), CommandVerdict::HandOver(..)));
-    assert_eq!((leader.replica().admission(), leader.replica().ms_to_deadline()), (AdmissionState::Closed, 1));
+    assert_eq!(leader.replica().admission(), AdmissionState::Closed);
+    assert_eq!(leader.replica().ms_to_deadline(), 1);
     assert!(!leader.replica().note_in_flight(50));
     leader.pass(100);
     leader.write(&[Operation::Set { key: b"admitted", value: b"before" }]);
     assert!(leader.successors.is_empty());
     assert!(leader.replica().note_in_flight(0));
     leader.pass(1);
-    assert_eq!((leader.replica().admission(), leader.replica().take_handover()), (AdmissionState::Closed, None));
+    assert_eq!(leader.replica().admission(), AdmissionState::Closed);
+    assert_eq!(leader.replica().take_handover(), None);
     assert_eq!(leader.successors, [SECOND]);
     let term = leader.lose_election();
     let replica = leader.replica();
-    assert_eq!((replica.admission(), replica.take_handover(), replica.take_handover()), (AdmissionState::Open, Some(term), None));
+    assert_eq!(replica.admission(), AdmissionState::Open);
+    assert_eq!(replica.take_handover(), Some(term));
+    assert_eq!(replica.take_handover(), None);
     assert!(!replica.has_stopped());
 }
 
@@ -415,11 +445,13 @@ fn a_stopping_leader_waits_a_while_to_learn_the_next_leader() {
     for successor_leads in [true, false] {
         let mut leader = TestLeader::new(3, Limits::default());
         leader.replica().handle(Event::Shutdown);
-        assert_eq!((leader.replica().admission(), leader.replica().has_stopped()), (AdmissionState::Closed, false));
+        assert_eq!(leader.replica().admission(), AdmissionState::Closed);
+        assert!(!leader.replica().has_stopped());
         leader.replica().note_in_flight(0);
         leader.pass(1);
         let term = leader.lose_election();
-        assert_eq!((leader.replica().take_handover(), leader.replica().has_stopped()), (Some(term), false));
+        assert_eq!(leader.replica().take_handover(), Some(term));
+        assert!(!leader.replica().has_stopped());
         if successor_leads {
             leader.receive(SECOND, term + 1, Message::Heartbeat { commit: 0, round: 0 });
         } else {
@@ -435,7 +467,8 @@ fn a_stopping_leader_without_a_successor_stays_closed_and_gives_up() {
     leader.replica().handle(Event::Shutdown);
     leader.replica().note_in_flight(0);
     leader.pass(999);
-    assert_eq!((leader.replica().admission(), leader.replica().has_stopped()), (AdmissionState::Closed, false));
+    assert_eq!(leader.replica().admission(), AdmissionState::Closed);
+    assert!(!leader.replica().has_stopped());
     leader.pass(2);
     assert!(leader.replica().has_stopped());
 }
@@ -446,7 +479,8 @@ fn a_sole_voter_stops_when_it_has_drained_and_saved_its_clock_and_a_follower_imm
         let mut leader = TestLeader::new(1, Limits::default());
         leader.write(&[Operation::SetWithLife { key: b"k", value: b"v", life: if has_ttl { 1 << 40 } else { 0 } }]);
         leader.replica().handle(Event::Shutdown);
-        assert!(!leader.replica().note_in_flight(1) && !leader.replica().has_stopped());
+        assert!(!leader.replica().note_in_flight(1));
+        assert!(!leader.replica().has_stopped());
         leader.replica().note_in_flight(0);
         assert_eq!(leader.replica().has_stopped(), !has_ttl);
         leader.turn();
@@ -455,7 +489,8 @@ fn a_sole_voter_stops_when_it_has_drained_and_saved_its_clock_and_a_follower_imm
     let mut follower = TestLeader::new(3, Limits::default());
     follower.lose_election();
     follower.replica().handle(Event::Shutdown);
-    assert_eq!((follower.replica().admission(), follower.replica().has_stopped()), (AdmissionState::Open, true));
+    assert_eq!(follower.replica().admission(), AdmissionState::Open);
+    assert!(follower.replica().has_stopped());
 }
 
 // ---- expiry on access ----
@@ -469,14 +504,16 @@ fn the_overdue_time_is_fresh_until_the_key_is_gone() {
     leader.followers_lag = true;
     let left = first - leader.time();
     leader.pass(left - 1);
-    assert_eq!((leader.replica().overdue(), leader.replica().ms_to_deadline()), (0, 1));
+    assert_eq!(leader.replica().overdue(), 0);
+    assert_eq!(leader.replica().ms_to_deadline(), 1);
     for late in 0..30 {
         leader.pass(1);
         assert_eq!(leader.replica().overdue(), first + late);
         assert!((1..=2).contains(&leader.replica().ms_to_deadline()) && leader.store().lookup(b"a").is_some());
     }
     leader.catch_up();
-    assert_eq!((leader.replica().overdue(), leader.store().keys()), (0, 1));
+    assert_eq!(leader.replica().overdue(), 0);
+    assert_eq!(leader.store().keys(), 1);
     leader.followers_lag = true;
     leader.pass(50);
     assert!(leader.replica().overdue() > 0);
@@ -536,7 +573,8 @@ fn a_bound_record_is_refused_if_a_key_that_it_expects_absent_was_removed_since()
                 let case = format!("{condition:?}, {stage}: {:?}", leader.outcomes);
                 assert!(matches!(leader.outcomes.remove(&10), Some(Outcome::Refused { operation: 1, current: 0 })), "{case}");
                 assert_eq!(leader.version(11), before + removal.len() as u64 + 1, "{case}");
-                assert!(std::mem::take(&mut leader.outcomes).values().all(|outcome| matches!(outcome, Outcome::Written { .. })), "{case}");
+                assert!(leader.outcomes.values().all(|outcome| matches!(outcome, Outcome::Written { .. })), "{case}");
+                leader.outcomes.clear();
             }
         }
     }
@@ -554,7 +592,9 @@ fn removals_are_known_back_to_the_last_hint_also_after_a_restart() {
     assert_eq!([None, Some(version), Some(removed)].map(|since| store.is_unchanged(&state, since)), [true, false, true]);
     assert!(!store.is_unchanged(&[(b"kept", 0)], None) && !store.is_unchanged(&[(b"gone", version)], None));
 
-    (0..3).for_each(|slot| leader.send(set(slot, 600_000)));
+    for slot in 0..3 {
+        leader.send(set(slot, 600_000));
+    }
     leader.pass(50);
     let hinted = leader.replica().position().hinted;
     assert!(hinted > removed);

@@ -20,7 +20,7 @@ fn write(alone: &mut Alone, count: usize, bytes: usize) {
         let mut record = Vec::new();
         encode_operation(&mut record, &Operation::Set { key: b"key", value: &vec![1; bytes] });
         alone.request(vec![Request::Write { slot: 0 }], record);
-        let replies: Vec<_> = (0..8).flat_map(|_| alone.turn().replies).collect();
+        let replies = alone.replies_of_turns(8);
         assert!(matches!(replies[..], [Reply { outcome: Outcome::Written { .. }, .. }]), "{replies:?}");
     }
 }
@@ -31,7 +31,8 @@ fn a_bulk_load_gets_segments_without_fill_only_at_level_2() {
         let mut alone = leader(is_upgraded);
         write(&mut alone, 8, 300 << 10);
         assert_eq!(alone.replica.log.is_without_fill(), is_upgraded);
-        assert_eq!((alone.replica.log.prepared(), alone.replica.log.has_filled_ready()), (1, !is_upgraded));
+        assert_eq!(alone.replica.log.prepared(), 1);
+        assert_eq!(alone.replica.log.has_filled_ready(), !is_upgraded);
     }
 }
 
@@ -43,7 +44,9 @@ fn small_writes_after_a_bulk_load_return_to_a_filled_segment() {
     assert!(alone.replica.log.is_without_fill(), "a few small batches do not end a bulk load");
     write(&mut alone, 50, 10);
     let log = &alone.replica.log;
-    assert_eq!((log.is_without_fill(), log.has_filled_ready(), log.prepared()), (false, true, 1));
+    assert!(!log.is_without_fill());
+    assert!(log.has_filled_ready());
+    assert_eq!(log.prepared(), 1);
 }
 
 #[test]
@@ -52,7 +55,9 @@ fn an_idle_node_gives_up_its_segments_without_fill() {
     write(&mut alone, 8, 300 << 10);
     let idle = |alone: &mut Alone, ms| {
         alone.replica.tick(ms);
-        (0..8).for_each(|_| drop(alone.turn()));
+        for _ in 0..8 {
+            alone.turn();
+        }
     };
     idle(&mut alone, 9_000);
     write(&mut alone, 1, 2 << 10);
@@ -60,7 +65,9 @@ fn an_idle_node_gives_up_its_segments_without_fill() {
     assert!(alone.replica.log.is_without_fill() && !alone.replica.log.has_filled_ready(), "a pause does not end a bulk load");
     idle(&mut alone, 1_000);
     let log = &alone.replica.log;
-    assert_eq!((log.is_without_fill(), log.has_filled_ready(), log.prepared()), (false, true, 1));
+    assert!(!log.is_without_fill());
+    assert!(log.has_filled_ready());
+    assert_eq!(log.prepared(), 1);
 }
 
 #[test]

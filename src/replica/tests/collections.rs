@@ -65,7 +65,7 @@ fn a_deleted_collection_is_collected_with_one_small_entry_in_flight_and_no_tick(
     while alone.orphaned() > 0 {
         let Actions { more, .. } = alone.turn();
         let in_flight = alone.replica.node().last().index - alone.replica.applier.applied();
-        assert!(in_flight == 1 || in_flight == 0 && more == (alone.orphaned() > 0), "{in_flight} entries in flight");
+        assert!(in_flight == 1 || (in_flight == 0 && more == (alone.orphaned() > 0)), "{in_flight} entries in flight");
         left.push(alone.orphaned());
         assert!(left.len() < 20, "{left:?}");
     }
@@ -84,7 +84,8 @@ fn the_next_leader_finishes_the_collection() {
     assert!(matches!(alone.execute(&Operation::Set { key: b"k", value: b"string" }), Outcome::Written { .. }));
     assert_eq!(alone.orphaned(), 4_000);
     let alone = alone.restart();
-    assert_eq!((alone.orphaned(), alone.replica.applier.store().index().range(0..u64::MAX).count()), (0, 1));
+    assert_eq!(alone.orphaned(), 0);
+    assert_eq!(alone.replica.applier.store().index().range(0..u64::MAX).count(), 1);
 }
 
 #[test]
@@ -108,14 +109,20 @@ fn the_largest_entry_waits_for_its_segment_and_is_applied_in_short_turns() {
     assert!(record.len() > 2 << 20, "it is larger than a segment");
     alone.request(vec![Request::Write { slot: 0 }], record);
     let mut turns_within = 0;
-    let replies = std::iter::repeat_with(|| {
+    let mut reply = None;
+    for _ in 0..1_000 {
         let Actions { replies, more, .. } = alone.turn();
-        turns_within += u64::from(alone.replica.applier.is_within_entry());
-        assert!(more || !alone.replica.applier.is_within_entry());
+        if alone.replica.applier.is_within_entry() {
+            turns_within += 1;
+            assert!(more);
+        }
         assert_eq!(alone.orphaned(), 0, "the head comes last, but only whole entries count");
-        replies
-    });
-    let reply = replies.take(1_000).flatten().next().expect("it is answered");
+        reply = replies.into_iter().next();
+        if reply.is_some() {
+            break;
+        }
+    }
+    let reply = reply.expect("it is answered");
     assert!(matches!(reply.outcome, Outcome::Written { .. }), "{reply:?}");
     assert_eq!(turns_within, 2 * MAX_OPERATIONS_LEVEL_2 as u64 / Limits::default().apply_turn);
 }
@@ -135,7 +142,8 @@ fn propose_large(alone: &mut Alone) -> u64 {
 #[test]
 fn the_raft_thread_keeps_working_within_an_entry() {
     let mut alone = upgraded(Limits { apply_turn: 100, ..Limits::default() });
-    let (term, user) = (alone.replica.node().term(), user_key(b"user"));
+    let term = alone.replica.node().term();
+    let user = user_key(b"user");
     let Outcome::Written { version: user_version } = alone.execute(&Operation::Set { key: &user, value: b"{}" }) else { panic!("written") };
     assert!(matches!(alone.set_with_ttl(b"expiring", 10, term), Outcome::Written { .. }));
     assert!(matches!(alone.write_record(collection(b"orphan", 1, 3_000)), Outcome::Written { .. }));
@@ -158,7 +166,8 @@ fn the_raft_thread_keeps_working_within_an_entry() {
         panic!("{outcomes:?}");
     };
     let versions: Vec<_> = transacted.found.iter().map(|found| found.as_ref().map(|found| found.version)).collect();
-    assert_eq!((found.version, versions), (version, vec![Some(version), None]));
+    assert_eq!(found.version, version);
+    assert_eq!(versions, vec![Some(version), None]);
     assert!(!alone.has(b"expiring") && alone.orphaned() == 0);
 }
 
@@ -168,7 +177,7 @@ fn a_write_that_times_out_within_its_entry_is_answered_once() {
     propose_large(&mut alone);
     let mut replies = alone.until_partial();
     alone.replica.tick(1_000);
-    replies.extend((0..100).flat_map(|_| alone.turn().replies));
+    replies.extend(alone.replies_of_turns(100));
     let outcomes: Vec<_> = replies.iter().map(|reply| (reply.slot, &reply.outcome)).collect();
     assert!(matches!(outcomes[..], [(0, Outcome::Found(_)), (1, Outcome::Unknown(_))]), "{outcomes:?}");
     assert!(!alone.has(b"old"));

@@ -9,7 +9,9 @@ use crate::storage::files::record::{Operation, encode_operation};
 
 fn propose(node: &mut Fixture, operations: &[Operation<'_>]) -> u64 {
     let mut records = Vec::new();
-    operations.iter().for_each(|operation| encode_operation(&mut records, operation));
+    for operation in operations {
+        encode_operation(&mut records, operation);
+    }
     node.request((0..operations.len() as u64).map(|slot| Request::Write { slot }).collect(), records);
     node.replica.node().last().index
 }
@@ -46,7 +48,8 @@ fn the_leader_announces_no_commit_index_above_its_applied_index() {
 fn a_new_commit_index_is_announced_once_within_two_milliseconds() {
     let mut leading = LeaderFixture::with(Settings::default());
     for _ in 0..5 {
-        let (last, mut waited) = (commit(&mut leading, 1), 0);
+        let last = commit(&mut leading, 1);
+        let mut waited = 0;
         while announced(&mut leading.node, SECOND) != Some(last) {
             let pause = leading.node.replica.ms_to_deadline();
             leading.node.replica.tick(pause);
@@ -69,7 +72,8 @@ fn node_with_merged_previous_values() -> Fixture {
     let keys: Vec<u8> = (0..200).collect();
     propose(&mut node, &keys.chunks(1).map(|key| Operation::Delete { key }).collect::<Vec<_>>());
     pass(&mut node, 30_000);
-    assert_eq!((node.replica.applier.store().keys(), node.replica.log.file_bytes().0 >> 19), (0, 0));
+    assert_eq!(node.replica.applier.store().keys(), 0);
+    assert_eq!(node.replica.log.file_bytes().0 >> 19, 0);
     node
 }
 
@@ -89,7 +93,8 @@ fn the_history_gives_up_merged_files_after_ten_minutes_or_when_the_disk_is_low()
     ];
     for release in releases {
         let mut node = node_with_merged_previous_values();
-        let (before, last) = (node.disk.list().expect("the disk works"), node.replica.applier.applied());
+        let before = node.disk.list().expect("the disk works");
+        let last = node.replica.applier.applied();
         assert!(node.replica.applier.store().history().oldest() <= last - 199, "the deletes are in the history");
         release(&mut node);
         pass(&mut node, 1_100);

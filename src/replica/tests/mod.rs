@@ -42,6 +42,15 @@ impl Alone {
         }
     }
 
+    /// Takes `count` turns, and returns their replies.
+    fn replies_of_turns(&mut self, count: usize) -> Vec<Reply<()>> {
+        let mut replies = Vec::new();
+        for _ in 0..count {
+            replies.extend(self.turn().replies);
+        }
+        replies
+    }
+
     /// Makes one write and returns its outcome.
     fn execute(&mut self, operation: &Operation<'_>) -> Outcome {
         let mut records = Vec::new();
@@ -127,10 +136,11 @@ fn a_new_leader_knows_the_time_when_it_serves_and_returns_no_stamps_before() {
         alone.replica.handle(Event::Note(NodeId(2), ReplicaMessage::Heard { stamp: 5 }));
         let notes = alone.turn().notes;
         assert_eq!(alone.replica.serving() > 0, alone.replica.leader_time().is_some());
-        broadcasts.extend(notes.iter().filter_map(|(_, note)| match note {
-            ReplicaMessage::LeaderTime { time, stamp, .. } => Some((*time > 0, *stamp)),
-            _ => None,
-        }));
+        for (_, note) in notes {
+            if let ReplicaMessage::LeaderTime { time, stamp, .. } = note {
+                broadcasts.push((time > 0, stamp));
+            }
+        }
     }
     assert!(broadcasts.len() > 2 && broadcasts[0] == (false, 0) && broadcasts[1..].iter().all(|told| *told == (true, 5)), "{broadcasts:?}");
 }
@@ -145,12 +155,16 @@ fn keys_expire_on_a_full_disk_and_failed_expiries_do_not_count_as_refused_client
     // The first key to expire is so long that it fits only into a regular segment.
     let long = vec![7; 64 << 10];
     assert!(matches!(alone.set_with_ttl(&long, 20_000, term), Outcome::Written { .. }));
-    assert!(sessions.iter().all(|key| matches!(alone.set_with_ttl(key.as_bytes(), 30_000, term), Outcome::Written { .. })));
+    for key in &sessions {
+        assert!(matches!(alone.set_with_ttl(key.as_bytes(), 30_000, term), Outcome::Written { .. }));
+    }
     alone.disk.set_free_bytes(Some(4 << 20));
     alone.fill(0, 20_000);
     alone.disk.set_free_bytes(Some(0));
     // The log continues in a spare segment, and deleting these values frees too little space for a regular one.
-    assert!((0..15).all(|number| matches!(alone.execute(&Operation::Remove { key: &key_of(0, number) }), Outcome::Written { .. })));
+    for number in 0..15 {
+        assert!(matches!(alone.execute(&Operation::Remove { key: &key_of(0, number) }), Outcome::Written { .. }));
+    }
     alone.pass(5_000);
     assert!(alone.has(sessions[0].as_bytes()) && alone.replica.position().no_room.is_some());
     let refused = |alone: &Alone| alone.replica.metrics.busy_nodes.get() + alone.replica.metrics.busy_room.get();
@@ -170,7 +184,9 @@ fn keys_that_are_looked_up_for_replies_count_towards_the_apply_limit() {
     let mut alone = Alone::new(Limits { apply_slice: 2, apply_turn: 5, ..Limits::default() });
     alone.lead();
     let mut records = Vec::new();
-    (0..10_u8).for_each(|key| encode_operation(&mut records, &Operation::Set { key: &[key], value: b"v" }));
+    for key in 0..10_u8 {
+        encode_operation(&mut records, &Operation::Set { key: &[key], value: b"v" });
+    }
     let looks = || Box::new(TransactionReads { after: vec![Box::from(&b"k"[..]); 4], ..TransactionReads::default() });
     let requests = (0..10).map(|slot| Request::Transaction { slot, looks: looks() }).collect();
     alone.request(requests, records);
@@ -196,7 +212,8 @@ fn small_operations_count_with_the_memory_that_they_take() {
 fn a_write_enters_the_log_only_while_its_clients_permissions_are_unchanged() {
     let mut alone = Alone::new(Limits::default());
     alone.lead();
-    let (own, other) = (user_key(b"own"), user_key(b"other"));
+    let own = user_key(b"own");
+    let other = user_key(b"other");
     let change = |alone: &mut Alone, key: &[u8]| match alone.execute(&Operation::Set { key, value: b"{}" }) {
         Outcome::Written { version } => version,
         outcome => panic!("{outcome:?}"),
@@ -206,13 +223,17 @@ fn a_write_enters_the_log_only_while_its_clients_permissions_are_unchanged() {
     let permissions = Permissions::User(Arc::new(record));
     // Submits the change of a user, if any, and then a write, both before the leader applies anything.
     let write_after = |alone: &mut Alone, changed: Option<&[u8]>, permissions: &Permissions| {
-        for (slot, key, permissions) in changed.map(|key| (0, key, &Permissions::Root)).into_iter().chain([(1, &b"k"[..], permissions)]) {
+        let mut submit = |slot, key: &[u8], rights: Permissions| {
             let mut records = Vec::new();
             encode_operation(&mut records, &Operation::Set { key, value: b"v" });
-            let batch = ClientBatch { rights: permissions.clone(), ..batch(vec![Request::Write { slot }], records) };
+            let batch = ClientBatch { rights, ..batch(vec![Request::Write { slot }], records) };
             alone.replica.handle(Event::Client(batch));
+        };
+        if let Some(key) = changed {
+            submit(0, key, Permissions::Root);
         }
-        let replies: Vec<_> = (0..5).flat_map(|_| alone.turn().replies).collect();
+        submit(1, b"k", permissions.clone());
+        let replies = alone.replies_of_turns(5);
         let own = replies.into_iter().find(|reply| reply.slot == 1).expect("a reply");
         matches!(own.outcome, Outcome::Written { .. })
     };
@@ -229,7 +250,9 @@ fn the_replica_handles_other_events_between_turns_of_applying() {
     let mut alone = Alone::new(Limits { apply_slice: 2, apply_turn: 5, ..Limits::default() });
     alone.lead();
     let mut records = Vec::new();
-    (0..20_u8).for_each(|key| encode_operation(&mut records, &Operation::Set { key: &[key], value: b"v" }));
+    for key in 0..20_u8 {
+        encode_operation(&mut records, &Operation::Set { key: &[key], value: b"v" });
+    }
     let requests = (0..20).map(|slot| Request::Write { slot }).collect();
     alone.request(requests, records);
     let mut answered = Vec::new();
@@ -238,7 +261,9 @@ fn the_replica_handles_other_events_between_turns_of_applying() {
         let before = alone.replica.position().applied;
         let Actions { replies, more, .. } = alone.turn();
         assert!(alone.replica.position().applied <= before + 5, "more than one turn was applied at once");
-        unfinished += usize::from(more);
+        if more {
+            unfinished += 1;
+        }
         answered.push(replies.len());
         assert!(answered.len() < 20, "{answered:?}");
     }
@@ -260,16 +285,14 @@ fn uncommitted_writes_are_limited_but_a_single_record_of_any_size_fits() {
     propose(&mut alone, 1);
     let refused = alone.replica.flush();
     assert!(matches!(&refused.replies[..], [Reply { outcome, .. }] if waits(outcome)), "{:?}", refused.replies);
-    refused.jobs.into_iter().for_each(|job| alone.write(job));
-    let mut written = 0;
+    for job in refused.jobs {
+        alone.write(job);
+    }
     for bytes in [4_000, 4_000, 4_000] {
         propose(&mut alone, bytes);
     }
-    for _ in 0..10 {
-        for reply in alone.turn().replies {
-            written += usize::from(matches!(reply.outcome, Outcome::Written { .. }));
-        }
-    }
+    let replies = alone.replies_of_turns(10);
+    let written = replies.iter().filter(|reply| matches!(reply.outcome, Outcome::Written { .. })).count();
     assert_eq!(written, 3, "the large one and two of 4,000 bytes; the third goes beyond the limit");
 }
 
@@ -291,10 +314,14 @@ fn a_full_index_refuses_writes_until_keys_are_deleted() {
         assert!(refused(ask(&Operation::CompareAndSet { key: &key(0), expected: 0, value: b"v" })));
         assert!(refused(ask(&Operation::Set { key: &key(0), value: b"another" })));
         // The last key may have made a table grow, by more memory than deleting one key frees.
-        let taken_again = (0..last / 8).any(|number| {
+        let mut taken_again = false;
+        for number in 0..last / 8 {
             assert!(matches!(ask(&Operation::Delete { key: &key(number) }), Outcome::Written { .. }));
-            matches!(ask(&Operation::Set { key: &key(last), value: b"v" }), Outcome::Written { .. })
-        });
+            if let Outcome::Written { .. } = ask(&Operation::Set { key: &key(last), value: b"v" }) {
+                taken_again = true;
+                break;
+            }
+        }
         assert!(taken_again, "the memory of an eighth of {last} keys is not given back");
     }
 }
@@ -355,10 +382,15 @@ impl Alone {
 
     /// Sets keys until the disk stays full. Returns the number of keys written.
     fn fill(&mut self, round: u8, bytes: usize) -> u32 {
-        let (value, mut count, mut refused) = (vec![7; bytes], 0, 0);
+        let value = vec![7; bytes];
+        let mut count = 0;
+        let mut refused = 0;
         while refused < 5 {
             match self.execute(&Operation::Set { key: &key_of(round, count), value: &value }) {
-                Outcome::Written { .. } => (count, refused) = (count + 1, 0),
+                Outcome::Written { .. } => {
+                    count += 1;
+                    refused = 0;
+                }
                 Outcome::Busy(_) => {
                     refused += 1;
                     self.pass(1_000);
@@ -382,7 +414,8 @@ fn a_full_disk_accepts_deletes_and_then_has_space_for_other_writes_again() {
         let mut alone = Alone::new(Limits { retain_log_bytes: 4 << 20, ..Limits::default() });
         alone.lead();
         alone.disk.set_free_bytes(Some(20 << 20));
-        let (mut keys, mut expected) = (Vec::new(), (10 << 20) / bytes);
+        let mut keys = Vec::new();
+        let mut expected = (10 << 20) / bytes;
         for round in 0..5 {
             let what = format!("{removed} of 10 values of {bytes} bytes, round {round}");
             let count = alone.fill(round, bytes);
@@ -392,7 +425,9 @@ fn a_full_disk_accepts_deletes_and_then_has_space_for_other_writes_again() {
                 alone = alone.restart();
             }
             // These keys are absent.
-            (0..2_000).for_each(|number| drop(alone.execute(&Operation::Remove { key: &key_of(100, number) })));
+            for number in 0..2_000 {
+                alone.execute(&Operation::Remove { key: &key_of(100, number) });
+            }
             let (gone, left): (Vec<_>, Vec<_>) = std::mem::take(&mut keys).into_iter().enumerate().partition(|(at, _)| at % 10 < removed);
             for (_, key) in &gone {
                 let mut tries = 0;
@@ -403,7 +438,8 @@ fn a_full_disk_accepts_deletes_and_then_has_space_for_other_writes_again() {
                 }
             }
             alone.pass(10_000);
-            (keys, expected) = (left.into_iter().map(|(_, key)| key).collect(), gone.len() / 2);
+            keys = left.into_iter().map(|(_, key)| key).collect();
+            expected = gone.len() / 2;
             assert_eq!(alone.replica.position().no_room, None, "{what}");
             assert_eq!(alone.replica.applier.store().keys(), keys.len() as u64, "{what}");
         }
@@ -484,7 +520,9 @@ fn an_early_read_counts_only_in_the_term_of_its_lookup() {
     let mut led_without_serving = false;
     while alone.replica.serving() == 0 {
         alone.replica.tick(1);
-        led_without_serving |= alone.replica.is_leader() && alone.replica.serving() == 0;
+        if alone.replica.is_leader() && alone.replica.serving() == 0 {
+            led_without_serving = true;
+        }
         assert!(alone.replica.serving() == 0 || alone.replica.position().applied > 0, "nothing of this term is applied");
         alone.turn();
         assert!(alone.replica.position().applied > 0 || alone.replica.serving() == 0, "nothing of this term is applied");
@@ -497,10 +535,7 @@ fn an_early_read_counts_only_in_the_term_of_its_lookup() {
         queue.enter(EarlyRead { client: (), slot, term, deadline_ms: 1_000 });
     }
     alone.replica.handle(Event::Reads(queue));
-    let mut replies = Vec::new();
-    for _ in 0..10 {
-        replies.extend(alone.turn().replies);
-    }
+    let mut replies = alone.replies_of_turns(10);
     replies.sort_by_key(|reply| reply.slot);
     let outcomes: Vec<&Outcome> = replies.iter().map(|reply| &reply.outcome).collect();
     assert!(matches!(outcomes[..], [Outcome::Busy(_), Outcome::Proceed, Outcome::Busy(_)]), "{outcomes:?}");

@@ -40,7 +40,8 @@ impl Single {
 
     /// Kills the process and starts it again.
     fn restart(self) -> Fixture {
-        let (disk, limits) = (self.node.disk.clone(), self.node.replica.limits.clone());
+        let disk = self.node.disk.clone();
+        let limits = self.node.replica.limits.clone();
         disk.kill();
         drop(self);
         Fixture::start(disk, Vec::new(), Settings::default(), limits)
@@ -78,11 +79,15 @@ impl Single {
 
     /// Sets the keys 0 to 255, about five segments in all.
     fn fill(&mut self) {
-        (0..=u8::MAX).for_each(|key| self.write(&[Operation::Set { key: &[key], value: &VALUE }]));
+        for key in 0..=u8::MAX {
+            self.write(&[Operation::Set { key: &[key], value: &VALUE }]);
+        }
     }
 
     fn delete_all(&mut self) {
-        (0..=u8::MAX).for_each(|key| self.write(&[Operation::Delete { key: &[key] }]));
+        for key in 0..=u8::MAX {
+            self.write(&[Operation::Delete { key: &[key] }]);
+        }
     }
 
     fn last_index(&self) -> u64 {
@@ -124,7 +129,9 @@ fn deleted_values_leave_the_disk_without_further_writes() {
 fn overwritten_values_leave_the_disk_without_further_writes() {
     let mut single = Single::new();
     single.fill();
-    (0..=u8::MAX).for_each(|key| single.write(&[Operation::Set { key: &[key], value: b"short" }]));
+    for key in 0..=u8::MAX {
+        single.write(&[Operation::Set { key: &[key], value: b"short" }]);
+    }
     single.pass(20_000);
     single.assert_compact_and_idle();
     assert_eq!(Single::elect(single.restart()).keys(), 256);
@@ -133,7 +140,9 @@ fn overwritten_values_leave_the_disk_without_further_writes() {
 #[test]
 fn expired_values_leave_the_disk_without_further_writes() {
     let mut single = Single::new();
-    (0..=u8::MAX).for_each(|key| single.set_with_ttl(&[key], &VALUE, 20_000));
+    for key in 0..=u8::MAX {
+        single.set_with_ttl(&[key], &VALUE, 20_000);
+    }
     single.pass(45_000);
     single.assert_compact_and_idle();
 }
@@ -177,15 +186,21 @@ fn tombstones_stay_while_they_are_needed_and_leave_the_disk_afterwards() {
     for (number, key) in (0..).zip(&long_keys) {
         single.write(&[Operation::Set { key, value: b"" }, Operation::Set { key: &[number], value: &VALUE[..15_000] }]);
     }
-    long_keys.iter().for_each(|key| single.write(&[Operation::Delete { key }]));
-    (0..120).for_each(|_| single.write(&[Operation::Set { key: b"filler", value: &VALUE }]));
+    for key in &long_keys {
+        single.write(&[Operation::Delete { key }]);
+    }
+    for _ in 0..120 {
+        single.write(&[Operation::Set { key: b"filler", value: &VALUE }]);
+    }
     single.pass(30_000);
     let before = single.node.disk.list().expect("the disk works");
     single.pass(30_000);
     assert_eq!(single.node.disk.list().expect("the disk works"), before, "needed tombstones are not copied again and again");
     let mut single = Single::elect(single.restart());
     assert_eq!(single.keys(), 201);
-    (0..200).for_each(|key| single.write(&[Operation::Delete { key: &[key] }]));
+    for key in 0..200 {
+        single.write(&[Operation::Delete { key: &[key] }]);
+    }
     single.pass(40_000);
     single.assert_compact_and_idle();
     assert_eq!(Single::elect(single.restart()).keys(), 1);
@@ -212,7 +227,8 @@ fn the_scrub_reaches_every_file_of_a_node_that_restarts_after_each_file() {
     let names = |jobs: &[ScrubJob]| jobs.iter().map(|job| job.file().0.to_owned()).collect::<BTreeSet<_>>();
     let mut single = Single::elect(single.restart());
     single.pass(20_000);
-    let (all, mut first) = (names(&single.scrubs), BTreeSet::new());
+    let all = names(&single.scrubs);
+    let mut first = BTreeSet::new();
     assert!(all.len() >= 4, "{all:?}");
     for random in 0..all.len() as u64 {
         let mut node = single.restart();

@@ -66,7 +66,8 @@ impl TestNode {
     }
 
     fn restart(self) -> TestNode {
-        let (disk, clock) = (Arc::clone(&self.node.disk), self.clock);
+        let disk = Arc::clone(&self.node.disk);
+        let clock = self.clock;
         disk.kill();
         drop(self);
         TestNode::start(Fixture::start(disk, Vec::new(), Settings::default(), Limits::default()), clock)
@@ -172,10 +173,13 @@ impl TestNode {
 
     /// Whether node 3 gets a pre-vote or a vote for the next term.
     fn votes(&mut self, transfer: bool) -> bool {
-        let (term, last) = (self.term(), self.replica().node().last());
+        let term = self.term();
+        let last = self.replica().node().last();
         self.receive(THIRD, term, Message::PreVote { proposed_term: term + 1, last });
         self.receive(THIRD, term + 1, Message::Vote { last, transfer });
-        (0..2).for_each(|_| self.turn());
+        for _ in 0..2 {
+            self.turn();
+        }
         self.sent.iter().any(|sent| matches!(sent, Message::PreVoteReply { granted: true, .. } | Message::VoteReply { granted: true }))
     }
 
@@ -190,9 +194,11 @@ impl TestNode {
             assert!(!self.votes(false));
             self.pass(ms);
         }
-        assert!(!self.votes(false) && !self.has_campaigned());
+        assert!(!self.votes(false));
+        assert!(!self.has_campaigned());
         self.pass(Settings::default().suspicion_ticks.into());
-        assert!(self.has_campaigned() && self.votes(false));
+        assert!(self.has_campaigned());
+        assert!(self.votes(false));
     }
 }
 
@@ -246,21 +252,26 @@ fn a_node_grants_only_to_its_leader_and_within_the_setting() {
 #[test]
 fn the_note_on_the_disk_always_covers_the_promise() {
     let mut promise = Promise::recovered(0, 0);
-    assert!(!promise.extend(0, 500) && promise.begin_storing(500, 0));
+    assert!(!promise.extend(0, 500));
+    assert!(promise.begin_storing(500, 0));
     assert!(!promise.extend(0, 500), "the note is not durable yet");
     promise.stored(500);
     assert!(promise.extend(1_000, 500));
-    assert!(!promise.begin_storing(100, 1_399) && promise.begin_storing(100, 1_400));
-    assert!(!promise.extend(1_400, 500) && promise.extend(1_450, 100));
+    assert!(!promise.begin_storing(100, 1_399));
+    assert!(promise.begin_storing(100, 1_400));
+    assert!(!promise.extend(1_400, 500));
+    assert!(promise.extend(1_450, 100));
     promise.stored(100);
-    assert!(!promise.begin_storing(0, 1_549) && promise.begin_storing(0, 1_550));
+    assert!(!promise.begin_storing(0, 1_549));
+    assert!(promise.begin_storing(0, 1_550));
 }
 
 #[test]
 fn a_lease_counts_from_the_ask_however_late_the_grant_is() {
     let mut leader = TestNode::leader();
     assert_eq!(leader.lease_end(), 0);
-    let (late, asked_at) = (leader.next_ask(), leader.clock);
+    let late = leader.next_ask();
+    let asked_at = leader.clock;
     leader.pass(600);
     leader.deliver(SECOND, ReadLeaseMessage::Grant(late));
     assert_eq!(leader.lease_end(), asked_at + LEASE);
@@ -283,7 +294,8 @@ fn a_leader_that_has_ordered_an_election_holds_no_lease_for_the_rest_of_its_term
     // The transfer times out, but its order may still arrive.
     leader.pass(400);
     leader.deliver(THIRD, ReadLeaseMessage::Grant(ask));
-    assert_eq!((leader.replica().serving(), leader.lease_end()), (ask.term, 0));
+    assert_eq!(leader.replica().serving(), ask.term);
+    assert_eq!(leader.lease_end(), 0);
 }
 
 #[test]
@@ -327,11 +339,13 @@ fn the_setting_never_expires_and_turning_it_off_ends_the_lease_and_erases_the_no
     let mut leader = TestNode::leader();
     leader.pass(2 * PROMISE);
     leader.get_grant(SECOND);
-    assert_eq!((leader.node.workers.writer.promise_ms, leader.replica().applier.store().keys()), (PROMISE_MS, 0));
+    assert_eq!(leader.node.workers.writer.promise_ms, PROMISE_MS);
+    assert_eq!(leader.replica().applier.store().keys(), 0);
     leader.switch(ReadLeaseCommand::Off);
     leader.lease_messages.clear();
     leader.pass(PROMISE / 2);
-    assert_eq!((leader.lease_end(), leader.lease_messages.len()), (0, 0));
+    assert_eq!(leader.lease_end(), 0);
+    assert_eq!(leader.lease_messages.len(), 0);
     assert!(leader.restart().votes(false));
 }
 

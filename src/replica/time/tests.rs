@@ -9,8 +9,12 @@ use rand_chacha::ChaCha8Rng;
 enum EntryKind {
     NoOp,
     Record(u64),
-    /// The expiry time, the real time of the write, and the TTL.
-    Value(u64, u64, u64),
+    Value {
+        expires_at: u64,
+        /// The real time of the write.
+        written: u64,
+        ttl: u64,
+    },
 }
 
 type Entry = (u64, EntryKind);
@@ -59,7 +63,8 @@ impl World {
 
     fn elect(&mut self) {
         let candidate = self.random_member();
-        let (term, last) = (self.members[candidate].term + 1, (self.members[candidate].last_term(), self.members[candidate].log.len()));
+        let term = self.members[candidate].term + 1;
+        let last = (self.members[candidate].last_term(), self.members[candidate].log.len());
         let grants = |member: &Member| member.term < term && (member.last_term(), member.log.len()) <= last;
         let voters: Vec<usize> = (0..5).filter(|voter| grants(&self.members[*voter]) && self.random.random_bool(0.8)).collect();
         if voters.len() < 3 || !voters.contains(&candidate) {
@@ -79,7 +84,8 @@ impl World {
     /// Lets a leader advance its commit index and learn the time, and checks the committed TTLs.
     fn commit(&mut self, at: usize) {
         let Some((noop, mut committed)) = self.members[at].leads else { return };
-        let (term, log) = (self.members[at].term, self.members[at].log.clone());
+        let term = self.members[at].term;
+        let log = self.members[at].log.clone();
         let holds = |member: &Member, length: usize| member.term == term && member.log.get(..length) == Some(&log[..length]);
         let agreed = |length: &usize| self.members.iter().filter(|member| holds(member, *length)).count() >= 3;
         committed = (noop + 1..=log.len()).rev().find(agreed).unwrap_or(committed);
@@ -93,7 +99,7 @@ impl World {
             }
             let now = self.members[at].time.now();
             for (_, kind) in &log[..committed] {
-                let EntryKind::Value(expires_at, written, ttl) = *kind else { continue };
+                let EntryKind::Value { expires_at, written, ttl } = *kind else { continue };
                 assert!(now < expires_at || self.real >= written + ttl, "a TTL of {ttl} ms expires after {} ms", self.real - written);
                 let late = knew == 0 && now + ttl + 2 * RECORD_EVERY < expires_at;
                 assert!(!late, "a leader starts at {now}, and a TTL of {ttl} ms expires at {expires_at}");
@@ -113,7 +119,8 @@ impl World {
             leader.recorded = time;
             leader.log.push((leader.term, EntryKind::Record(time)));
         }
-        leader.log.push((leader.term, EntryKind::Value(LeaderTimeSample { term: leader.term, time, age: 0 }.deadline(ttl), real, ttl)));
+        let expires_at = LeaderTimeSample { term: leader.term, time, age: 0 }.deadline(ttl);
+        leader.log.push((leader.term, EntryKind::Value { expires_at, written: real, ttl }));
     }
 
     fn send(&mut self, at: usize) {
@@ -168,8 +175,9 @@ impl World {
                 // Time passes in ticks of at most a second, unless the machine is paused.
                 let paused = self.random.random_bool(0.1);
                 for member in self.members.iter_mut().filter(|member| member.leads.is_some()) {
-                    (0..ms.div_ceil(1000))
-                        .for_each(|tick| member.time.tick(if paused && tick > 0 { 0 } else { (ms - tick * 1000).min(1000) }));
+                    for tick in 0..ms.div_ceil(1000) {
+                        member.time.tick(if paused && tick > 0 { 0 } else { (ms - tick * 1000).min(1000) });
+                    }
                 }
             }
             10..20 => self.write(at),
@@ -188,7 +196,9 @@ fn no_key_expires_early_whatever_happens_to_the_leaders() {
         eprintln!("seed {seed}");
         let members = vec![Member::default(); 5];
         let mut world = World { random: ChaCha8Rng::seed_from_u64(seed), real: 0, members, sent: Vec::new() };
-        (0..4_000).for_each(|_| world.step());
+        for _ in 0..4_000 {
+            world.step();
+        }
     }
 }
 
@@ -196,7 +206,9 @@ fn no_key_expires_early_whatever_happens_to_the_leaders() {
 fn only_the_time_of_the_leader_that_wrote_the_last_entry_counts() {
     let mut time = LeaderTime::default();
     time.hear(2, 5_000, 2);
-    [1, 3].into_iter().for_each(|term| time.hear(term, 9_000, 2));
+    for term in [1, 3] {
+        time.hear(term, 9_000, 2);
+    }
     time.lead(2);
     time.learn(500);
     assert_eq!(time.now(), 5_000);

@@ -20,6 +20,7 @@ fn members_that_only_the_log_names_are_known_soon_after_the_start() {
         std::thread::sleep(Duration::from_millis(10));
     }
 }
+
 #[test]
 fn a_node_that_has_run_waits_for_its_address() {
     // Reserved for documentation, so no machine has it.

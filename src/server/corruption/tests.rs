@@ -9,8 +9,12 @@ fn each_corrupt_offset_is_reported_once() {
     let metrics = Arc::new(Metrics::default());
     let report = reporter(writer, inbox, Arc::clone(&metrics), Arc::default());
     let error = |offset| Error::Corrupt { file: "00000007.log".to_owned(), offset, reason: "rotten".to_owned() };
-    (0..100).for_each(|_| [5, 6].into_iter().for_each(|offset| report(&error(offset))));
-    assert_eq!((jobs.len(), metrics.damage_found.get()), (2, 2));
+    for _ in 0..100 {
+        report(&error(5));
+        report(&error(6));
+    }
+    assert_eq!(jobs.len(), 2);
+    assert_eq!(metrics.damage_found.get(), 2);
     for offset in ["5", "6"] {
         let Ok(Event::Damaged(text)) = events.try_recv() else { panic!("no report for offset {offset}") };
         let parts = ["found at 20", "00000007.log is corrupt at offset ", offset, "restarts itself"];

@@ -13,7 +13,8 @@ fn an_idle_node_restores_a_reserve_that_a_merge_has_used() {
     directory.found(&BootstrapRecord { cluster: 1, members: vec![member] }).expect("the disk works");
     let options = Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 };
     let opened = directory.open_log(&options).and_then(OpenOutcome::or_quarantine).expect("the disk works");
-    let (preparer, metrics) = (&opened.workers.preparer, Metrics::default());
+    let preparer = &opened.workers.preparer;
+    let metrics = Metrics::default();
     std::thread::scope(|scope| {
         let (_requests, received) = unbounded();
         let metrics = &metrics;

@@ -10,8 +10,10 @@ fn a_restart_is_postponed_until_the_settings_are_valid() {
     let settings = Settings::read(vec!["apexkv".into(), "--config".into(), path.clone().into()]).expect("a good file");
     for (wrong, is_fixed) in [("slow = \"1\"", true), ("listen = \"0.0.0.0\"", true), ("slow = \"1\"", false)] {
         write(&format!("id = \"localhost:1\"\n{wrong}\n"));
-        let (stop, (ready, begins)) = (Arc::new(AtomicBool::new(false)), bounded::<()>(1));
-        let (settings, stopped) = (settings.clone(), Arc::clone(&stop));
+        let stop = Arc::new(AtomicBool::new(false));
+        let (ready, begins) = bounded::<()>(1);
+        let settings = settings.clone();
+        let stopped = Arc::clone(&stop);
         let waiting = std::thread::spawn(move || {
             await_settings(&settings, "localhost:1", &stopped);
             drop(ready);

@@ -58,14 +58,16 @@ impl BootstrapWorld {
 
     /// Returns the reply of node `at` to a poll by `asker`.
     fn reply_of(&self, at: usize, asker: usize) -> BootstrapReply {
-        let (node, asker) = (&self.nodes[at], &self.nodes[asker]);
-        let knows =
-            |record: &BootstrapRecord| record.members.iter().any(|member| (member.id.as_str(), member.uuid) == (asker.id, asker.uuid));
-        match (&node.record, node.running) {
-            (_, false) => BootstrapReply::Silent("connection refused".to_owned()),
-            (Some(record), true) if knows(record) => BootstrapReply::Member(Box::new(Invitation::founded(record.clone()))),
-            (Some(_), true) => BootstrapReply::Outside("it lost its disk".to_owned()),
-            (None, true) => BootstrapReply::Empty { uuid: node.uuid, members: members() },
+        let node = &self.nodes[at];
+        let asker = &self.nodes[asker];
+        if !node.running {
+            return BootstrapReply::Silent("connection refused".to_owned());
+        }
+        let knows = |record: &BootstrapRecord| record.members.iter().any(|member| member.id == asker.id && member.uuid == asker.uuid);
+        match &node.record {
+            Some(record) if knows(record) => BootstrapReply::Member(Box::new(Invitation::founded(record.clone()))),
+            Some(_) => BootstrapReply::Outside("it lost its disk".to_owned()),
+            None => BootstrapReply::Empty { uuid: node.uuid, members: members() },
         }
     }
 
@@ -93,7 +95,9 @@ impl BootstrapWorld {
 
     fn rounds(&mut self, count: usize) {
         for _ in 0..count {
-            (0..3).for_each(|at| self.round(at));
+            for at in 0..3 {
+                self.round(at);
+            }
         }
     }
 
@@ -147,7 +151,9 @@ fn a_crash_between_any_two_steps_only_delays() {
         for crash_after in 0..4 {
             for victim in 0..3 {
                 let mut world = BootstrapWorld::new();
-                (0..3).for_each(|at| world.start(at));
+                for at in 0..3 {
+                    world.start(at);
+                }
                 for (step, at) in order.into_iter().chain([order[0]]).enumerate() {
                     world.round(at);
                     if step == crash_after {
@@ -169,13 +175,19 @@ fn a_crash_between_any_two_steps_only_delays() {
 fn wiped_nodes_ask_to_join_and_do_not_bootstrap() {
     for wiped in [vec![0], vec![1], vec![2], vec![0, 1], vec![0, 2], vec![1, 2]] {
         let mut world = BootstrapWorld::new();
-        (0..3).for_each(|at| world.start(at));
+        for at in 0..3 {
+            world.start(at);
+        }
         world.rounds(3);
         let before = world.clusters();
         let survivor = (0..3).find(|at| !wiped.contains(at)).expect("one is never wiped");
-        wiped.iter().for_each(|at| world.wipe(*at));
+        for at in &wiped {
+            world.wipe(*at);
+        }
         world.crash(survivor);
-        wiped.iter().for_each(|at| world.start(*at));
+        for at in &wiped {
+            world.start(*at);
+        }
         world.rounds(3);
         assert!(wiped.iter().all(|at| world.nodes[*at].record.is_none()), "{wiped:?} bootstrapped without the survivor");
         world.start(survivor);
@@ -248,7 +260,9 @@ fn a_record_that_gives_this_node_another_uuid_is_not_adopted() {
 fn ten_nodes_cannot_bootstrap_a_cluster() {
     let ids: Vec<String> = (0..10).map(|number| format!("n{number}:1")).collect();
     let mut empty = EmptyNode::new(InitialMember { id: ids[0].clone(), uuid: 100 }, ids.clone(), 9);
-    ids.iter().zip(100..).for_each(|(id, uuid)| empty.answered(id, BootstrapReply::Empty { uuid, members: ids.clone() }));
+    for (id, uuid) in ids.iter().zip(100..) {
+        empty.answered(id, BootstrapReply::Empty { uuid, members: ids.clone() });
+    }
     assert!(matches!(empty.step(), BootstrapStep::Mismatch(text) if text.contains("at most 9")));
 }
 

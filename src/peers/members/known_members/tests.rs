@@ -17,7 +17,8 @@ fn changed(before: &Membership, gone: u32, uuid: u128) -> Arc<Membership> {
     let mut next = before.clone();
     next.members.retain(|member| member.number.0 != gone);
     next.last_number += 1;
-    let (number, id) = (NodeId(next.last_number), "c:1".to_owned());
+    let number = NodeId(next.last_number);
+    let id = "c:1".to_owned();
     next.members.push(Member { number, role: Role::Learner, plan: Plan::Stay, replaces: None, uuid, address: id.clone(), id });
     Arc::new(next)
 }
@@ -31,15 +32,15 @@ fn only_a_committed_membership_admits_or_removes() {
     let initial = MembershipEntry::founded(&bootstrap_record());
     let next = entry(2, 9, changed(&initial.membership, 3, 33));
     let mut known_members = KnownMembers { in_force: next.clone(), ..KnownMembers::founded(&bootstrap_record()) };
-    assert_eq!((known_members.removal_of(NodeId(3)), known_members.invitation_of(&hello("c:1", 33), &bootstrap_record())), (None, None));
+    assert_eq!(known_members.removal_of(NodeId(3)), None);
+    assert_eq!(known_members.invitation_of(&hello("c:1", 33), &bootstrap_record()), None);
     assert_eq!(known_members.members().map(|member| member.number.0).collect::<Vec<_>>(), [1, 2, 4, 3], "links to all");
     assert_eq!(known_members.named("c:1").map(|member| member.number), Some(NodeId(4)));
 
     known_members.committed = next.clone();
-    assert_eq!(
-        (known_members.removal_of(NodeId(3)), known_members.removal_of(NodeId(4)), known_members.removal_of(NodeId(5))),
-        (Some(next.id), None, None)
-    );
+    assert_eq!(known_members.removal_of(NodeId(3)), Some(next.id));
+    assert_eq!(known_members.removal_of(NodeId(4)), None);
+    assert_eq!(known_members.removal_of(NodeId(5)), None);
     assert_eq!(known_members.invitation_of(&hello("c:1", 33), &bootstrap_record()).map(|invitation| invitation.members), Some(next));
     assert_eq!(known_members.invitation_of(&hello("d:1", 33), &bootstrap_record()), None, "another id on the same disk");
     assert_eq!(known_members.sender(&hello("c:1", 13)), None, "it has left");
@@ -61,10 +62,8 @@ fn a_member_admitted_meanwhile_can_be_asked_but_is_no_voter_until_it_reports_the
     known_members.meet(&hello);
     known_members.meet(&Hello { number: NodeId(2), ..hello.clone() });
     assert_eq!(known_members.members().map(|member| member.number.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
-    assert_eq!(
-        (known_members.sender(&hello).map(|member| member.uuid), known_members.newest().membership.config().voters.len()),
-        (Some(44), 3)
-    );
+    assert_eq!(known_members.sender(&hello).map(|member| member.uuid), Some(44));
+    assert_eq!(known_members.newest().membership.config().voters.len(), 3);
     // It replaced the second member, and has since been replaced itself.
     let members = changed(&changed(&MembershipEntry::founded(&bootstrap_record()).membership, 2, 44), 4, 55);
     known_members.learn(entry(2, 9, members));
@@ -80,5 +79,6 @@ fn a_membership_of_another_log_counts_until_the_own_log_proves_that_it_was_lost(
         let known_members = KnownMembers::of(&bootstrap_record(), &position, &told);
         known_members.members().map(|member| member.number.0).collect::<Vec<_>>()
     };
-    assert_eq!((known(19), known(20)), (vec![1, 3, 4, 2], vec![1, 2, 3]));
+    assert_eq!(known(19), [1, 3, 4, 2]);
+    assert_eq!(known(20), [1, 2, 3]);
 }

@@ -31,7 +31,9 @@ fn membership() -> Membership {
 
 fn append(term: u64, prev: EntryId, terms: &[u64]) -> (Envelope, Vec<u8>) {
     let mut entries = Entries::default();
-    terms.iter().for_each(|&term| entries.push(term));
+    for &term in terms {
+        entries.push(term);
+    }
     let config_at = |offset: usize| (prev.index + 1 + offset as u64, membership().config());
     entries.configs = (0..terms.len()).filter(|offset| offset % 3 == 1).map(config_at).collect();
     let message = Message::Append { prev, entries, commit: 3, round: 9 };
@@ -204,7 +206,9 @@ fn records_before_the_handshake_are_refused() {
 fn records_that_do_not_follow_are_refused() {
     let refused = |term: u64, prev: EntryId, records: &[u8], count: u64| {
         let mut entries = Entries::default();
-        (0..count).for_each(|_| entries.push(1));
+        for _ in 0..count {
+            entries.push(1);
+        }
         let message = Message::Append { prev, entries, commit: 0, round: 0 };
         let envelope = Envelope { from: NodeId(1), to: NodeId(2), term, message };
         read_back(&bytes_of(&envelope, records)).is_err()

@@ -43,8 +43,12 @@ fn the_admin_url_is_a_further_tag() {
 #[test]
 fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
     let mut expected = vec![34, 0b10_0101];
-    (1..=8_u64).for_each(|number| expected.extend(number.to_le_bytes()));
-    (9..=16_u32).for_each(|number| expected.extend(number.to_le_bytes()));
+    for number in 1..=8_u64 {
+        expected.extend(number.to_le_bytes());
+    }
+    for number in 9..=16_u32 {
+        expected.extend(number.to_le_bytes());
+    }
     expected.extend(b"\x05\x000.1.0\x09\x00disk full");
     expected.extend([1, 0, 8, 0, 17, 0, 0, 0, 0, 0, 0, 0]);
     expected.extend([2, 0, 16, 0, 18, 0, 0, 0, 0, 0, 0, 0, 19, 0, 0, 0, 0, 0, 0, 0]);

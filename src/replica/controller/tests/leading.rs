@@ -95,7 +95,9 @@ fn clients_write_while_a_successor_catches_up_and_after_it_has_failed() {
 fn a_reelected_leader_does_not_rely_on_what_it_knew_about_the_members() {
     let mut leading = LeaderFixture::with(Settings::default());
     leading.pass(5_000);
-    (0..5_000).for_each(|_| leading.node.replica.tick(1));
+    for _ in 0..5_000 {
+        leading.node.replica.tick(1);
+    }
     assert!(!leading.node.replica.is_leader(), "no other node answers");
     while leading.node.replica.node().may_change().is_err() {
         leading.pass(1);

@@ -58,7 +58,8 @@ impl Scenario {
     }
 
     fn joining(mut self, name: u32, mode: JoinMode) -> Scenario {
-        let (id, uuid) = (format!("n{name}:8001"), 1000 + self.join_requests.len() as u128);
+        let id = format!("n{name}:8001");
+        let uuid = 1000 + self.join_requests.len() as u128;
         self.join_requests.push(JoinRequest { uuid, address: id.clone(), id, wish: mode });
         self
     }
@@ -85,7 +86,8 @@ impl Scenario {
 
     /// Runs the controller until it is done, and returns its steps. For example, `-3 4` means: remove member 3, promote member 4.
     fn steps(&self) -> String {
-        let (mut scene, mut steps) = (self.clone(), Vec::new());
+        let mut scene = self.clone();
+        let mut steps = Vec::new();
         while let Some(step) = next_step(&scene.view()) {
             assert!(steps.len() < 20, "{steps:?}");
             match step {
@@ -120,7 +122,8 @@ impl Scenario {
 
 fn member(number: u32, role: Role, plan: Plan, replaces: Option<u32>) -> Member {
     // A replacement has the name of the old member, except in a planned move to another machine.
-    let id = format!("n{}:8001", replaces.filter(|_| plan != Plan::Vote).unwrap_or(number));
+    let name = if plan == Plan::Vote { number } else { replaces.unwrap_or(number) };
+    let id = format!("n{name}:8001");
     Member { number: NodeId(number), role, plan, replaces: replaces.map(NodeId), uuid: number.into(), address: id.clone(), id }
 }
 
@@ -253,7 +256,9 @@ fn no_step_of_any_cluster_costs_tolerance() {
                         scene.health.entry(member.number).or_insert(LIVE);
                     }
                     // A planned move may cost tolerance between its halves, never in the end.
-                    (scene.membership, tolerated, steps) = (next, tolerated.max(quorum.may_fail().min(before.may_fail())), steps + 1);
+                    tolerated = tolerated.max(quorum.may_fail().min(before.may_fail()));
+                    scene.membership = next;
+                    steps += 1;
                 }
                 assert!(scene.view().quorum_of(&scene.membership).may_fail() >= before.may_fail(), "{scene:?}");
                 let dead = scene.membership.members.iter().filter(|member| !scene.health[&member.number].live).count();

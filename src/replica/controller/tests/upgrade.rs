@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 /// A leader whose log holds only its no-op. Node 2 supports level 2. Node 3 replies to heartbeats, but has sent no hello.
 fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
-    let (mut leading, levels) = (LeaderFixture::with(Settings::default()), Arc::new(SupportedLevels::default()));
+    let mut leading = LeaderFixture::with(Settings::default());
+    let levels = Arc::new(SupportedLevels::default());
     leading.hangs = true;
     leading.node.replica.enable_admission_control();
     leading.node.replica.enable_upgrades(Arc::clone(&levels));
@@ -34,12 +35,15 @@ fn upgrade(leading: &mut LeaderFixture) -> CommandVerdict {
 fn a_new_cluster_upgrades_itself_before_its_first_write() {
     let (mut leading, levels) = new_cluster();
     assert!(!writes(&mut leading), "the write waits for node 3");
-    assert_eq!((leading.node.replica.level(), leading.node.replica.serving()), (1, 0));
+    assert_eq!(leading.node.replica.level(), 1);
+    assert_eq!(leading.node.replica.serving(), 0);
     levels.set(THIRD, 2);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!((replica.level(), replica.serving()), (2, replica.node().term()));
-    assert_eq!((replica.committed_membership().id.index, replica.position().applied), (2, 3), "the upgrade, then the write");
+    assert_eq!(replica.level(), 2);
+    assert_eq!(replica.serving(), replica.node().term());
+    assert_eq!(replica.committed_membership().id.index, 2, "the upgrade, then the write");
+    assert_eq!(replica.position().applied, 3, "the upgrade, then the write");
     assert!(replica.log.has_initial_members(replica.membership_entry()));
 }
 
@@ -48,7 +52,8 @@ fn a_new_cluster_serves_at_level_1_if_a_member_stays_away() {
     let (mut leading, _) = new_cluster();
     leading.pass(10_000);
     assert!(writes(&mut leading));
-    assert_eq!((leading.node.replica.level(), leading.node.replica.serving()), (1, leading.node.replica.node().term()));
+    assert_eq!(leading.node.replica.level(), 1);
+    assert_eq!(leading.node.replica.serving(), leading.node.replica.node().term());
 }
 
 #[test]
@@ -60,7 +65,8 @@ fn a_used_cluster_is_upgraded_only_on_command() {
     for _ in 0..2 {
         assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 2".to_owned()));
     }
-    assert_eq!((leading.node.replica.membership().level, leading.node.replica.level()), (2, 1), "features wait for the commit");
+    assert_eq!(leading.node.replica.membership().level, 2, "features wait for the commit");
+    assert_eq!(leading.node.replica.level(), 1, "features wait for the commit");
     leading.pass(50);
     assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 2".to_owned()));
     assert_eq!(leading.node.replica.log.memberships().len(), 2, "one entry for all three commands");
@@ -75,7 +81,9 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
     let text = "feature level 2 needs every member; too old: n3:1 (restart with the new release); down: n2:1 (start, replace or remove)";
     assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
     // Node 3 goes silent, and its link stays open.
-    [SECOND, THIRD].into_iter().for_each(|peer| levels.set(peer, 2));
+    for peer in [SECOND, THIRD] {
+        levels.set(peer, 2);
+    }
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 1);
     leading.hangs = false;
@@ -98,6 +106,7 @@ fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
     upgrade(&mut leading);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!((replica.level(), replica.membership().members.len()), (2, 2));
+    assert_eq!(replica.level(), 2);
+    assert_eq!(replica.membership().members.len(), 2);
     assert!(!replica.log.has_initial_members(replica.membership_entry()));
 }
