@@ -32,10 +32,10 @@ pub(crate) type Heartbeats = SmallVec<[Envelope; 2]>;
 
 /// The state that the replica shares with the threads of clients and peers.
 #[derive(Debug)]
-pub(crate) struct DirectRounds<C>(Mutex<State<C>>);
+pub(crate) struct DirectRounds<C>(Mutex<RoundState<C>>);
 
 #[derive(Debug)]
-struct State<C> {
+struct RoundState<C> {
     grant: Option<RoundGrant>,
     /// The number of the round in progress, or of the last one.
     round: u64,
@@ -49,7 +49,7 @@ struct State<C> {
 
 impl<C> Default for DirectRounds<C> {
     fn default() -> DirectRounds<C> {
-        DirectRounds(Mutex::new(State {
+        DirectRounds(Mutex::new(RoundState {
             grant: None,
             round: 0,
             awaited: SmallVec::new(),
@@ -83,12 +83,13 @@ impl<C> DirectRounds<C> {
         let at = state.awaited.iter().position(|follower| *follower == envelope.from)?;
         state.awaited.swap_remove(at);
         if !state.awaited.is_empty() {
-            return Some(Default::default());
+            return Some((Heartbeats::new(), Vec::new()));
         }
         state.confirmed += 1;
         let replies =
             state.reads.drain(..).map(|EarlyRead { client, slot, .. }| Reply { client, slot, outcome: Outcome::Proceed }).collect();
-        Some((if state.later.is_empty() { Heartbeats::new() } else { state.start_round() }, replies))
+        let heartbeats = if state.later.is_empty() { Heartbeats::new() } else { state.start_round() };
+        Some((heartbeats, replies))
     }
 
     pub(super) fn open(&self, grant: RoundGrant) {
@@ -99,7 +100,8 @@ impl<C> DirectRounds<C> {
     /// Returns the reads that wait. No read is taken or confirmed afterwards.
     pub(super) fn close(&self) -> Vec<EarlyRead<C>> {
         let state = &mut *self.0.lock();
-        (state.grant, state.awaited) = (None, SmallVec::new());
+        state.grant = None;
+        state.awaited = SmallVec::new();
         state.reads.drain(..).chain(state.later.drain(..)).collect()
     }
 
@@ -109,7 +111,7 @@ impl<C> DirectRounds<C> {
     }
 }
 
-impl<C> State<C> {
+impl<C> RoundState<C> {
     fn start_round(&mut self) -> Heartbeats {
         let RoundGrant { leader, term, rounds, followers } = self.grant.as_mut().expect("reads wait only while there is a grant");
         self.round = rounds.next().expect("a read is taken only while a number is left");

@@ -13,7 +13,9 @@ pub(super) fn connect(replica: &mut Replica<ReplyTo>, peers: &Arc<Peers>, respon
     let rounds = Arc::new(DirectRounds::default());
     replica.enable_direct_rounds(Arc::clone(&rounds));
     // The peers own the first closure, and the responders must end with the Raft thread.
-    let (shared, links, responders) = (Arc::clone(&rounds), Arc::downgrade(peers), Arc::downgrade(responders));
+    let shared = Arc::clone(&rounds);
+    let links = Arc::downgrade(peers);
+    let responders = Arc::downgrade(responders);
     peers.intercept_heartbeat_replies(Box::new(move |envelope| {
         let Some((heartbeats, replies)) = shared.on_message(envelope) else { return false };
         send(&links, heartbeats);
@@ -24,11 +26,17 @@ pub(super) fn connect(replica: &mut Replica<ReplyTo>, peers: &Arc<Peers>, respon
         true
     }));
     let links = Arc::downgrade(peers);
-    Arc::new(move |read| rounds.enter(read).map(|heartbeats| send(&links, heartbeats)))
+    Arc::new(move |read| {
+        let heartbeats = rounds.enter(read)?;
+        send(&links, heartbeats);
+        Ok(())
+    })
 }
 
 fn send(peers: &Weak<Peers>, heartbeats: Heartbeats) {
     for envelope in heartbeats {
-        peers.upgrade().inspect(|peers| peers.send(Outgoing { envelope, records: Vec::new() }));
+        if let Some(peers) = peers.upgrade() {
+            peers.send(Outgoing { envelope, records: Vec::new() });
+        }
     }
 }

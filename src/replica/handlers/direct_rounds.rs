@@ -22,20 +22,22 @@ impl<C: Clone> Replica<C> {
     /// before a vote or a new membership can leave this node.
     pub(crate) fn check_direct_rounds(&mut self) -> Vec<EarlyRead<C>> {
         let serving = self.serving();
-        let Some(Supervision { shared, open: grant @ Some(_), confirmed, .. }) = &mut self.direct else { return Vec::new() };
-        let is_over = |open: &mut OpenGrant| {
-            let is_due = self.now >= open.check_at;
-            if is_due {
-                open.check_at = self.now + CHECK_INTERVAL_MS;
-            }
-            let is_stalled = is_due && std::mem::replace(confirmed, shared.confirmed()) == *confirmed;
-            is_stalled || open.term != serving || open.voters != self.node.config().voters
-        };
-        if grant.take_if(is_over).is_none() {
+        let Some(direct) = &mut self.direct else { return Vec::new() };
+        let Some(open) = &mut direct.open else { return Vec::new() };
+        let mut is_stalled = false;
+        if self.now >= open.check_at {
+            open.check_at = self.now + CHECK_INTERVAL_MS;
+            let confirmed = direct.shared.confirmed();
+            is_stalled = confirmed == direct.confirmed;
+            direct.confirmed = confirmed;
+        }
+        let is_over = is_stalled || open.term != serving || open.voters != self.node.config().voters;
+        if !is_over {
             return Vec::new();
         }
-        let reads = shared.close();
-        *confirmed = shared.confirmed();
+        direct.open = None;
+        let reads = direct.shared.close();
+        direct.confirmed = direct.shared.confirmed();
         reads
     }
 
@@ -48,9 +50,14 @@ impl<C: Clone> Replica<C> {
 
     /// Makes a grant once a round of the replica has been confirmed quickly.
     pub(crate) fn grant_direct_rounds(&mut self) {
-        let (term, applied) = (self.serving(), self.applier.applied());
-        let Some(direct) = self.direct.as_mut().filter(|_| !self.node.is_confirming()) else { return };
-        let is_quick = direct.own_round_since.take().is_some_and(|since| self.now <= since + ROUND_TIME_MAX_MS);
+        let term = self.serving();
+        let applied = self.applier.applied();
+        let Some(direct) = &mut self.direct else { return };
+        if self.node.is_confirming() {
+            return;
+        }
+        let own_round_since = direct.own_round_since.take();
+        let is_quick = own_round_since.is_some_and(|since| self.now <= since + ROUND_TIME_MAX_MS);
         if !is_quick || term == 0 || direct.open.is_some() {
             return;
         }
@@ -64,7 +71,8 @@ impl<C: Clone> Replica<C> {
 
     /// Ends the grant, and returns the reads that waited for it.
     pub(crate) fn close_direct_rounds(&mut self) -> Vec<EarlyRead<C>> {
-        self.direct.take().map_or(Vec::new(), |direct| direct.shared.close())
+        let Some(direct) = self.direct.take() else { return Vec::new() };
+        direct.shared.close()
     }
 
     pub(crate) fn ms_to_direct_check(&self) -> u64 {
@@ -74,7 +82,9 @@ impl<C: Clone> Replica<C> {
 
     /// The ReadIndex rounds of both kinds that were confirmed since startup.
     pub(crate) fn read_rounds(&self) -> u64 {
-        let (reserved, direct) = self.direct.as_ref().map_or((0, 0), |direct| (direct.reserved, direct.confirmed));
-        self.node.confirmed_round() - reserved + direct
+        match &self.direct {
+            Some(direct) => self.node.confirmed_round() - direct.reserved + direct.confirmed,
+            None => self.node.confirmed_round(),
+        }
     }
 }

@@ -41,7 +41,8 @@ fn confirmed(replies: &[Reply<()>]) -> Vec<u64> {
 impl Leader {
     /// A leader that has just made a grant.
     fn of(voters: u32) -> Leader {
-        let (mut node, direct) = (Fixture::of_cluster(voters, Vec::new(), Settings::default(), Limits::default()), Arc::default());
+        let mut node = Fixture::of_cluster(voters, Vec::new(), Settings::default(), Limits::default());
+        let direct = Arc::default();
         node.replica.enable_direct_rounds(Arc::clone(&direct));
         node.replica.node.begin();
         let mut leader = Leader { node, direct, term: 0, answering: (2..=voters).collect(), unanswered: Vec::new(), replies: Vec::new() };
@@ -87,9 +88,9 @@ impl Leader {
             let actions = self.node.turn();
             self.replies.extend(actions.replies);
             for sent in actions.send.into_iter().map(|outgoing| outgoing.envelope) {
-                match answer(&sent).filter(|_| self.answering.contains(&sent.to.0)) {
-                    Some(reply) => assert_eq!(self.receive(reply), Default::default()),
-                    None => self.unanswered.push(sent),
+                match answer(&sent) {
+                    Some(reply) if self.answering.contains(&sent.to.0) => assert_eq!(self.receive(reply), Default::default()),
+                    _ => self.unanswered.push(sent),
                 }
             }
         }
@@ -114,11 +115,14 @@ fn a_round_needs_a_majority_and_confirms_only_the_reads_before_it() {
     }
     let (second, reads) = leader.echo(&first[1]);
     assert_eq!(reads, [1]);
-    first.iter().for_each(|sent| assert_eq!(leader.echo(sent), Default::default(), "a duplicate confirms nothing"));
+    for sent in &first {
+        assert_eq!(leader.echo(sent), Default::default(), "a duplicate confirms nothing");
+    }
     assert_eq!(leader.echo(&second[0]), Default::default());
     assert_eq!(leader.echo(&second[1]), (Heartbeats::new(), vec![2, 3]));
     leader.pass(10);
-    assert_eq!((leader.node.replica.position().read_rounds, leader.replies.len()), (3, 0));
+    assert_eq!(leader.node.replica.position().read_rounds, 3);
+    assert_eq!(leader.replies.len(), 0);
 }
 
 #[test]
@@ -165,7 +169,8 @@ fn a_leader_that_is_cut_off_confirms_nothing() {
     leader.enter(1);
     leader.answering.clear();
     leader.pass(200);
-    assert_eq!((confirmed(&leader.replies), leader.replies.len()), (Vec::new(), 1));
+    assert_eq!(confirmed(&leader.replies), NONE);
+    assert_eq!(leader.replies.len(), 1);
 }
 
 #[test]
@@ -196,7 +201,9 @@ fn a_change_of_the_voters_ends_the_grant_before_it_is_sent() {
     membership.members.retain(|member| member.number != asked[0].to);
     leader.node.replica.change_members(&membership).expect("one voter may leave");
     assert_eq!(confirmed(&leader.node.turn().replies), NONE);
-    asked.iter().for_each(|sent| assert_eq!(leader.echo(sent), Default::default()));
+    for sent in &asked {
+        assert_eq!(leader.echo(sent), Default::default());
+    }
 }
 
 #[test]
@@ -208,7 +215,9 @@ fn there_is_no_grant_after_a_slow_round_or_without_reads() {
     leader.read_through_raft(1);
     leader.pass(3);
     leader.answering = followers;
-    std::mem::take(&mut leader.unanswered).iter().for_each(|sent| _ = leader.echo(sent));
+    for sent in &std::mem::take(&mut leader.unanswered) {
+        leader.echo(sent);
+    }
     leader.turns();
     assert_eq!(confirmed(&leader.replies), [1]);
     assert!(leader.direct.enter(leader.read(2)).is_err());
