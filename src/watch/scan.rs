@@ -37,10 +37,11 @@ pub(crate) struct HistoryScan<'a> {
     pub(crate) with_puts: bool,
     pub(crate) with_deletes: bool,
     pub(crate) with_previous: bool,
-    /// The scan ends with the revision in which it has looked at this many changes. Without this limit, it passes over all changes of
-    /// other keys, and ends only right before a change in the range.
+    /// The scan ends with the revision in which it has looked at this many changes. Without this limit, it passes over
+    /// all changes of other keys, and ends only right before a change in the range.
     pub(crate) changes_max: Option<usize>,
-    /// The scan ends before a revision that takes its events above this size. If no events precede that, it comes alone, and incomplete.
+    /// The scan ends before a revision that takes its events above this size. If no events precede that, it comes
+    /// alone, and incomplete.
     pub(crate) bytes_max: usize,
 }
 

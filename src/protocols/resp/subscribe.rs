@@ -117,7 +117,8 @@ fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8
     if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
 }
 
-/// Returns the empty subscriptions of a client. On the Sentinel port, they have channels of their own and need no permissions.
+/// Returns the empty subscriptions of a client. On the Sentinel port, they have channels of their own and need no
+/// permissions.
 fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> Subscriptions {
     let node = client.node();
     let (channels, caller) = match sentinel {

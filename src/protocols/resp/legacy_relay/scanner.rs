@@ -2,7 +2,8 @@
 
 use apexkv_client::protocol::Status;
 
-/// The errors that have a status of their own. All others count as BAD_REQUEST. The leader sends nothing but the text to go by.
+/// The errors that have a status of their own. All others count as BAD_REQUEST.
+/// The leader sends nothing but the text to go by.
 const ERRORS: [(&str, Status); 10] = [
     ("-UNKNOWN ", Status::Unknown),
     ("-NOLEADER ", Status::NotLeader),
