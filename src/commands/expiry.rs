@@ -49,7 +49,7 @@ impl Expiry {
     /// Sets the expiry of an existing key. The expiry time is part of the record, so the value is rewritten.
     pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<(), Stop> {
         match self.resolve(Some(entry), txn) {
-            Some(expires_at) => txn.move_value((key, entry), key, expires_at),
+            Some(expires_at) => txn.move_value(key, entry, key, expires_at),
             None => txn.remove(key),
         }
     }

@@ -48,7 +48,7 @@ pub(super) fn type_of<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 
 pub(super) fn rename<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let entry = txn.get_any(&args[1])?.ok_or(NO_SUCH_KEY)?;
-    txn.move_value((&args[1], &entry), &args[2], entry.expires_at)?;
+    txn.move_value(&args[1], &entry, &args[2], entry.expires_at)?;
     Ok(Reply::OK)
 }
 
@@ -57,7 +57,7 @@ pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     if txn.get_any(&args[2])?.is_some() {
         return Ok(Reply::Int(0));
     }
-    txn.move_value((&args[1], &entry), &args[2], entry.expires_at)?;
+    txn.move_value(&args[1], &entry, &args[2], entry.expires_at)?;
     Ok(Reply::Int(1))
 }
 
@@ -73,7 +73,7 @@ pub(super) fn move_key<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     if txn.get_any(key)?.is_some() {
         return Ok(Reply::Int(0));
     }
-    txn.move_value((key, &entry), key, entry.expires_at)?;
+    txn.move_value(key, &entry, key, entry.expires_at)?;
     Ok(Reply::Int(1))
 }
 

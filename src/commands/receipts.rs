@@ -124,7 +124,7 @@ fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         if let Some(entry) = txn.get_any(key)?
             && restores_ttl
         {
-            txn.move_value((key, &entry), key, expires_at)?;
+            txn.move_value(key, &entry, key, expires_at)?;
         }
     }
     txn.as_system().remove(&receipt_key)?;

@@ -42,7 +42,8 @@ pub(crate) fn confirm_by_lease(attached: &Attached, term: u64) -> bool {
 
 /// Asks ReadIndex to confirm that this node leads `term`. A lookup after the confirmation is linearizable.
 pub(crate) fn confirm(
-    (node, attached): (&NodeContext, &Attached),
+    node: &NodeContext,
+    attached: &Attached,
     term: u64,
     deadline: Instant,
     wake: &Waker,

@@ -383,7 +383,7 @@ impl<'t> Txn<'t> {
 
     /// Moves the value of `entry`, of any type, from the key `from` to the key `to` in the current database, and sets its expiry field. The
     /// two keys may be the same. The elements of a large collection stay where they are.
-    pub(crate) fn move_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8], expires_at: u64) -> Result<(), Stop> {
+    pub(crate) fn move_value(&mut self, from: &[u8], entry: &KeyEntry, to: &[u8], expires_at: u64) -> Result<(), Stop> {
         let value = NewValue { kind: entry.kind, ..NewValue::string(self.load(from, entry)?, expires_at) };
         if entry.database != self.database || from != to {
             // Fail before the first change.

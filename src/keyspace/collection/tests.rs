@@ -240,12 +240,12 @@ fn change(txn: &mut Txn<'_>, model: &mut Model, random: &mut ChaCha8Rng) -> Resu
         4..8 if let Some(entry) = txn.get_any(NAME)? => {
             let other = &mut txn.in_database(1);
             if random.random() {
-                other.move_value((NAME, &entry), NAME, 0)?;
+                other.move_value(NAME, &entry, NAME, 0)?;
             } else {
                 other.copy_value(NAME, &entry, NAME)?;
             }
             let entry = other.get_any(NAME)?.expect("it was just written");
-            txn.move_value((NAME, &entry), NAME, 0)?;
+            txn.move_value(NAME, &entry, NAME, 0)?;
         }
         8..40 => assert_eq!(collection.remove(txn, &key)?, model.remove(&key).is_some()),
         _ => {

@@ -83,7 +83,7 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             if entry.len() > txn.value_bytes_max(key) {
                 return Err(impossible(ComputeError::Length(entry.len(), txn.value_bytes_max(key))).into());
             }
-            txn.move_value((key, entry), key, expires_at)?;
+            txn.move_value(key, entry, key, expires_at)?;
             return finish(txn, None);
         }
     };

@@ -66,7 +66,7 @@ impl Attempt {
                 attempt
             }
             _ => {
-                let confirmation = nonblocking::confirm((node, attached), term, job.deadline, &job.wake);
+                let confirmation = nonblocking::confirm(node, attached, term, job.deadline, &job.wake);
                 Attempt::Confirmation(term, confirmation.map_err(|fault| job.setback(fault))?)
             }
         })
