@@ -19,10 +19,12 @@ pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
         FaultKind::Invalid | FaultKind::Failed | FaultKind::LeaseGone | FaultKind::Repeated(_) => format!("ERR {text}").into(),
         FaultKind::Coded => (**text).into(),
         FaultKind::Unauthenticated => "NOAUTH Authentication required.".into(),
-        FaultKind::Forbidden if *text == Fault::FORBIDDEN_CHANNEL.text => {
+        FaultKind::Forbidden { is_channel: true } => {
             "NOPERM this user has no permissions to access one of the channels used as arguments".into()
         }
-        FaultKind::Forbidden => "NOPERM this user has no permissions to access one of the keys used as arguments".into(),
+        FaultKind::Forbidden { is_channel: false } => {
+            "NOPERM this user has no permissions to access one of the keys used as arguments".into()
+        }
         FaultKind::WrongSecret => "WRONGPASS invalid username-password pair or user is disabled.".into(),
         FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => NO_LEADER.into(),
         FaultKind::Unknown => "UNKNOWN the write may have taken effect, or may yet: read before you repeat it".into(),

@@ -137,7 +137,7 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Le
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
     let (ttl_ms, owner) = split(&value)?;
     if owner != owner_name(request) && !permissions.include(Need::Admin) {
-        return Err(Fault::new(FaultKind::Forbidden, NOT_OWNER));
+        return Err(Fault::new(FaultKind::Forbidden { is_channel: false }, NOT_OWNER));
     }
     Ok(Lease { version, ttl_ms, value })
 }

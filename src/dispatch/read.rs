@@ -72,7 +72,7 @@ impl ReadContext<'_> {
         }
         Some(match answer {
             Ok(reply) => reply,
-            Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial_for(fault).into(),
+            Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. })) => self.sender.principal.denial_for(fault).into(),
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
             Err(stop) => Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into(),
         })
@@ -120,7 +120,7 @@ pub(super) fn run(
     }
     if first.has(STALE)
         && let Some(reply) = reader.evaluate(first, None)
-        && !matches!(reply, Reply::Error(Fault { kind: FaultKind::Forbidden | FaultKind::Unauthenticated, .. }))
+        && !matches!(reply, Reply::Error(Fault { kind: FaultKind::Forbidden { .. } | FaultKind::Unauthenticated, .. }))
     {
         let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, [(first, reply)].into_iter());

@@ -50,7 +50,7 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
         match WriteBatch::build(&node.shared, node.level(), requests, &sender.permissions) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
-            Err(Stop::Error(fault) | Stop::Abort(fault)) if fault.kind != FaultKind::Forbidden => {
+            Err(Stop::Error(fault) | Stop::Abort(fault)) if !matches!(fault.kind, FaultKind::Forbidden { .. }) => {
                 node.outlet.metrics.requests_refused.increment();
                 return Ok(pipeline.answer(&requests[..1], fault));
             }

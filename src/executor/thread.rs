@@ -186,7 +186,7 @@ impl Executor {
                     output.resolve_version(version);
                     (job.slot, output, (version > 0).then_some(version))
                 }
-                JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden, .. }) => {
+                JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. }) => {
                     (job.slot, job.origin.principal.denial_for(fault).into(), None)
                 }
                 JobOutcome::Error(fault) => (job.slot, fault.into(), None),

@@ -144,7 +144,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             Err(stop) => {
                 self.undo();
                 // These errors depend on this node's state, which may be stale, so they need confirmation. An exceeded limit does not.
-                if matches!(stop, Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden | FaultKind::Failed)) {
+                if matches!(stop, Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden { .. } | FaultKind::Failed)) {
                     self.anchor();
                 }
             }

@@ -14,7 +14,10 @@ pub(crate) enum FaultKind {
     /// The text starts with its own error code. Used for script errors and for errors that Redis clients recognize by code.
     Coded,
     Unauthenticated,
-    Forbidden,
+    /// The user lacks a permission. Redis words the error differently for a channel.
+    Forbidden {
+        is_channel: bool,
+    },
     WrongSecret,
     /// The text is the leader's client address, or empty.
     NotLeader,
@@ -43,10 +46,11 @@ impl Fault {
         "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)",
     );
     pub(crate) const FORBIDDEN: Fault = Fault::constant(
-        FaultKind::Forbidden,
+        FaultKind::Forbidden { is_channel: false },
         "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
     );
-    pub(crate) const FORBIDDEN_CHANNEL: Fault = Fault::constant(FaultKind::Forbidden, "this user lacks the permission for a channel");
+    pub(crate) const FORBIDDEN_CHANNEL: Fault =
+        Fault::constant(FaultKind::Forbidden { is_channel: true }, "this user lacks the permission for a channel");
     pub(crate) const WRONG_SECRET: Fault = Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
     pub(crate) const LEASE_GONE: Fault =
         Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");

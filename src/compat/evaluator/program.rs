@@ -71,7 +71,7 @@ impl Halt {
             Stop::KeyBusy(key) => Halt::Held(Box::from(&*key)),
             Stop::Error(fault) | Stop::Abort(fault) => match fault.kind {
                 FaultKind::Failed => Halt::Unread(fault.text.into_owned()),
-                FaultKind::Forbidden => Halt::Denied,
+                FaultKind::Forbidden { .. } => Halt::Denied,
                 _ => Halt::Refused(error_line(&fault).into_owned()),
             },
             Stop::NeedsExecutor | Stop::Proposed => unreachable!("the overlay view never ends a command with {stop:?}"),

@@ -24,7 +24,7 @@ fn encode(out: &mut ReplyWriter<'_>, id: Option<u64>, reply: &Reply<'_>) -> Stat
         Reply::Error(fault) => match fault.kind {
             FaultKind::Invalid => Status::BadRequest,
             FaultKind::Failed | FaultKind::Coded => Status::Error,
-            FaultKind::Unauthenticated | FaultKind::Forbidden | FaultKind::WrongSecret => Status::Denied,
+            FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => Status::Denied,
             FaultKind::NotLeader => Status::NotLeader,
             FaultKind::Busy(_) => Status::Busy,
             FaultKind::Unknown => Status::Unknown,

@@ -56,7 +56,7 @@ fn status(reply: &Reply<'_>) -> Status {
             FaultKind::Unknown => Status::Unknown,
             FaultKind::Busy(_) => Status::Busy,
             FaultKind::Failed => Status::Error,
-            FaultKind::Unauthenticated | FaultKind::Forbidden | FaultKind::WrongSecret => Status::Denied,
+            FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => Status::Denied,
             _ => Status::BadRequest,
         },
         _ => Status::Ok,

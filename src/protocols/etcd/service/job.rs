@@ -75,7 +75,7 @@ impl Job {
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
             FaultKind::Unknown => Status::TIMED_OUT.into(),
             FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
-            FaultKind::Unauthenticated | FaultKind::Forbidden | FaultKind::WrongSecret => denial(&self.principal).into(),
+            FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => denial(&self.principal).into(),
             FaultKind::Invalid => Status::new(Code::InvalidArgument, fault.text).into(),
             FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => Status::new(Code::Internal, fault.text).into(),
         }
