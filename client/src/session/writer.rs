@@ -268,7 +268,7 @@ fn interpret(step: Step, received: &Received) -> (Reply, Option<Failure>) {
         }
         (Status::Ok, Step::Query(_)) => number(0).zip(number(1)).map(|(version, request_id)| Reply::Found { version, request_id }),
         (Status::Ok, Step::Write(_) | Step::Fence(_)) => number(0).map(Reply::Applied),
-        // The texts of a cluster below feature level 2, and of release 0.1.0. Their statuses are those of other refusals.
+        // The texts of a cluster below feature level 2, and of release 0.1.0. Other refusals have the same statuses.
         (Status::Error, _) if text().contains("apexkv-client upgrade") => Some(Reply::Unsupported),
         (Status::BadRequest, _) if text().contains("sessions are not supported") => Some(Reply::Unsupported),
         (Status::Error | Status::NotFound | Status::Conflict | Status::BadRequest | Status::Denied, _) => Some(Reply::Refused),

@@ -31,7 +31,7 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<DoctorFinding> {
     let stream = match dial(config, id, address) {
         Ok(stream) => stream,
         Err(reason) => {
-            // `Stream::dial` has only a text for its error, and a second lookup could outlast the timeout of the checks.
+            // `Stream::dial` has only a text for its error, and a second lookup could outlast the checks' timeout.
             let remedy = if reason.contains("does not resolve") {
                 "add the name to DNS or /etc/hosts, or correct --peers"
             } else {
