@@ -37,8 +37,10 @@ const NAMES_BYTES: usize = 1 << 20;
 const IDLE: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Executor {
-    /// The Raft thread answers through this sender. Commands arrive in the second lane.
-    pub(crate) inbox: (Sender<Message>, Receiver<Message>),
+    /// The Raft thread answers through this sender, into the first lane of `inbox`.
+    pub(crate) answers: Sender<Message>,
+    /// Commands arrive in the second lane.
+    pub(crate) inbox: Receiver<Message>,
     pub(crate) raft: RaftInbox,
     pub(crate) values: Values,
     pub(crate) contested: Arc<Contested>,
@@ -49,7 +51,6 @@ pub(crate) struct Executor {
 impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
-        let (_, inbox) = &self.inbox;
         let mut scheduler = Scheduler::<ExecutorJob>::new();
         let started = Instant::now();
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
@@ -68,7 +69,7 @@ impl Executor {
             } else {
                 CHECK_EVERY
             };
-            let messages = match inbox.recv_batch(wait, gather) {
+            let messages = match self.inbox.recv_batch(wait, gather) {
                 Ok(messages) => Some(messages),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -111,7 +112,7 @@ impl Executor {
                 }
             }
             let (submitted, answered) = scheduler.progress();
-            gather = gatherer.after(Turn { taken, queued: inbox.second_len(), submitted, answered }, Instant::now());
+            gather = gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
             self.answer(finished);
         }
     }
@@ -133,8 +134,7 @@ impl Executor {
         let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } = entries;
-        let (answers, _) = &self.inbox;
-        let client = || ReplyTo::Evaluator(answers.clone());
+        let client = || ReplyTo::Evaluator(self.answers.clone());
         if !requests.is_empty() {
             bind_term(&mut records, term);
             self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights: permissions });

@@ -190,14 +190,8 @@ impl Frontend {
         let attached =
             Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone(), is_embedded };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        let executor = Executor {
-            inbox: (answers, inbox),
-            raft,
-            values,
-            contested,
-            shared: Arc::clone(&node.shared),
-            outlet: Arc::clone(&node.outlet),
-        };
+        let executor =
+            Executor { answers, inbox, raft, values, contested, shared: Arc::clone(&node.shared), outlet: Arc::clone(&node.outlet) };
         self.threads.push(spawn("executor", move || executor.run())?);
         Ok(())
     }
