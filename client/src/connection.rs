@@ -86,10 +86,12 @@ fn is_timeout(error: &io::Error) -> bool {
 /// Adds a hint to a failed TLS handshake: the endpoint may be the wrong kind of port.
 fn explain_handshake(endpoint: &str, error: io::Error) -> io::Error {
     let hint = endpoint::client_port_hint(endpoint, -1000);
-    let text = match error.kind() {
-        _ if is_timeout(&error) => "the TLS handshake timed out; the node is hung, or this server does not use TLS".to_owned(),
-        io::ErrorKind::ConnectionReset => format!("{error} in the TLS handshake; if this is a node's peer port, {hint}"),
-        _ => return error,
+    let text = if is_timeout(&error) {
+        "the TLS handshake timed out; the node is hung, or this server does not use TLS".to_owned()
+    } else if error.kind() == io::ErrorKind::ConnectionReset {
+        format!("{error} in the TLS handshake; if this is a node's peer port, {hint}")
+    } else {
+        return error;
     };
     io::Error::new(error.kind(), text)
 }

@@ -57,7 +57,7 @@ impl MemberRequest {
     /// Encodes the value field of the MEMBER request.
     fn encode(&self) -> Vec<u8> {
         let (action, flags, number, id) = match self {
-            MemberRequest::Add { id, learner } => (1, 2 * u8::from(*learner), 0, &**id),
+            MemberRequest::Add { id, learner } => (1, if *learner { 2 } else { 0 }, 0, &**id),
             MemberRequest::Remove { number, consent } => (2, u8::from(*consent), *number, ""),
             MemberRequest::Promote(number) => (3, 0, *number, ""),
             MemberRequest::Replace { number, id } => (4, 0, *number, &**id),

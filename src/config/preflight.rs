@@ -21,11 +21,14 @@ use std::sync::Arc;
 
 /// Returns warnings about settings and files that are valid but probably unintended.
 pub(crate) fn warnings(settings: &Settings) -> Vec<String> {
-    let root = settings.flags().root_secret().and_then(|file| {
-        let added = input::secret_warning(&read_secret(&file).ok()?)?;
-        Some(format!("{}: {added}; root can log in with and without that", file.display()))
-    });
-    settings.warnings().into_iter().chain(root).collect()
+    let mut warnings = settings.warnings();
+    if let Some(file) = settings.flags().root_secret()
+        && let Ok(secret) = read_secret(&file)
+        && let Some(added) = input::secret_warning(&secret)
+    {
+        warnings.push(format!("{}: {added}; root can log in with and without that", file.display()));
+    }
+    warnings
 }
 
 /// Fails if startup would. Returns warnings about anything that startup would wait for, or that cannot be tested.

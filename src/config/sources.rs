@@ -349,7 +349,8 @@ pub fn name_variable(error: clap::Error, arguments: &[OsString]) -> clap::Error 
 /// Returns a warning for each ignored environment variable that looks like a misspelt setting, with the likely intended name.
 pub fn misspelt_variables() -> Vec<String> {
     let command = server_command();
-    input::misspelt_variables(&command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect::<Vec<_>>())
+    let known: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect();
+    input::misspelt_variables(&known)
 }
 
 /// Returns all flags that a config file can set.

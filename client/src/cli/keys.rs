@@ -179,11 +179,8 @@ fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, CliError> {
         return Ok(Cow::Borrowed(bytes(argument)));
     }
     let mut value = Vec::new();
-    io::stdin()
-        .lock()
-        .take(LARGEST_VALUE as u64 + 1)
-        .read_to_end(&mut value)
-        .map_err(|error| CliError::LocalIo("read standard input", error))?;
+    let mut input = io::stdin().lock().take(LARGEST_VALUE as u64 + 1);
+    input.read_to_end(&mut value).map_err(|error| CliError::LocalIo("read standard input", error))?;
     if value.len() > LARGEST_VALUE {
         let reason = format!("standard input has more than {LARGEST_VALUE} bytes, the limit of a value; split it over several keys");
         return Err(CliError::Client(Error::Usage(reason)));

@@ -171,7 +171,8 @@ fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHis
 /// file, because values may be secret. Lines that start with a space are not saved.
 fn history_file() -> Option<PathBuf> {
     let dir = |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-    let state = dir("XDG_STATE_HOME").or_else(|| dir("HOME").map(|home| home.join(".local/state")))?.join("apexkv");
+    let state_home = dir("XDG_STATE_HOME").or_else(|| dir("HOME").map(|home| home.join(".local/state")))?;
+    let state = state_home.join("apexkv");
     std::fs::create_dir_all(&state).ok()?;
     Some(state.join("shell_history"))
 }

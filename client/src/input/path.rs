@@ -34,12 +34,11 @@ fn resolve(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&P
         return Ok(literal.to_owned());
     }
     let Ok(below) = clean.strip_prefix("~") else { return Ok(clean.to_owned()) };
-    match home.filter(|home| home.is_absolute()).map(|home| home.join(below)) {
-        Some(expanded) if exists(&expanded) => Ok(expanded),
-        _ if exists(Path::new("~")) => Ok(clean.to_owned()),
-        Some(expanded) => Ok(expanded),
-        None => Err("~ is the home directory, but HOME does not name one; write the whole path".to_owned()),
+    let expanded = home.filter(|home| home.is_absolute()).map(|home| home.join(below));
+    if !expanded.as_deref().is_some_and(exists) && exists(Path::new("~")) {
+        return Ok(clean.to_owned());
     }
+    expanded.ok_or_else(|| "~ is the home directory, but HOME does not name one; write the whole path".to_owned())
 }
 
 fn warning(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&Path) -> bool) -> Option<String> {

@@ -79,9 +79,13 @@ impl Tenure {
 
     /// Returns the keys to read after a renewal. Deleting a key leaves its lease alive, so the renewal alone proves nothing about a lock.
     pub(super) fn checks(&self) -> Vec<Check> {
-        let check =
-            |(key, claim): (&Vec<u8>, &Claim)| Some(Check { key: key.clone(), version: claim.version?, generation: claim.generation });
-        self.claims.iter().filter_map(check).collect()
+        let mut checks = Vec::new();
+        for (key, claim) in &self.claims {
+            if let Some(version) = claim.version {
+                checks.push(Check { key: key.clone(), version, generation: claim.generation });
+            }
+        }
+        checks
     }
 
     /// Takes a successful renewal that was sent at `sent`, and the versions that were then read for its checks.

@@ -92,12 +92,16 @@ fn explain_text(text: &str, wanted: PemKind, error: &pem::Error) -> String {
     if is_key && (has("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")) {
         return "the key is encrypted with a passphrase; decrypt it: openssl pkey -in FILE -out NEW".to_owned();
     }
+    if text.trim().is_empty() {
+        return "is empty".to_owned();
+    }
+    if text.lines().any(|line| line.contains("-----BEGIN ") && line.contains("-----END ")) {
+        return "has lost its line breaks; the BEGIN and END markers each need a line of their own".to_owned();
+    }
+    if !is_key && !has("CERTIFICATE") && has("PRIVATE KEY") {
+        return "holds a private key, not a certificate; are the two files swapped?".to_owned();
+    }
     let cause = match error {
-        _ if text.trim().is_empty() => "is empty",
-        _ if text.lines().any(|line| line.contains("-----BEGIN ") && line.contains("-----END ")) => {
-            "has lost its line breaks; the BEGIN and END markers each need a line of their own"
-        }
-        _ if !is_key && !has("CERTIFICATE") && has("PRIVATE KEY") => "holds a private key, not a certificate; are the two files swapped?",
         pem::Error::MissingSectionEnd { .. } => "is truncated before its END line; copy the whole file",
         pem::Error::NoItemsFound if has("CERTIFICATE REQUEST") => "holds a certificate request (CSR); use what the CA has issued for it",
         pem::Error::NoItemsFound if is_key && has("CERTIFICATE") => "holds a certificate, not a private key; are the two files swapped?",

@@ -155,10 +155,14 @@ impl User {
     /// Decodes a record. Returns `None` if the user was removed, or if this release does not understand the whole record.
     pub fn decode(record: &[u8]) -> Option<User> {
         let Value::Object(mut fields) = serde_json::from_slice(record).ok()? else { return None };
-        let list = |value: Option<Value>| if let Some(Value::Array(list)) = value { Some(list) } else { None };
-        let secrets = list(fields.remove("secrets"))?.iter().map(|hash| Hash::parse(hash.as_str()?)).collect::<Option<Vec<_>>>()?;
-        let grants = list(fields.remove("grants"))?.into_iter().map(grant).collect::<Option<Vec<_>>>()?;
-        let user = User { secrets, grants, admin: fields.remove("admin")?.as_bool()?, disabled: fields.remove("disabled")?.as_bool()? };
+        let Value::Array(secrets) = fields.remove("secrets")? else { return None };
+        let Value::Array(grants) = fields.remove("grants")? else { return None };
+        let user = User {
+            secrets: secrets.iter().map(|hash| Hash::parse(hash.as_str()?)).collect::<Option<Vec<_>>>()?,
+            grants: grants.into_iter().map(grant).collect::<Option<Vec<_>>>()?,
+            admin: fields.remove("admin")?.as_bool()?,
+            disabled: fields.remove("disabled")?.as_bool()?,
+        };
         let fits = user.secrets.len() <= SECRETS_MAX && user.grants.len() <= GRANTS_MAX;
         (fits && fields.is_empty()).then_some(user)
     }

@@ -64,25 +64,32 @@ pub(super) fn ports(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<Doctor
 
 /// Checks the node's TLS files and its root secret.
 pub(super) fn certificates(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<DoctorFinding> {
-    let open = protection::open_port(config, etcd).map(|open| match protection::check_ports(config, etcd) {
-        Ok(()) => DoctorFinding::warning(format!(
-            "protection: other machines can reach {open} without TLS or without authentication (--insecure)"
-        )),
-        Err(error) => DoctorFinding::bad(format!("protection: {error}")),
-    });
-    let root = preflight::root_secret(config).err().map(|error| DoctorFinding::bad(format!("users: {error}")));
-    let Some(directory) = &config.flags.tls_dir else { return open.into_iter().chain(root).collect() };
-    let opened = Tls::open(directory, &config.id, config.tls_mode, &Arc::default()).map_err(|error| error.to_string());
-    let warnings = opened.as_ref().map_or(Vec::new(), |tls| tls.warnings());
-    let files = match opened.and_then(|tls| tls.valid_until()) {
-        Ok(_) => DoctorFinding::good(format!("TLS: the files in {} are valid", directory.display())),
-        Err(reason) if config.members.len() > 1 => {
-            DoctorFinding::bad(format!("TLS: {reason}; the other nodes are tested once this is fixed"))
-        }
-        Err(reason) => DoctorFinding::bad(format!("TLS: {reason}")),
-    };
-    let warnings = warnings.into_iter().map(|text| DoctorFinding::warning(format!("TLS: {text}")));
-    open.into_iter().chain([files]).chain(warnings).chain(root).collect()
+    let mut findings = Vec::new();
+    if let Some(open) = protection::open_port(config, etcd) {
+        findings.push(match protection::check_ports(config, etcd) {
+            Ok(()) => DoctorFinding::warning(format!(
+                "protection: other machines can reach {open} without TLS or without authentication (--insecure)"
+            )),
+            Err(error) => DoctorFinding::bad(format!("protection: {error}")),
+        });
+    }
+    if let Some(directory) = &config.flags.tls_dir {
+        let opened = Tls::open(directory, &config.id, config.tls_mode, &Arc::default()).map_err(|error| error.to_string());
+        let warnings = opened.as_ref().map_or(Vec::new(), |tls| tls.warnings());
+        let files = match opened.and_then(|tls| tls.valid_until()) {
+            Ok(_) => DoctorFinding::good(format!("TLS: the files in {} are valid", directory.display())),
+            Err(reason) if config.members.len() > 1 => {
+                DoctorFinding::bad(format!("TLS: {reason}; the other nodes are tested once this is fixed"))
+            }
+            Err(reason) => DoctorFinding::bad(format!("TLS: {reason}")),
+        };
+        findings.push(files);
+        findings.extend(warnings.into_iter().map(|text| DoctorFinding::warning(format!("TLS: {text}"))));
+    }
+    if let Err(error) = preflight::root_secret(config) {
+        findings.push(DoctorFinding::bad(format!("users: {error}")));
+    }
+    findings
 }
 
 /// Checks the running node's forwarding link to the leader. This queries the node's STATUS, because no other process may open such a link.

@@ -31,7 +31,8 @@ impl BenchStats {
     /// Records a response. Latency is recorded only for successes.
     pub(crate) fn record(&mut self, operation: RequestKind, status: Status, latency: Duration) {
         if status != Status::Ok {
-            return self.fail(status.name(), 1);
+            self.fail(status.name(), 1);
+            return;
         }
         let latencies = match operation {
             RequestKind::Set => &mut self.set,

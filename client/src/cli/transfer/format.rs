@@ -164,11 +164,14 @@ fn explain(text: &str, error: &serde_json::Error) -> String {
     // The error's own line number is always 1.
     let reason = error.to_string();
     let reason = reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason);
-    let hint = match text {
-        "{" | "[" => "; each key must be on one line, as jq -c writes it",
-        _ if text.contains("}\r") => "; the lines end with CR alone: save the file with LF or CRLF",
-        _ if error.is_eof() => "; the input may be truncated",
-        _ => "",
+    let hint = if matches!(text, "{" | "[") {
+        "; each key must be on one line, as jq -c writes it"
+    } else if text.contains("}\r") {
+        "; the lines end with CR alone: save the file with LF or CRLF"
+    } else if error.is_eof() {
+        "; the input may be truncated"
+    } else {
+        ""
     };
     format!("invalid JSON at column {}: {reason}{hint}", error.column())
 }
@@ -179,11 +182,18 @@ fn elements(kind: Kind, value: Value, name: &str, is_base64: bool) -> Result<Vec
         return array(value, name)?.into_iter().map(|item| bytes(item).map(Element::Plain)).collect();
     }
     let fields = Fields::new(value, "the value of a hash, a zset or a stream", is_base64)?;
-    let pair = |(name, value): (String, Value)| match kind {
-        Kind::Hash => Ok(Element::Pair(bytes(name.into())?, bytes(value)?)),
-        _ => Ok(Element::Pair(score(&value)?, bytes(name.into())?)),
-    };
-    if kind == Kind::Stream { stream(fields) } else { fields.object.into_iter().map(pair).collect() }
+    if kind == Kind::Stream {
+        return stream(fields);
+    }
+    let mut pairs = Vec::new();
+    for (name, value) in fields.object {
+        let pair = match kind {
+            Kind::Hash => Element::Pair(bytes(Value::String(name))?, bytes(value)?),
+            _ => Element::Pair(score(&value)?, bytes(Value::String(name))?),
+        };
+        pairs.push(pair);
+    }
+    Ok(pairs)
 }
 
 fn stream(mut stream: Fields) -> Result<Vec<Element>, String> {
