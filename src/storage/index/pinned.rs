@@ -64,7 +64,8 @@ impl PinnedIndex {
     /// Promises to read no key of an earlier database, and none of this one below `name`. Their changes then cost no memory.
     pub(crate) fn release_below(&self, database: u8, name: &[u8]) {
         if let Some(undo) = self.store.write().undos.iter_mut().find(|undo| undo.id == self.id) {
-            undo.position = (database, name.into());
+            undo.first_database = database;
+            undo.first_name = name.into();
         }
     }
 

@@ -13,7 +13,8 @@ pub(super) struct Undo<L> {
     pub(super) index: u64,
     /// The reader wants only names with this prefix, from this database and name on.
     pub(super) prefix: Box<[u8]>,
-    pub(super) position: (u8, Box<[u8]>),
+    pub(super) first_database: u8,
+    pub(super) first_name: Box<[u8]>,
     pub(super) saved: BTreeMap<Box<[u8]>, L>,
     /// `None` once a key did not fit.
     pub(super) bytes_left: Option<u64>,
@@ -22,13 +23,21 @@ pub(super) struct Undo<L> {
 impl<L> Undo<L> {
     /// Creates an empty map that may take up to `bytes_max`.
     pub(super) fn new(id: u64, index: u64, prefix: &[u8], bytes_max: u64) -> Undo<L> {
-        Undo { id, index, prefix: prefix.into(), position: (0, Box::default()), saved: BTreeMap::new(), bytes_left: Some(bytes_max) }
+        Undo {
+            id,
+            index,
+            prefix: prefix.into(),
+            first_database: 0,
+            first_name: Box::default(),
+            saved: BTreeMap::new(),
+            bytes_left: Some(bytes_max),
+        }
     }
 
     /// Whether [`Undo::save`] must be called before a key with this version changes.
     pub(super) fn needs(&self, key: &[u8], version: u64) -> bool {
         let is_wanted = || match split_database(key) {
-            Some((database, name)) => name.starts_with(&self.prefix) && (database, name) >= (self.position.0, &*self.position.1),
+            Some((database, name)) => name.starts_with(&self.prefix) && (database, name) >= (self.first_database, &*self.first_name),
             None => key.starts_with(ELEMENTS) || key.starts_with(LEASES),
         };
         version <= self.index && self.bytes_left.is_some() && is_wanted()

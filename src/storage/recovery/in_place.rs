@@ -16,7 +16,8 @@ pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) ->
     // Ignore errors: an empty node has no manifest, and recovery reports a corrupt one.
     let manifest = slots::read_contents(disk, manifest::NAME).and_then(|found| Manifest::decode(&found.payload)).unwrap_or_default();
     let open = manifest.segments.iter().filter(|listed| listed.state == FileState::Open).map(|listed| file_name(listed.id));
-    slot_files.iter().map(|name| (*name).to_owned()).chain(open).filter(|name| disk.needs_copy(name)).collect()
+    let overwritten = slot_files.iter().map(|name| (*name).to_owned()).chain(open);
+    overwritten.filter(|name| disk.needs_copy(name)).collect()
 }
 
 /// Replaces these files by copies. A power cut leaves either the file or its identical copy. A file that cannot be copied is left as it is.

@@ -92,7 +92,7 @@ impl Walk<'_> {
     /// Whether a header with a valid CRC was written for this segment and offset, and is consistent in itself.
     fn belongs(&self, at: u64, header: &BatchHeader) -> bool {
         let BatchHeader { sequence, body, first_index, last_index, commit, .. } = *header;
-        let numbers = [sequence, first_index].iter().all(|number| (1..=NUMBER_MAX).contains(number)) && last_index <= NUMBER_MAX;
+        let numbers = (1..=NUMBER_MAX).contains(&sequence) && (1..=NUMBER_MAX).contains(&first_index) && last_index <= NUMBER_MAX;
         let entries = last_index.checked_add(1).and_then(|next| next.checked_sub(first_index));
         let fits = entries.is_some_and(|count| (count == 0) == (body == 0) && count <= u64::from(body) / record::HEADER_BYTES as u64);
         let inside = at + HEADER_BYTES + u64::from(body) <= self.segment.length();
@@ -221,13 +221,14 @@ impl Walk<'_> {
                     self.last = id;
                     at += length;
                 }
-                _ if !header_intact => return Ok(at),
-                Ok((id, _)) => {
-                    visitor.corruption(self.corrupt(at, format!("record {id} does not follow {}", self.last)))?;
-                    return Ok(at);
-                }
-                Err(bad) => {
-                    visitor.corruption(self.corrupt(at, format!("no valid record begins here: {bad:?}")))?;
+                found => {
+                    if header_intact {
+                        let reason = match found {
+                            Ok((id, _)) => format!("record {id} does not follow {}", self.last),
+                            Err(bad) => format!("no valid record begins here: {bad:?}"),
+                        };
+                        visitor.corruption(self.corrupt(at, reason))?;
+                    }
                     return Ok(at);
                 }
             }
