@@ -153,14 +153,15 @@ impl HttpConnection {
     pub(super) fn wait_until(&self, timeout: Duration, mut done: impl FnMut() -> bool) -> bool {
         let began = Instant::now();
         let others = self.waiting.fetch_add(1, Relaxed);
-        while others < WAITING_MAX && began.elapsed() < timeout && !done() {
+        let may_wait = others < WAITING_MAX;
+        while may_wait && began.elapsed() < timeout && !done() {
             match poll(&mut [PollFd::new(&self.stream, PollFlags::RDHUP)], Some(&POLL_INTERVAL)) {
                 Ok(0) | Err(Errno::INTR) => {}
                 Ok(_) | Err(_) => break,
             }
         }
         self.waiting.fetch_sub(1, Relaxed);
-        others < WAITING_MAX
+        may_wait
     }
 
     fn serve(&self, handler: &dyn Fn(&HttpRequest, &HttpConnection) -> HttpResponse) {

@@ -30,10 +30,8 @@ impl<'a> Members<'a> {
         let membership = &position.members.as_ref()?.membership;
         let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
         let contacts = if leads {
-            let observed = position.outlook.contacts.iter();
-            observed
-                .map(|(number, contact)| (*number, MemberHealth { live: contact.live && is_connected(peers, *number), ..*contact }))
-                .collect()
+            let observed = |number, contact: &MemberHealth| MemberHealth { live: contact.live && is_connected(peers, number), ..*contact };
+            position.outlook.contacts.iter().map(|(number, contact)| (*number, observed(*number, contact))).collect()
         } else {
             let numbers = membership.members.iter().map(|member| member.number);
             numbers.map(|number| (number, reported_health(peers, uptime, position, number))).collect()

@@ -27,17 +27,16 @@ fn decode(text: &str) -> String {
     let mut decoded = Vec::new();
     while let Some((byte, after)) = rest.split_first() {
         let digit = |at: usize| after.get(at).and_then(|digit| char::from(*digit).to_digit(16));
-        let (byte, skipped) = match byte {
-            b'%' if let Some(high) = digit(0)
-                && let Some(low) = digit(1) =>
-            {
-                ((high * 16 + low) as u8, 2)
-            }
-            b'+' => (b' ', 0),
-            _ => (*byte, 0),
-        };
-        decoded.push(byte);
-        rest = &after[skipped..];
+        if *byte == b'%'
+            && let Some(high) = digit(0)
+            && let Some(low) = digit(1)
+        {
+            decoded.push((high * 16 + low) as u8);
+            rest = &after[2..];
+        } else {
+            decoded.push(if *byte == b'+' { b' ' } else { *byte });
+            rest = after;
+        }
     }
     String::from_utf8_lossy(&decoded).into_owned()
 }

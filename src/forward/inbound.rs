@@ -222,7 +222,7 @@ impl FrameHandler for InboundReader<'_> {
             FrameKind::Interest => {
                 let kind = if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel };
                 let count = fields.u32()?;
-                node.shared.channels.set_remote((link.id, Arc::clone(link) as Arc<dyn RemoteNode>), kind, fields.rest(), count as usize);
+                node.shared.channels.set_remote(link.id, Arc::clone(link) as Arc<dyn RemoteNode>, kind, fields.rest(), count as usize);
             }
             FrameKind::EtcdUrl => node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Sync => {

@@ -167,8 +167,8 @@ impl Stream {
     fn install_session(&self, mut tls: TlsSession) -> io::Result<()> {
         let mut plaintext = Vec::new();
         // The first application bytes may have arrived with the end of the handshake.
-        let ended = !tls.open(&[], |bytes| plaintext.extend_from_slice(bytes))?;
-        let input = ReadBuffer { received: vec![0; RECEIVE_BYTES], plaintext, used: 0, ended };
+        let is_open = tls.open(&[], |bytes| plaintext.extend_from_slice(bytes))?;
+        let input = ReadBuffer { received: vec![0; RECEIVE_BYTES], plaintext, used: 0, ended: !is_open };
         let session = TlsState { tls: Mutex::new(tls), input: Mutex::new(input) };
         self.session.set(session).map_err(|_| invalid("a connection has one session"))
     }

@@ -59,11 +59,8 @@ pub fn install(level: log::LevelFilter, format: Format) -> Result<()> {
     JSON.store(format == Format::Json, Ordering::Relaxed);
     let (sender, receiver) = crossbeam_channel::bounded(QUEUE_LINES);
     spawn("log", move || write_lines(&receiver))?;
-    let style = if io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()) {
-        env_logger::WriteStyle::Always
-    } else {
-        env_logger::WriteStyle::Never
-    };
+    let has_colour = io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let style = if has_colour { env_logger::WriteStyle::Always } else { env_logger::WriteStyle::Never };
     let _ = QUEUE.set(sender.clone());
     // The `log` macros filter by the global maximum level, which can change at run time.
     builder(log::LevelFilter::Trace, style, QueueWriter(sender)).init();

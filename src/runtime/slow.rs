@@ -25,7 +25,8 @@ static SLOW: SlowLog = SlowLog::new();
 /// Sets the threshold for slow requests; zero disables the slow log. Returns whether the threshold changed.
 pub fn set_limit(limit: Duration) -> bool {
     let nanoseconds = if limit.is_zero() { OFF } else { limit.as_nanos() as u64 };
-    SLOW.limit.swap(nanoseconds, Relaxed) != nanoseconds
+    let before = SLOW.limit.swap(nanoseconds, Relaxed);
+    before != nanoseconds
 }
 
 /// Records a completed request if it was slow.

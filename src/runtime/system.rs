@@ -155,9 +155,20 @@ fn threads_of(root: &Path, user: u32) -> u64 {
 
 /// Returns the machine's memory or the cgroup limit, whichever is lower.
 fn memory_bytes(root: &Path) -> u64 {
-    let machine = || text(&root.join("proc/meminfo"))?.split_whitespace().nth(1)?.parse::<u64>().ok();
-    let limits = groups(root, "memory").into_iter().flat_map(|group| [group.join("memory.max"), group.join("memory.limit_in_bytes")]);
-    limits.filter_map(|path| number(&path)).chain(machine().map(|kilobytes| kilobytes << 10)).min().unwrap_or(u64::MAX)
+    let mut lowest = memory_of_machine(root).unwrap_or(u64::MAX);
+    for group in groups(root, "memory") {
+        for file in ["memory.max", "memory.limit_in_bytes"] {
+            if let Some(limit) = number(&group.join(file)) {
+                lowest = lowest.min(limit);
+            }
+        }
+    }
+    lowest
+}
+
+fn memory_of_machine(root: &Path) -> Option<u64> {
+    let kilobytes: u64 = text(&root.join("proc/meminfo"))?.split_whitespace().nth(1)?.parse().ok()?;
+    Some(kilobytes << 10)
 }
 
 /// Returns the directories of the cgroups (v1 or v2) that limit this process, including all ancestors, whose limits apply too. In a

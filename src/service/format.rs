@@ -181,7 +181,8 @@ impl Encoded {
             self.bytes.truncate(start);
             return self.encode(format, &unreadable(&error).into(), None);
         }
-        let summary = ReplySummary { status, index: if let Reply::Version(index) = reply { *index } else { 0 } };
+        let index = if let Reply::Version(index) = reply { *index } else { 0 };
+        let summary = ReplySummary { status, index };
         if format.enveloped {
             ReplyEnvelope { summary, length }.write(&mut self.bytes[start..]);
         }
@@ -264,7 +265,8 @@ impl Streamed {
                 }
                 None if self.position == self.bytes.len() => break,
                 next => {
-                    let end = next.map_or(self.bytes.len(), |(at, _)| *at).min(self.position + limit - out.len());
+                    let text_end = next.map_or(self.bytes.len(), |(at, _)| *at);
+                    let end = text_end.min(self.position + limit - out.len());
                     out.extend_from_slice(&self.bytes[self.position..end]);
                     self.position = end;
                 }

@@ -175,7 +175,8 @@ impl ReplySlots {
             ReplySlot::Polled(pending, promise) => {
                 pending.record_reads(now, 1, outcome.failure(), metrics);
                 self.fill(id, Encoded::default());
-                promise.fulfil(if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) });
+                let confirmed = if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) };
+                promise.fulfil(confirmed);
                 pending.cost
             }
             slot => panic!("slot {id} is answered with {outcome:?} and expects no outcome: {slot:?}"),
@@ -411,7 +412,8 @@ fn write_result(outcome: &Outcome) -> Option<WriteResult> {
 pub(crate) fn fault(outcome: &Outcome, writes: bool, cluster: &dyn NodeView) -> Fault {
     match outcome {
         Outcome::NotLeader { leader } => {
-            Fault::new(FaultKind::NotLeader, leader.and_then(|leader| cluster.client_address(leader)).unwrap_or_default())
+            let address = leader.and_then(|leader| cluster.client_address(leader));
+            Fault::new(FaultKind::NotLeader, address.unwrap_or_default())
         }
         Outcome::Unknown(text) if writes => Fault::new(FaultKind::Unknown, *text),
         Outcome::Unknown(text) => Fault::overload(*text),

@@ -69,7 +69,9 @@ impl<'a> Shrinker<'a, '_> {
             chunk = chunk.min(counted.len().div_ceil(2)).max(1);
             let mut dropped = false;
             for group in counted.chunks(chunk) {
-                dropped |= self.drop_group(group);
+                if self.drop_group(group) {
+                    dropped = true;
+                }
             }
             if (chunk == 1 && !dropped) || self.searches == 0 {
                 return;

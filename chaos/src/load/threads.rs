@@ -115,13 +115,13 @@ impl Load {
             load.writers.push(spawn(session, "writer", format!("writer-{number}"), move |session| writer::write(session, number))?);
         }
         for number in 0..settings.mixed {
-            load.mixed_clients
-                .push(spawn(session, "client", format!("mixed-{number}"), move |session| mixed::run_client(session, number))?);
+            let client = spawn(session, "client", format!("mixed-{number}"), move |session| mixed::run_client(session, number))?;
+            load.mixed_clients.push(client);
         }
         if settings.mixed > 0 {
             for number in 0..bank::CLIENTS {
-                load.bank_clients
-                    .push(spawn(session, "client", format!("bank-{number}"), move |session| bank::run_client(session, number))?);
+                let client = spawn(session, "client", format!("bank-{number}"), move |session| bank::run_client(session, number))?;
+                load.bank_clients.push(client);
             }
         }
         if settings.redis {

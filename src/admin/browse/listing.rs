@@ -73,7 +73,8 @@ impl Listing<'_> {
 fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewResult {
     let prefix = reader.prefix();
     let listing = Listing { all: reader.keys.with_prefix(&prefix).with_subset(subset), prefix_len: prefix.len(), unfolded_max };
-    let from = resolve(&reader.keys, reader.query.values("from").next().unwrap_or_default()).unwrap_or_else(|close| close);
+    let reference = reader.query.values("from").next().unwrap_or_default();
+    let from = resolve(&reader.keys, reference).unwrap_or_else(|close| close);
     let mut rest = listing.all.starting_at(&from);
     let mut rows = Vec::new();
     let mut bytes = 0;

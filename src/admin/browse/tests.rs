@@ -37,7 +37,7 @@ impl Node {
         let status = StatusView { is_browsable, values: values.clone().into(), ..StatusView::new("n:1", "/".as_ref(), Arc::default()) };
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound");
-        crate::admin::start(&[listener], &["n:1"], (None, &users), &Arc::new(status)).expect("the port starts");
+        crate::admin::start(&[listener], &["n:1"], None, &users, &Arc::new(status)).expect("the port starts");
         Node { address, storage, values }
     }
 

@@ -69,7 +69,10 @@ struct Tables {
 impl Tables {
     fn change(&mut self, kind: TopicKind, name: &[u8], change: impl FnOnce(&mut Topic)) -> usize {
         let topics = Arc::make_mut(&mut self.topics[kind as usize]);
-        let new = || Arc::new(Topic { pattern: (kind == TopicKind::Pattern).then(|| Arc::new(Glob::new(name))), ..Topic::default() });
+        let new = || {
+            let pattern = (kind == TopicKind::Pattern).then(|| Arc::new(Glob::new(name)));
+            Arc::new(Topic { pattern, ..Topic::default() })
+        };
         let topic = Arc::make_mut(topics.entry(name.into()).or_insert_with(new));
         change(topic);
         let local = topic.local.len();
@@ -233,7 +236,7 @@ impl Channels {
     }
 
     /// Records that the node at the other end of `link` now has `count` subscribers for `name`.
-    pub(crate) fn set_remote(&self, (link, node): (u64, Arc<dyn RemoteNode>), kind: TopicKind, name: &[u8], count: usize) {
+    pub(crate) fn set_remote(&self, link: u64, node: Arc<dyn RemoteNode>, kind: TopicKind, name: &[u8], count: usize) {
         self.tables.lock().change(kind, name, |topic| {
             if count == 0 {
                 topic.remote.remove(&link);
@@ -263,11 +266,11 @@ fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage
     let need = need_to_receive(channel, payload);
     let mut closed = BTreeSet::new();
     for (pattern, topic) in topics {
-        let head: &[&[u8]] = &match pattern {
-            Some(pattern) => vec![&b"pmessage"[..], pattern],
-            None => vec![&b"message"[..]],
+        let parts: Vec<&[u8]> = match pattern {
+            Some(pattern) => vec![&b"pmessage"[..], &pattern[..], channel, payload],
+            None => vec![&b"message"[..], channel, payload],
         };
-        let message = Reply::Push(head.iter().chain(&[channel, payload]).map(|part| Reply::Bytes((*part).into())).collect());
+        let message = Reply::Push(parts.into_iter().map(|part| Reply::Bytes(part.into())).collect());
         // The message may be large: it is encoded once for each protocol version.
         let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for (id, (subscriber, format)) in &topic.local {

@@ -115,7 +115,10 @@ impl<'a> Queue<'a> {
         let mut is_empty = self.take(connection, 0, POP_TIMEOUTS[0])? == Some(0);
         if is_empty && self.pop == Pop::Blmove {
             for consumer in 0..self.session.settings.endpoints.len() {
-                is_empty &= self.recover(connection, consumer)? == Some(0);
+                let recovered = self.recover(connection, consumer)?;
+                if recovered != Some(0) {
+                    is_empty = false;
+                }
             }
         }
         Ok(is_empty)
