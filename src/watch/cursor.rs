@@ -6,7 +6,7 @@ use crate::service::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::RangeAt;
 use crate::storage::index::state::Located;
-use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
+use crate::watch::message::{Body, Failure, Value, WatchItem, WatchMessage, WatchRequest};
 use crate::watch::node::Watches;
 use crate::watch::registry::{Backlog, SlotId};
 use crate::watch::scan::{Found, FoundEvents, HistoryScan};
@@ -32,7 +32,7 @@ pub(crate) type Permits<'a> = &'a dyn Fn(Need<'_>) -> bool;
 /// The result of [`Cursor::step`].
 pub(super) enum Step {
     /// Another step must follow, unless the message ends the watch.
-    Send(Message),
+    Send(WatchMessage),
     /// Nothing is to be sent until the watch is marked.
     Idle,
     /// The watch waits for memory, or for the node to catch up. Nothing signals the end of that.
@@ -148,7 +148,7 @@ impl Cursor {
             self.request.seen = revision;
             self.reports_progress = false;
         }
-        Step::Send(Message { id: self.id, revision, body: Body::State { is_first, is_last, items }, _memory: memory })
+        Step::Send(WatchMessage { id: self.id, revision, body: Body::State { is_first, is_last, items }, _memory: memory })
     }
 
     fn restart_state(&mut self, watches: &Watches) -> Step {
@@ -187,12 +187,12 @@ impl Cursor {
     }
 
     /// Copies the values. One that cannot be read ends the watch, because skipping it would be a gap.
-    fn copy(&self, watches: &Watches, found: Vec<Found>) -> Result<Vec<Item>, Fault> {
+    fn copy(&self, watches: &Watches, found: Vec<Found>) -> Result<Vec<WatchItem>, Fault> {
         found.into_iter().map(|found| self.copy_item(watches, found)).collect()
     }
 
-    fn copy_item(&self, watches: &Watches, Found { key, revision, value, previous }: Found) -> Result<Item, Fault> {
-        let mut item = Item { key, revision, created: revision, value: None, previous: None };
+    fn copy_item(&self, watches: &Watches, Found { key, revision, value, previous }: Found) -> Result<WatchItem, Fault> {
+        let mut item = WatchItem { key, revision, created: revision, value: None, previous: None };
         if let Some(value) = value {
             item.created = watches.values.counters(&item.key, &value).map_err(|error| unreadable(&error))?.created;
             item.value = Some(self.copy_value(watches, &item.key, &value)?);
@@ -212,7 +212,7 @@ impl Cursor {
     }
 
     fn send(&self, body: Body, memory: Option<Reservation>) -> Step {
-        Step::Send(Message { id: self.id, revision: self.request.seen, body, _memory: memory })
+        Step::Send(WatchMessage { id: self.id, revision: self.request.seen, body, _memory: memory })
     }
 
     fn fail(&self, fault: Fault) -> Step {

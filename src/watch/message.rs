@@ -40,7 +40,7 @@ impl WatchRequest {
 
 /// A message of the watch `id`.
 #[derive(Debug)]
-pub(crate) struct Message {
+pub(crate) struct WatchMessage {
     pub(crate) id: u64,
     pub(crate) revision: u64,
     pub(crate) body: Body,
@@ -51,9 +51,9 @@ pub(crate) struct Message {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Body {
     /// With these events, the watch is complete up to the message's revision.
-    Events(Vec<Item>),
+    Events(Vec<WatchItem>),
     /// A page of the range at the message's revision. A first page discards any incomplete state before it.
-    State { is_first: bool, is_last: bool, items: Vec<Item> },
+    State { is_first: bool, is_last: bool, items: Vec<WatchItem> },
     /// The watch has sent all that was asked for.
     Ended,
     /// The watch has ended early.
@@ -69,7 +69,7 @@ pub(crate) enum Failure {
 
 /// An event, or a key of a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Item {
+pub(crate) struct WatchItem {
     pub(crate) key: Box<[u8]>,
     /// The revision that wrote or deleted the key.
     pub(crate) revision: u64,

@@ -2,7 +2,7 @@
 
 use crate::service::fault::Fault;
 use crate::watch::cursor::{Cursor, Permits, Step};
-use crate::watch::message::{Body, Message, WatchRequest};
+use crate::watch::message::{Body, WatchMessage, WatchRequest};
 use crate::watch::node::Watches;
 use crate::watch::registry::{Mailbox, Watcher};
 use ahash::RandomState;
@@ -101,7 +101,7 @@ impl WatchStream {
     }
 
     /// Returns the next message of any watch, or `None` if there is none for now.
-    pub(crate) fn next(&mut self, now: u64, permits: Permits<'_>) -> Option<Message> {
+    pub(crate) fn next(&mut self, now: u64, permits: Permits<'_>) -> Option<WatchMessage> {
         self.fill_queue(now);
         while let Some(id) = self.queue.pop_front() {
             let (turn, cursor) = self.cursors.get_mut(&id).expect("only open watches are queued");
@@ -112,7 +112,7 @@ impl WatchStream {
                     *turn = Turn::Retrying;
                     self.retry_at = self.retry_at.min(now + self.retry_ms);
                 }
-                Step::Send(message @ Message { body: Body::Ended | Body::Failed(_), .. }) => {
+                Step::Send(message @ WatchMessage { body: Body::Ended | Body::Failed(_), .. }) => {
                     self.cancel(id);
                     return Some(message);
                 }

@@ -9,7 +9,7 @@ use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::recovery::OpenedStorage;
 use crate::watch::fixture::{CLUSTER, MEMORY, NOW, Node};
-use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
+use crate::watch::message::{Body, Failure, Value, WatchItem, WatchMessage, WatchRequest};
 use crate::watch::node::WatchLimits;
 use crate::watch::registry::Watcher;
 use crate::watch::stream::WatchStream;
@@ -62,11 +62,11 @@ fn prefix(prefix: &[u8]) -> WatchRequest {
     WatchRequest::new(KeyRange::Prefix(prefix.into()))
 }
 
-fn put(key: &[u8], revision: u64, value: &[u8]) -> Item {
-    Item { key: key.into(), revision, created: revision, value: Some(value.to_vec()), previous: None }
+fn put(key: &[u8], revision: u64, value: &[u8]) -> WatchItem {
+    WatchItem { key: key.into(), revision, created: revision, value: Some(value.to_vec()), previous: None }
 }
 
-fn state(items: Vec<Item>) -> Body {
+fn state(items: Vec<WatchItem>) -> Body {
     Body::State { is_first: true, is_last: true, items }
 }
 
@@ -89,12 +89,12 @@ type State = BTreeMap<Box<[u8]>, (u64, Vec<u8>)>;
 struct Mirror {
     range: KeyRange,
     revision: u64,
-    pages: Vec<Item>,
+    pages: Vec<WatchItem>,
 }
 
 impl Mirror {
     /// Checks a message against the states at all revisions. Returns whether the watch goes on.
-    fn check(&mut self, Message { revision, body, .. }: Message, states: &[State]) -> bool {
+    fn check(&mut self, WatchMessage { revision, body, .. }: WatchMessage, states: &[State]) -> bool {
         let in_range = |revision: u64| states[revision as usize].iter().filter(|(key, _)| self.range.contains(key));
         assert!(revision >= self.revision);
         match body {
@@ -105,7 +105,7 @@ impl Mirror {
                         let [before, after] = [revision - 1, revision].map(|revision| states[revision as usize].get(key).cloned());
                         if before != after {
                             let previous = before.map(|(version, bytes)| Value { version, bytes });
-                            expected.push(Item {
+                            expected.push(WatchItem {
                                 key: key.clone(),
                                 revision,
                                 created: revision,
@@ -124,7 +124,7 @@ impl Mirror {
                 }
                 self.pages.extend(items);
                 if is_last {
-                    let expected: Vec<Item> = in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
+                    let expected: Vec<WatchItem> = in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
                     assert_eq!(self.pages, expected, "{:?} at {revision}", self.range);
                     self.revision = revision;
                 }

@@ -114,13 +114,13 @@ pub(crate) trait Call {
 pub(crate) enum Step {
     /// Nothing to send. Poll again after a wake-up or a request, and at this time at the latest.
     Pending(Option<Instant>),
-    Message(Message),
+    Message(ReplyMessage),
     /// The call is over.
     End(Status),
 }
 
 /// A reply, as protobuf.
-pub(crate) struct Message {
+pub(crate) struct ReplyMessage {
     pub(crate) bytes: Vec<u8>,
     /// Its share of a memory budget. The transport drops it once the bytes are sent.
     pub(crate) reservation: Option<Box<dyn Send>>,

@@ -16,7 +16,7 @@ use crate::service::slots::ReplySlot;
 use crate::storage::files::fields::Put;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
-use crate::watch::message::{Body, Failure, Item, Message, WatchRequest};
+use crate::watch::message::{Body, Failure, WatchItem, WatchMessage, WatchRequest};
 use crate::watch::node::Watches;
 use crate::watch::notifier::refresh;
 use crate::watch::registry::Watcher;
@@ -269,9 +269,9 @@ impl WatchConnection {
     }
 
     /// Appends a whole response. It is not encoded as a [`Reply`], which would copy the values once more.
-    fn put_message(&self, out: &mut Vec<u8>, message: &Message, kind: u8, flags: &[u8], items: Option<&[Item]>) {
+    fn put_message(&self, out: &mut Vec<u8>, message: &WatchMessage, kind: u8, flags: &[u8], items: Option<&[WatchItem]>) {
         let start = out.len();
-        let bytes = |item: &Item| ITEM_HEADER_BYTES + item.key.len() + item.value.as_ref().map_or(0, Vec::len);
+        let bytes = |item: &WatchItem| ITEM_HEADER_BYTES + item.key.len() + item.value.as_ref().map_or(0, Vec::len);
         out.reserve(64 + items.unwrap_or_default().iter().map(bytes).sum::<usize>());
         out.resize(start + EXTENDED_RESPONSE_HEADER, 0);
         put_head(out, kind, self.watches.cluster, message.revision);
@@ -279,7 +279,7 @@ impl WatchConnection {
         if let Some(items) = items {
             out.put_u32(items.len() as u32);
         }
-        for Item { key, revision, created, value, .. } in items.unwrap_or_default() {
+        for WatchItem { key, revision, created, value, .. } in items.unwrap_or_default() {
             out.push(value.is_none().into());
             let value = value.as_deref().unwrap_or_default();
             out.put_u32(key.len() as u32);

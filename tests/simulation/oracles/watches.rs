@@ -4,7 +4,7 @@
 //! [`Oracle::observe`] requires all later reads to see it.
 
 use apexkv::storage::files::reserved::is_reserved;
-use apexkv::watch::message::{Item, Value, WatchRequest};
+use apexkv::watch::message::{Value, WatchItem, WatchRequest};
 
 use crate::simulation::oracles::Oracle;
 
@@ -20,33 +20,33 @@ impl Oracle {
     }
 
     /// Checks events that make a watch complete up to `revision`.
-    pub(crate) fn check_events(&self, watch: &WatchRequest, revision: u64, mut items: Vec<Item>) {
+    pub(crate) fn check_events(&self, watch: &WatchRequest, revision: u64, mut items: Vec<WatchItem>) {
         assert!((watch.seen..=self.commit()).contains(&revision), "{watch:?} is told to be complete up to {revision}");
         assert!(items.is_sorted_by_key(|item| item.revision), "{watch:?} gets events out of order: {}", describe(&items));
         let event = |(index, key, version): (u64, &[u8], u64)| {
             let before = if watch.with_previous { self.model.version_at(key, index - 1) } else { 0 };
             let previous = self.watched_value(watch, key, before).map(|bytes| Value { version: before, bytes });
             let created = if version == 0 { index } else { self.model.counters(key, version).created };
-            Item { key: key.into(), revision: index, created, value: self.watched_value(watch, key, version), previous }
+            WatchItem { key: key.into(), revision: index, created, value: self.watched_value(watch, key, version), previous }
         };
-        let mut expected: Vec<Item> = self.unseen(watch, revision).map(event).collect();
+        let mut expected: Vec<WatchItem> = self.unseen(watch, revision).map(event).collect();
         // The keys of one revision have no order.
         [&mut items, &mut expected].into_iter().for_each(|items| items.sort_by(|a, b| (a.revision, &a.key).cmp(&(b.revision, &b.key))));
         assert!(items == expected, "up to {revision}, {watch:?} gets {}, and the model says {}", describe(&items), describe(&expected));
     }
 
     /// Checks the items of all pages of a state.
-    pub(crate) fn check_state(&self, watch: &WatchRequest, revision: u64, items: &[Item]) {
+    pub(crate) fn check_state(&self, watch: &WatchRequest, revision: u64, items: &[WatchItem]) {
         assert!((watch.seen..=self.commit()).contains(&revision), "{watch:?} gets the state at {revision}");
         let keys = self.model.state(watch.range.prefix(), revision).filter(|(key, _)| watch.range.contains(key) && !is_reserved(key));
-        let item = |(key, version): (&[u8], u64)| Item {
+        let item = |(key, version): (&[u8], u64)| WatchItem {
             key: key.into(),
             revision: version,
             created: self.model.counters(key, version).created,
             value: self.watched_value(watch, key, version),
             previous: None,
         };
-        let expected: Vec<Item> = keys.map(item).collect();
+        let expected: Vec<WatchItem> = keys.map(item).collect();
         assert!(
             items == expected,
             "at {revision}, {watch:?} gets the state {}, and the model says {}",
@@ -57,8 +57,8 @@ impl Oracle {
 }
 
 /// Lists items with the lengths of their values, which are too long to print.
-fn describe(items: &[Item]) -> String {
-    let describe = |Item { key, revision, value, previous, .. }: &Item| {
+fn describe(items: &[WatchItem]) -> String {
+    let describe = |WatchItem { key, revision, value, previous, .. }: &WatchItem| {
         let (bytes, previous) = (value.as_ref().map(Vec::len), previous.as_ref().map(|previous| previous.version));
         format!("{} at {revision} with {bytes:?} bytes after {previous:?}", key.escape_ascii())
     };

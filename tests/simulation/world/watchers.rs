@@ -11,7 +11,7 @@ use apexkv::service::memory::Share;
 use apexkv::service::values::Values;
 use apexkv::storage::index::history_range::KeyRange;
 use apexkv::storage::index::store::Store;
-use apexkv::watch::message::{Body, Failure, Item, Message, WatchRequest};
+use apexkv::watch::message::{Body, Failure, WatchItem, WatchMessage, WatchRequest};
 use apexkv::watch::node::{WatchLimits, Watches};
 use apexkv::watch::registry::Watcher;
 use apexkv::watch::stream::WatchStream;
@@ -67,7 +67,7 @@ impl NodeWatches {
 enum Phase {
     Opened,
     /// It has these pages of the state at a revision.
-    State(u64, Vec<Item>),
+    State(u64, Vec<WatchItem>),
     Events,
     /// It has asked only for the state, and has got it.
     Ending,
@@ -233,7 +233,7 @@ impl World {
         self.receive_watch_message(node, number, message);
     }
 
-    fn receive_watch_message(&mut self, node: usize, number: usize, Message { id, revision, body, .. }: Message) {
+    fn receive_watch_message(&mut self, node: usize, number: usize, WatchMessage { id, revision, body, .. }: WatchMessage) {
         let (watch, phase) = &mut self.watchers.clients[number].watches[id as usize];
         let asked_for_state = watch.seen == 0 || watch.with_state || watch.state_only;
         let (mut pages, is_last, items) = match (body, std::mem::replace(phase, Phase::Closed)) {

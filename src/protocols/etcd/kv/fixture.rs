@@ -130,7 +130,7 @@ impl Node {
     }
 
     /// Builds a reply as the service does: briefly if possible.
-    pub(super) fn reply(&self, answer: impl Fn(&Context<'_>) -> Result<Message, Failure>) -> Result<Vec<u8>, Status> {
+    pub(super) fn reply(&self, answer: impl Fn(&Context<'_>) -> Result<ReplyMessage, Failure>) -> Result<Vec<u8>, Status> {
         let answered = match answer(&self.context(true)) {
             Err(Failure::TooLong) => answer(&self.context(false)),
             answered => answered,

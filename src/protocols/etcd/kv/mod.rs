@@ -40,7 +40,7 @@ pub(super) use self::write::{Executed, Write};
 
 use self::scan::Scanner;
 use self::write::WriteRequest;
-use super::call::{Message, Method};
+use super::call::{Method, ReplyMessage};
 use super::messages::{Request, decode};
 use super::status::{Code, Status, denial};
 use crate::service::limits::Limits;
@@ -91,7 +91,7 @@ impl Read {
     }
 
     /// Reads the applied state. Replies and errors are linearizable only if the caller has them confirmed.
-    pub(super) fn answer(&self, principal: &Principal, context: &Context<'_>) -> Result<Message, Failure> {
+    pub(super) fn answer(&self, principal: &Principal, context: &Context<'_>) -> Result<ReplyMessage, Failure> {
         let permissions = principal.permissions();
         if !access::allows(&permissions, &self.0) {
             return Err(Failure::Status(denial(principal)));

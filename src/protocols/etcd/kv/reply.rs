@@ -4,7 +4,7 @@ use super::decide::Decision;
 use super::scan::{Halt, Moment, Scanner, data_loss, lease_of, verified_bytes};
 use super::select::{Selection, select};
 use super::shape::{self, key_range};
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     DeleteRangeResponse, KeyValue, PutResponse, RangeRequest, RangeResponse, Request, ResponseHeader, TxnResponse,
 };
@@ -50,7 +50,7 @@ pub(super) fn encode(
     decision: &Decision,
     entry: Option<u64>,
     header: &ResponseHeader,
-) -> Result<Message, Halt> {
+) -> Result<ReplyMessage, Halt> {
     let moment = Moment::at(entry.map_or(decision.revision, |index| index - 1));
     let mut encoder =
         Encoder { scanner, moment, succeeded: decision.succeeded.iter(), deleted: decision.deleted.iter(), out: Vec::with_capacity(64) };
@@ -58,7 +58,7 @@ pub(super) fn encode(
     let Encoder { scanner, mut out, .. } = encoder;
     out.shrink_to(out.len() + out.len() / 8 + 256);
     let reservation = scanner.into_reservation(out.capacity()).map(|reservation| Box::new(reservation) as _);
-    Ok(Message { bytes: out, reservation })
+    Ok(ReplyMessage { bytes: out, reservation })
 }
 
 struct Encoder<'a> {

@@ -10,7 +10,7 @@ use super::{access, reply, shape};
 use crate::executor::inbox;
 use crate::executor::solo::{SoloJob, SoloProcedure};
 use crate::keyspace::txn::{Stop, Txn};
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::mailbox::Sender;
@@ -166,11 +166,11 @@ pub(in crate::protocols::etcd) struct Executed {
 
 impl Executed {
     /// Builds the reply. It may be called again after a failure that is not final.
-    pub(in crate::protocols::etcd) fn answer(&self, context: &Context<'_>) -> Result<Message, Failure> {
+    pub(in crate::protocols::etcd) fn answer(&self, context: &Context<'_>) -> Result<ReplyMessage, Failure> {
         let decision = self.decision.as_ref().map_err(|status| Failure::Status(status.clone()))?;
         let WriteRequest::Keys(request) = &*self.request else {
             let header = Some(ResponseHeader { revision: self.entry.unwrap_or(0) as i64, ..context.header.clone() });
-            return Ok(Message { bytes: CompactionResponse { header }.encode_to_vec(), reservation: None });
+            return Ok(ReplyMessage { bytes: CompactionResponse { header }.encode_to_vec(), reservation: None });
         };
         reply::encode(Scanner::for_reply(context), request, decision, self.entry, &context.header).map_err(|halt| match halt {
             Halt::Status(_) if self.entry.is_some() => Failure::Status(Status::TIMED_OUT),

@@ -3,7 +3,7 @@
 //! Clients ask for these before they log in. As with the native STATUS, they learn what they need to find a node, and no more.
 
 use crate::forward::forwarder::Route;
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::{AlarmResponse, Member, MemberListResponse, ResponseHeader, StatusResponse};
 use crate::protocols::etcd::service::job::{Job, message};
@@ -50,7 +50,7 @@ fn is_user(principal: &Principal) -> Result<bool, Status> {
     if is_user || principal.identity.name().is_none() { Ok(is_user) } else { Err(denial(principal)) }
 }
 
-pub(super) fn status(job: &Job, headers: &Headers) -> Result<Message, Status> {
+pub(super) fn status(job: &Job, headers: &Headers) -> Result<ReplyMessage, Status> {
     let services = &job.services;
     let position = headers.position.latest();
     // A learner remembers its leader even when that is gone.
@@ -82,7 +82,7 @@ pub(super) fn status(job: &Job, headers: &Headers) -> Result<Message, Status> {
     }))
 }
 
-pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> Result<Message, Status> {
+pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> Result<ReplyMessage, Status> {
     let urls = &job.services.node().shared.etcd_urls;
     let position = headers.position.latest();
     let is_user = is_user(&job.principal)?;
@@ -101,6 +101,6 @@ pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> R
     Ok(message(&MemberListResponse { header, members: committed.iter().map(describe).collect() }))
 }
 
-pub(super) fn alarms(headers: &Headers) -> Message {
+pub(super) fn alarms(headers: &Headers) -> ReplyMessage {
     message(&AlarmResponse { header: Some(headers.at(headers.revision())), alarms: Vec::new() })
 }

@@ -2,7 +2,7 @@
 
 use crate::error::Result;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::service::wire;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-fn reply(services: &Services, path: &ReturnPath, result: std::result::Result<Message, Status>) {
+fn reply(services: &Services, path: &ReturnPath, result: std::result::Result<ReplyMessage, Status>) {
     let applied = services.member().map_or(0, |(attached, _)| attached.values.store.applied());
     let (summary, bytes) = wire::write_reply(result, applied);
     path.reply(summary, bytes);

@@ -1,7 +1,7 @@
 //! What all attempts of a unary call have in common, and why an attempt fails.
 
 use crate::dispatch::node::Attached;
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::protocols::etcd::service::node::Services;
@@ -49,7 +49,7 @@ impl From<Status> for Setback {
     }
 }
 
-pub(super) type Outcome = Result<Message, Setback>;
+pub(super) type Outcome = Result<ReplyMessage, Setback>;
 
 impl Job {
     pub(super) fn is_over(&self) -> bool {
@@ -83,6 +83,6 @@ impl Job {
 }
 
 /// Encodes a small reply.
-pub(super) fn message(reply: &impl prost::Message) -> Message {
-    Message { bytes: reply.encode_to_vec(), reservation: None }
+pub(super) fn message(reply: &impl prost::Message) -> ReplyMessage {
+    ReplyMessage { bytes: reply.encode_to_vec(), reservation: None }
 }

@@ -1,6 +1,6 @@
 //! The keep-alive stream. Each request is a unary call of its own. They run side by side, and are answered in their order.
 
-use crate::protocols::etcd::call::{Call, Message, Method, Step};
+use crate::protocols::etcd::call::{Call, Method, ReplyMessage, Step};
 use crate::protocols::etcd::service::unary::{Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::ETCD_KEEP_ALIVES_MAX;
@@ -15,7 +15,7 @@ pub(super) struct KeepAlives {
 
 enum Renewal {
     Running(Box<Unary>),
-    Done(Result<Message, Status>),
+    Done(Result<ReplyMessage, Status>),
 }
 
 impl KeepAlives {

@@ -3,7 +3,7 @@
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::lease;
 use crate::dispatch::pipeline::{Pipeline, Scope};
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
     LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -31,7 +31,7 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     }
 }
 
-fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<Message, Status>, Failure> {
+fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<ReplyMessage, Status>, Failure> {
     let header = || Some(job.header(term));
     let mut memory = job.services.node().outlet.memory.output.reservation();
     let reply = match *operation {
@@ -65,7 +65,7 @@ fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term
         }
     };
     memory.resize(reply.bytes.len());
-    Ok(Ok(Message { reservation: Some(Box::new(memory)), ..reply }))
+    Ok(Ok(ReplyMessage { reservation: Some(Box::new(memory)), ..reply }))
 }
 
 /// Rounds up, because a TTL of 0 makes a client give up its lease.

@@ -2,7 +2,7 @@
 //!
 //! A token is a name and a secret, `name:secret` in base64. So every node accepts it, it ends with the secret, and it is as sensitive.
 
-use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
 use crate::protocols::etcd::service::job::message;
 use crate::protocols::etcd::status::{Code, Status};
@@ -86,7 +86,7 @@ impl Logins {
     }
 
     /// Completes Authenticate with the leader's verdict on `principal`: logs in, and adds the token to the reply.
-    pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<Message, Status>) -> Result<Message, Status> {
+    pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<ReplyMessage, Status>) -> Result<ReplyMessage, Status> {
         let mut reply = verdict?;
         self.caller.log_in(Arc::clone(principal));
         if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {
@@ -116,7 +116,7 @@ impl Logins {
 }
 
 /// The leader's part of Authenticate, after ReadIndex. The reply lacks the token.
-pub(super) fn verify(users: &Users, principal: &Principal, header: ResponseHeader) -> Result<Message, Status> {
+pub(super) fn verify(users: &Users, principal: &Principal, header: ResponseHeader) -> Result<ReplyMessage, Status> {
     if !users.require_login() {
         return Err(NOT_ENABLED);
     }

@@ -5,7 +5,7 @@ use super::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::connection::client::Host;
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::RaftInbox;
-use crate::protocols::etcd::call::{Message, Method};
+use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::{PutRequest, RangeRequest, Request, RequestOp, TxnRequest};
 use crate::protocols::etcd::status::Status;
@@ -149,7 +149,7 @@ fn get(services: &Arc<Services>, key: &str) -> Unary {
         .expect("it fits")
 }
 
-fn reply(call: &mut Unary) -> Option<Message> {
+fn reply(call: &mut Unary) -> Option<ReplyMessage> {
     if let UnaryStep::Done(result) = call.poll(Instant::now()) { Some(result.expect("a reply")) } else { None }
 }
 
@@ -165,7 +165,7 @@ fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
     drop(abandoned);
     wait_for_waiters(1);
     assert!(reply(&mut waiting).is_none());
-    let Message { bytes, reservation } = unsent;
+    let ReplyMessage { bytes, reservation } = unsent;
     drop(reservation);
     assert_eq!(wait_for("the reply that has waited", TIMEOUT, || reply(&mut waiting)).bytes.len(), bytes.len());
     assert_eq!(services.waiting_readers.load(Relaxed), 0);

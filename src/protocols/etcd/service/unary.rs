@@ -3,7 +3,7 @@
 
 use crate::forward::call::{CallEnd, CallRequest, ForwardedCall};
 use crate::forward::forwarder::Route;
-use crate::protocols::etcd::call::{Message, Method};
+use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::service::attempt::Attempt;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::node::Services;
@@ -55,7 +55,7 @@ pub(super) struct Sender {
 pub(super) enum UnaryStep {
     /// Poll again after a wake-up, and at this time at the latest.
     Pending(Instant),
-    Done(Result<Message, Status>),
+    Done(Result<ReplyMessage, Status>),
 }
 
 pub(super) struct Unary {
@@ -234,7 +234,7 @@ impl Unary {
                     headers.note_forwarded(summary.index);
                 }
                 match wire::read_error(summary, &bytes) {
-                    None => Ok(Message { bytes, reservation: Some(Box::new(memory)) }),
+                    None => Ok(ReplyMessage { bytes, reservation: Some(Box::new(memory)) }),
                     // The leader sends only a code and a text; see `wire`.
                     Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
                     Some(status) => Err(status.into()),

@@ -3,7 +3,7 @@
 //! The context of a call is its method, and its request is the client's protobuf. The reply is the protobuf for the client, or a gRPC code
 //! (1 byte) and a text. Its envelope has the leader's applied index. "No leader" means that the call had no effect.
 
-use crate::protocols::etcd::call::{Message, Method};
+use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::format::ReplySummary;
 use apexkv_client::protocol::Status as Summary;
@@ -35,7 +35,7 @@ pub(super) fn method_of(context: u64) -> Result<Method, Status> {
 }
 
 /// Encodes the result of a call. `index` is the leader's applied index.
-pub(super) fn write_reply(result: Result<Message, Status>, index: u64) -> (ReplySummary, Vec<u8>) {
+pub(super) fn write_reply(result: Result<ReplyMessage, Status>, index: u64) -> (ReplySummary, Vec<u8>) {
     match result {
         Ok(message) => (ReplySummary { status: Summary::Ok, index }, message.bytes),
         Err(Status { code, message }) => (ReplySummary { status: Summary::Error, index }, [&[code as u8], message.as_bytes()].concat()),

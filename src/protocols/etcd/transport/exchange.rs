@@ -10,7 +10,7 @@ use super::requests::{Next, Requests};
 use super::response::{Body, ResponseHead, http_status};
 use super::routes::{Encoding, Page, Route};
 use super::wakeups::ExchangeId;
-use crate::protocols::etcd::call::{Head, Message, Method, Step};
+use crate::protocols::etcd::call::{Head, Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::JsonReply;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::input_budget::FREE_BYTES;
@@ -282,7 +282,13 @@ impl Exchange {
         Ok(earliest(due, running.deadline))
     }
 
-    fn reply(&mut self, method: Method, Message { bytes, reservation }: Message, calls: &mut Calls, now: Instant) -> ExchangeStep {
+    fn reply(
+        &mut self,
+        method: Method,
+        ReplyMessage { bytes, reservation }: ReplyMessage,
+        calls: &mut Calls,
+        now: Instant,
+    ) -> ExchangeStep {
         let (head, body) = match self.form {
             Form::Grpc => (ResponseHead::GRPC, Body::grpc(bytes)),
             Form::Json | Form::JsonStream => (ResponseHead::json(200), Some(Body::json(method, bytes))),

@@ -4,7 +4,7 @@ use super::calls::Calls;
 use super::carrier::Turn;
 use super::server::HttpServer;
 use super::wakeups::Wakeups;
-use crate::protocols::etcd::call::{Call, Head, Message, Method, Service, Step};
+use crate::protocols::etcd::call::{Call, Head, Method, ReplyMessage, Service, Step};
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::Status;
 use crate::runtime::wake::Wake;
@@ -51,7 +51,7 @@ pub(crate) struct ScriptedCall {
 
 impl ScriptedCall {
     pub(crate) fn reply(&mut self, bytes: impl Into<Vec<u8>>) {
-        self.steps.push_back(Step::Message(Message { bytes: bytes.into(), reservation: None }));
+        self.steps.push_back(Step::Message(ReplyMessage { bytes: bytes.into(), reservation: None }));
     }
 }
 

@@ -12,7 +12,7 @@ mod cursor;
 pub(super) mod fixture;
 mod stream;
 
-use super::call::{Call, Message, Step};
+use super::call::{Call, ReplyMessage, Step};
 use super::header::Headers;
 use super::kv::may_read;
 use super::messages::ResponseHeader;
@@ -133,11 +133,11 @@ impl Call for WatchCall {
         match self.stream.next(now) {
             Next::Wait(until) => Step::Pending(until.map(|until| instant + Duration::from_millis(until.saturating_sub(now)))),
             Next::End(status) => Step::End(status),
-            Next::Send(bytes, None) => Step::Message(Message { bytes, reservation: None }),
+            Next::Send(bytes, None) => Step::Message(ReplyMessage { bytes, reservation: None }),
             Next::Send(bytes, Some(memory)) => {
                 self.signals.queued_at.store(now, SeqCst);
                 let unsent = Unsent { signals: Arc::clone(&self.signals), _memory: memory };
-                Step::Message(Message { bytes, reservation: Some(Box::new(unsent)) })
+                Step::Message(ReplyMessage { bytes, reservation: Some(Box::new(unsent)) })
             }
         }
     }
