@@ -153,7 +153,10 @@ fn assemble<'a>(
         partials.remove(&lane);
     }
     if chunk.len() == frame_bytes {
-        return Ok((kind != FrameKind::Ping).then(|| Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
+        if kind == FrameKind::Ping {
+            return Ok(None);
+        }
+        return Ok(Some(Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
     }
     let partial = partials.entry(lane).or_insert_with(|| Partial::new(header, input));
     partial.received += chunk.len();

@@ -196,19 +196,24 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
 
 fn check_fields(command: Command, key: &[u8], value: &[u8]) -> Result<(), Fault> {
     let takes_no_key = matches!(command, Command::Ping | Command::Status | Command::Backup | Command::Txn | Command::Member);
-    let text = match command {
-        _ if takes_no_key && !key.is_empty() => format!("{command:?} takes no key, {} bytes were sent", key.len()),
-        _ if !takes_no_key && key.is_empty() && !matches!(command, Command::Scan | Command::Peek | Command::Auth) => {
-            format!("{command:?} needs a key of at least 1 byte")
-        }
-        Command::Get | Command::Getv | Command::Del | Command::Status if !value.is_empty() => {
-            format!("{command:?} takes no value, {} bytes were sent", value.len())
-        }
-        Command::Ping if value.len() > MAX_PING as usize => format!("PING takes at most {MAX_PING} bytes, {} were sent", value.len()),
-        _ if is_reserved(key) => RESERVED.to_owned(),
-        _ => return Ok(()),
-    };
-    Err(text.into())
+    if takes_no_key && !key.is_empty() {
+        return Err(format!("{command:?} takes no key, {} bytes were sent", key.len()).into());
+    }
+    let needs_key = !takes_no_key && !matches!(command, Command::Scan | Command::Peek | Command::Auth);
+    if needs_key && key.is_empty() {
+        return Err(format!("{command:?} needs a key of at least 1 byte").into());
+    }
+    let takes_no_value = matches!(command, Command::Get | Command::Getv | Command::Del | Command::Status);
+    if takes_no_value && !value.is_empty() {
+        return Err(format!("{command:?} takes no value, {} bytes were sent", value.len()).into());
+    }
+    if matches!(command, Command::Ping) && value.len() > MAX_PING as usize {
+        return Err(format!("PING takes at most {MAX_PING} bytes, {} were sent", value.len()).into());
+    }
+    if is_reserved(key) {
+        return Err(RESERVED.into());
+    }
+    Ok(())
 }
 
 fn check_value(value: &[u8], limits: &Limits) -> Result<(), Fault> {

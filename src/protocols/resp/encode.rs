@@ -28,8 +28,10 @@ pub(super) fn format(tag: u64) -> ReplyFormat {
 
 fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) -> Status {
     let hides = |bit: u64| tag & bit != 0;
+    if hides(hide::ALL) {
+        return status(reply);
+    }
     match reply {
-        _ if hides(hide::ALL) => status(reply),
         Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
         Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
         Reply::Error(fault) => match fault.kind {

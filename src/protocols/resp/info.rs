@@ -77,7 +77,8 @@ fn server(facts: &NodeInfo, port: u16) -> String {
 fn memory() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let number = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<u64>().ok());
-    let [used, peak] = ["VmRSS:", "VmHWM:"].map(|name| number(name).unwrap_or(0) * 1024);
+    let used = number("VmRSS:").unwrap_or(0) * 1024;
+    let peak = number("VmHWM:").unwrap_or(0) * 1024;
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / f64::from(1 << 20));
     format!(
         "used_memory:{used}\r\nused_memory_human:{}\r\nused_memory_rss:{used}\r\nused_memory_peak:{peak}\r\nused_memory_peak_human:{}\r\n\
@@ -166,7 +167,8 @@ fn cpu() -> String {
     // The process's name is in parentheses, and may contain spaces. Linux counts these times in hundredths of a second.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let field = |at| stat.rsplit_once(") ")?.1.split(' ').nth(at)?.parse::<f64>().ok();
-    let [user, system] = [11, 12].map(|at| field(at).unwrap_or(0.0) / 100.0);
+    let user = field(11).unwrap_or(0.0) / 100.0;
+    let system = field(12).unwrap_or(0.0) / 100.0;
     format!("used_cpu_sys:{system:.6}\r\nused_cpu_user:{user:.6}\r\n")
 }
 

@@ -41,7 +41,14 @@ pub(crate) fn run(name: &str, input: &[u8], bounded: fn(usize, &dyn Fn())) {
 /// The first byte is the length of the pieces that arrive. Each bit of the second switches one behaviour of the service or the client.
 fn frames(input: &[u8]) {
     let [piece, switches, bytes @ ..] = input else { return };
-    let [echoes, refuses, is_short, is_full, keeps_working, reads, waits] = [0, 1, 2, 3, 4, 5, 6].map(|bit| switches >> bit & 1 == 1);
+    let is_on = |bit: u8| *switches & (1 << bit) != 0;
+    let echoes = is_on(0);
+    let refuses = is_on(1);
+    let is_short = is_on(2);
+    let is_full = is_on(3);
+    let keeps_working = is_on(4);
+    let reads = is_on(5);
+    let waits = is_on(6);
     let memory = ClientMemory::new(if is_short { 0 } else { 1 << 30 });
     let mut connection = MemoryConnection::new(&memory, Arc::default());
     let mut output = Vec::new();
@@ -89,7 +96,7 @@ fn finish(mut connection: MemoryConnection, memory: &ClientMemory) -> (Vec<u8>, 
 /// The first byte is the length of the pieces that arrive.
 fn gateway(input: &[u8]) {
     let [piece, bytes @ ..] = input else { return };
-    let [whole, in_pieces] = [usize::MAX, usize::from(*piece).max(1)].map(|piece| {
+    let requests_in_pieces_of = |piece: usize| {
         let memory = ClientMemory::new(1 << 30);
         let mut connection = MemoryConnection::new(&memory, Arc::default());
         connection.script().echoes = true;
@@ -98,7 +105,9 @@ fn gateway(input: &[u8]) {
             connection.read();
         }
         finish(connection, &memory).1
-    });
+    };
+    let whole = requests_in_pieces_of(usize::MAX);
+    let in_pieces = requests_in_pieces_of(usize::from(*piece).max(1));
     // Whether a refusal closes the connection depends on whether the body that was announced with `Expect` has arrived.
     let may_differ = bytes.starts_with(b"PRI") || bytes.windows(6).any(|word| word.eq_ignore_ascii_case(b"expect"));
     assert!(may_differ || whole == in_pieces, "{whole:?} became {in_pieces:?}");

@@ -102,11 +102,13 @@ fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
 
 /// A range may begin among the reserved keys, which it skips: a client that reads pages makes up such bounds.
 fn check_key(key: &[u8], range_end: &[u8]) -> Result<(), Status> {
-    match key {
-        [] => Err(Status::EMPTY_KEY),
-        _ if range_end.is_empty() && is_reserved(key) => Err(Status::new(Code::InvalidArgument, RESERVED)),
-        _ => Ok(()),
+    if key.is_empty() {
+        return Err(Status::EMPTY_KEY);
     }
+    if range_end.is_empty() && is_reserved(key) {
+        return Err(Status::new(Code::InvalidArgument, RESERVED));
+    }
+    Ok(())
 }
 
 /// Appends the keys that a request puts in any of its branches.

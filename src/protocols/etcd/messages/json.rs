@@ -78,10 +78,10 @@ fn encode_message(fields: &[Field], object: &Value, depth: usize) -> Result<Vec<
     let mut out = Vec::new();
     for (name, value) in object.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
         let Some(field) = fields.iter().find(|field| field.name == name || is_camel_case_of(field.name, name)) else { continue };
-        let values = match value {
-            Value::Array(values) if field.is_repeated => values.as_slice(),
-            _ if field.is_repeated => return Err(mismatch(field, "a list")),
-            _ => std::slice::from_ref(value),
+        let values = if field.is_repeated {
+            value.as_array().ok_or_else(|| mismatch(field, "a list"))?.as_slice()
+        } else {
+            std::slice::from_ref(value)
         };
         for value in values {
             encode_value(field, value, depth, &mut out)?;

@@ -37,11 +37,14 @@ pub(super) fn health(services: &Services) -> Result<(), Status> {
         return Err(STOPPING);
     }
     match services.route() {
-        Route::None => Err(Status::NO_LEADER),
-        Route::Relay => Err(Status::old_leader()),
-        _ if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) => Err(BEHIND),
-        _ => Ok(Feature::Etcd.require(node.level())?),
+        Route::None => return Err(Status::NO_LEADER),
+        Route::Relay => return Err(Status::old_leader()),
+        Route::Local(_) | Route::Link(..) => {}
     }
+    if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) {
+        return Err(BEHIND);
+    }
+    Ok(Feature::Etcd.require(node.level())?)
 }
 
 /// Whether the client is a user. Fails if it claims to be one and is not.

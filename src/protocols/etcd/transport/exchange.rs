@@ -356,8 +356,10 @@ impl Exchange {
 fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
     let text = |status, text: &str| (ResponseHead::text(status), format!("{text}\n"));
     let only = |verbs| (ResponseHead { allow: Some(verbs), ..ResponseHead::text(405) }, "Method Not Allowed\n".to_owned());
+    if head.refusal.is_some() && head.verb != Verb::Head {
+        return None;
+    }
     Some(match head.route {
-        _ if head.refusal.is_some() && head.verb != Verb::Head => return None,
         Route::Page(_) if !matches!(head.verb, Verb::Get | Verb::Head) => only("GET, HEAD"),
         Route::Page(Page::Version) => (ResponseHead::json(200), calls.service.version()),
         Route::Page(Page::Health) => match calls.service.health() {
@@ -365,7 +367,10 @@ fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
             Err(reason) => (ResponseHead::json(503), json!({"health": "false", "reason": reason}).to_string()),
         },
         Route::Page(Page::Live) => text(200, "ok"),
-        Route::Page(Page::Ready) => calls.service.health().map_or_else(|reason| text(503, &reason), |()| text(200, "ok")),
+        Route::Page(Page::Ready) => match calls.service.health() {
+            Ok(()) => text(200, "ok"),
+            Err(reason) => text(503, &reason),
+        },
         Route::Unknown if !head.is_grpc => text(404, "404 page not found: etcd's API is under /v3/, and /metrics is on the admin port"),
         _ if head.verb != Verb::Post => only("POST"),
         Route::Call(_, Encoding::Json) | Route::Unserved(_, Encoding::Json) => return None,

@@ -35,7 +35,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 const UNSUPPORTED: [&[u8]; 3] =
     [b"-ERR unknown command ", b"-ERR Unknown option or number of arguments for CONFIG SET", b"-ERR CONFIG SET failed"];
 const OLD_LEADER: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
-                             `apexkv-client upgrade`";
+                          `apexkv-client upgrade`";
 
 pub(super) fn is_call_of(request: &Request<'_>, command: &'static Command) -> bool {
     request.call().is_some_and(|call| std::ptr::eq(call.command, command))

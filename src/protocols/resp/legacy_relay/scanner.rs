@@ -72,11 +72,15 @@ impl ReplyScanner {
             _ => (0, matches!(kind, b'$' | b'*' | b'_')),
         };
         if self.nested == 0 {
-            count(match kind {
-                b'-' => ERRORS.iter().find(|(code, _)| line.starts_with(code.as_bytes())).map_or(Status::BadRequest, |(_, status)| *status),
-                _ if absent => Status::NotFound,
-                _ => Status::Ok,
-            });
+            let status = if *kind == b'-' {
+                let known = ERRORS.iter().find(|(code, _)| line.starts_with(code.as_bytes()));
+                known.map_or(Status::BadRequest, |(_, status)| *status)
+            } else if absent {
+                Status::NotFound
+            } else {
+                Status::Ok
+            };
+            count(status);
         }
         self.nested = self.nested.saturating_sub(1) + nested;
     }
