@@ -11,7 +11,7 @@ use crate::storage::index::pinned::{PinnedIndex, PinnedScan, TooManyChanges};
 use crate::storage::index::state::Located;
 
 /// A part of a collection, as clients see it.
-pub(crate) enum Item {
+pub(crate) enum ExportedItem {
     /// A field of a hash, with its value.
     Field(Vec<u8>, Vec<u8>),
     /// An item of a list, or a member of a set.
@@ -78,16 +78,16 @@ impl Contents {
     }
 
     /// Returns the next item, and about how many bytes it has.
-    pub(crate) fn next(&mut self, data: &PinnedData) -> Result<Option<(Item, usize)>, Fault> {
+    pub(crate) fn next(&mut self, data: &PinnedData) -> Result<Option<(ExportedItem, usize)>, Fault> {
         let Some((key, value)) = self.next_element(data)? else { return Ok(None) };
         let bytes = key.len() + value.len();
         let item = match self.kind.value_type {
-            ValueType::List => Some(Item::Plain(value)),
-            ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key))?.map(Item::Stream),
+            ValueType::List => Some(ExportedItem::Plain(value)),
+            ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key))?.map(ExportedItem::Stream),
             value_type => split_member(&key, &value).and_then(|(name, payload)| match value_type {
-                ValueType::Hash => Some(Item::Field(name.to_vec(), payload.to_vec())),
-                ValueType::SortedSet => Some(Item::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?))),
-                _ => Some(Item::Plain(name.to_vec())),
+                ValueType::Hash => Some(ExportedItem::Field(name.to_vec(), payload.to_vec())),
+                ValueType::SortedSet => Some(ExportedItem::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?))),
+                _ => Some(ExportedItem::Plain(name.to_vec())),
             }),
         };
         Ok(Some((item.ok_or_else(malformed)?, bytes)))

@@ -9,7 +9,7 @@ use crate::storage::files::value_type::ValueType;
 
 /// An item of a list, a field, a member, or an entry of a stream.
 #[derive(Debug)]
-pub(crate) struct Item {
+pub(crate) struct BrowsedItem {
     /// The name of a field, the score of a member, or the id of an entry.
     pub(crate) label: Option<Bytes>,
     /// One value, or for an entry its fields and values in turn. Empty if they are in a value that was not read.
@@ -46,7 +46,7 @@ pub(crate) fn tag_of(value_type: ValueType) -> Option<u8> {
 
 /// Decodes an element that has the tag of its type, with at most `values_max` values. `value` is the element's value, if it was read.
 /// Returns `None` for an element that no command can have written.
-pub(crate) fn decode(value_type: ValueType, element: Element, value: Option<&[u8]>, values_max: usize) -> Option<Item> {
+pub(crate) fn decode(value_type: ValueType, element: Element, value: Option<&[u8]>, values_max: usize) -> Option<BrowsedItem> {
     match value_type {
         ValueType::Hash | ValueType::Set => {
             let member = Member(element);
@@ -58,23 +58,23 @@ pub(crate) fn decode(value_type: ValueType, element: Element, value: Option<&[u8
                 None => (name_in_key(member.short_name()), Vec::new()),
             };
             if value_type == ValueType::Hash {
-                Some(Item { label: Some(name), values: payload })
+                Some(BrowsedItem { label: Some(name), values: payload })
             } else {
-                Some(Item { label: None, values: vec![name] })
+                Some(BrowsedItem { label: None, values: vec![name] })
             }
         }
         ValueType::SortedSet => {
             let (score, short_name) = sorted_set::split_score_key(element.key()).ok()?;
-            Some(Item { label: Some(whole(double_text(score))), values: vec![name_in_key(short_name)] })
+            Some(BrowsedItem { label: Some(whole(double_text(score))), values: vec![name_in_key(short_name)] })
         }
         ValueType::Stream => {
             let fields = layout::decode_fields(value.unwrap_or_default()).ok()?;
             let id = layout::id_in(element.key()).ok()?;
             let values = fields.into_iter().take(values_max).map(whole).collect();
-            Some(Item { label: Some(whole(id.to_string())), values })
+            Some(BrowsedItem { label: Some(whole(id.to_string())), values })
         }
         ValueType::List | ValueType::String | ValueType::EtcdString => {
-            Some(Item { label: None, values: value.map(whole).into_iter().collect() })
+            Some(BrowsedItem { label: None, values: value.map(whole).into_iter().collect() })
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Writes the JSON lines of an export. `docs/migrating.md` specifies them, and `apexkv-client import` reads them.
 
-use crate::commands::contents::Item;
+use crate::commands::contents::ExportedItem;
 use crate::commands::streams::contents::StreamItem;
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::text::base64;
@@ -91,7 +91,7 @@ impl KeyFields {
     }
 
     /// Writes one line of a collection. Parts count from 1.
-    pub(super) fn write_part(&self, out: &mut Vec<u8>, items: &[Item], part: u64, has_more: bool) {
+    pub(super) fn write_part(&self, out: &mut Vec<u8>, items: &[ExportedItem], part: u64, has_more: bool) {
         let mut line = self.begin_line();
         if part > 1 {
             set(&mut line, "part", part);
@@ -104,21 +104,21 @@ impl KeyFields {
     }
 }
 
-fn collection(items: &[Item], encode: Encoding) -> Option<Value> {
+fn collection(items: &[ExportedItem], encode: Encoding) -> Option<Value> {
     let mut object = Object::new();
     let mut array = Vec::new();
     for item in items {
         match item {
-            Item::Field(name, value) => {
+            ExportedItem::Field(name, value) => {
                 object.insert(encode(name)?, encode(value)?.into());
             }
-            Item::Plain(value) => array.push(Value::String(encode(value)?)),
-            Item::Scored(name, score) => {
+            ExportedItem::Plain(value) => array.push(Value::String(encode(value)?)),
+            ExportedItem::Scored(name, score) => {
                 // JSON has no infinite numbers.
                 let score = if score.is_finite() { json!(score) } else { json!(score.to_string()) };
                 object.insert(encode(name)?, score);
             }
-            Item::Stream(item) => put_stream_item(&mut object, item, encode)?,
+            ExportedItem::Stream(item) => put_stream_item(&mut object, item, encode)?,
         }
     }
     Some(if array.is_empty() { object.into() } else { array.into() })

@@ -1,6 +1,6 @@
 //! Turns the keys of a pinned state into lines, a few at a time.
 
-use crate::commands::contents::{Contents, Item, PinnedData, too_many_changes};
+use crate::commands::contents::{Contents, ExportedItem, PinnedData, too_many_changes};
 use crate::protocols::native::export::lines::{self, KeyFields};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
@@ -19,7 +19,7 @@ struct OpenCollection {
     fields: KeyFields,
     contents: Contents,
     /// The first item of the next line, and the number of that line.
-    next: Option<(Item, usize)>,
+    next: Option<(ExportedItem, usize)>,
     part: u64,
 }
 
