@@ -19,7 +19,7 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("setbit", 4, KeySpec::First, WRITE, setbit),
     Command::new("bitcount", -2, KeySpec::First, READ, bitcount).counted_as(Metric::Get),
     Command::new("bitpos", -3, KeySpec::First, READ, bitpos).counted_as(Metric::Get),
-    Command::new("bitop", -4, KeySpec::Custom(|args, visit| args.from(2).for_each(visit)), WRITE, bitop),
+    Command::new("bitop", -4, KeySpec::Custom(visit_bitop_keys), WRITE, bitop),
     Command::new("bitfield", -2, KeySpec::First, WRITE, |txn, args| bitfield(txn, args, true)),
     Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false)).counted_as(Metric::Get),
 ];
@@ -237,6 +237,13 @@ fn or_into(result: &mut [u8], source: &[u8]) {
 fn xor_into(result: &mut [u8], source: &[u8]) {
     for (byte, other) in result.iter_mut().zip(source) {
         *byte ^= other;
+    }
+}
+
+/// The destination and the sources follow the name of the operation.
+fn visit_bitop_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+    for key in args.from(2) {
+        visit(key);
     }
 }
 

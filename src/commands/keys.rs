@@ -197,7 +197,8 @@ pub(super) fn flushdb<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 }
 
 pub(super) fn flushall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    flush(txn, args, 0..if txn.has_feature(Feature::Collections)? { DATABASE_COUNT } else { 1 })
+    let database_count = if txn.has_feature(Feature::Collections)? { DATABASE_COUNT } else { 1 };
+    flush(txn, args, 0..database_count)
 }
 
 /// Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.

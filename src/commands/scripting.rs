@@ -41,23 +41,22 @@ pub(crate) fn is_by_sha(call: &Call<'_>) -> bool {
 /// Looks up the script that a command names, or caches the script that it carries. Called when the command is decoded. Fails with the
 /// errors that Redis reports before it queues a command.
 pub(crate) fn resolve(call: &mut Call<'_>, cache: &ScriptCache) -> Result<(), Fault> {
-    let text = match call.command.name {
-        "script" => match (&*call.args.option(1), call.args.len()) {
+    let text = if call.command.name == "script" {
+        match (&*call.args.option(1), call.args.len()) {
             ("LOAD", 3) => &call.args[2],
             ("EXISTS", 3..) | ("FLUSH", _) | ("KILL" | "HELP", 2) => return Ok(()),
             (known @ ("LOAD" | "EXISTS" | "KILL" | "HELP"), _) => return Err(wrong_arity(&format!("script|{}", known.to_lowercase()))),
             _ => return Err(format!("unknown subcommand '{}'. Try SCRIPT HELP.", call.args.text(1)).into()),
-        },
-        _ if is_by_sha(call) => {
-            call.args.script = cache.get(&call.args.text(1));
-            return Ok(());
         }
+    } else if is_by_sha(call) {
+        call.args.script = cache.get(&call.args.text(1));
+        return Ok(());
+    } else if key_count(&call.args).is_err() {
         // This EVAL fails before it looks at its script.
-        _ if key_count(&call.args).is_err() => {
-            call.args.script = Some(Arc::new(Script::new(&call.args[1])));
-            return Ok(());
-        }
-        _ => &call.args[1],
+        call.args.script = Some(Arc::new(Script::new(&call.args[1])));
+        return Ok(());
+    } else {
+        &call.args[1]
     };
     let script = Arc::new(Script::new(text));
     if text.len() <= SCRIPT_BYTES_MAX {

@@ -225,11 +225,14 @@ impl<'t> Txn<'t> {
     }
 
     pub(crate) fn require(&self, need: Need<'_>) -> Result<(), Stop> {
-        match need {
-            Need::Read(key) | Need::Write(key) if is_reserved(key) && !self.is_system => Err(Stop::Abort(RESERVED.into())),
-            _ if self.permissions.include(need) => Ok(()),
-            _ => Err(Stop::Abort(Fault::FORBIDDEN)),
+        let names_reserved_key = matches!(need, Need::Read(key) | Need::Write(key) if is_reserved(key));
+        if names_reserved_key && !self.is_system {
+            return Err(Stop::Abort(RESERVED.into()));
         }
+        if !self.permissions.include(need) {
+            return Err(Stop::Abort(Fault::FORBIDDEN));
+        }
+        Ok(())
     }
 
     /// Returns the leader time.

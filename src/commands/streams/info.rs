@@ -5,7 +5,7 @@ use crate::commands::streams::entries::TRIM_STEP;
 use crate::commands::streams::group::{Group, invalid_options, no_such_group};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Consumer, Counters, GROUPS, Label};
-use crate::commands::streams::stream::{Extent, Stream, UNLIMITED, entries_reply, now_ms};
+use crate::commands::streams::stream::{Entry, Extent, Stream, UNLIMITED, entries_reply, now_ms};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -104,10 +104,15 @@ fn overview(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
     let groups = stream.collection.ranks(txn, GROUPS)?;
     let rest = [
         ("groups", number(groups.end - groups.start)),
-        ("first-entry", stream.first(txn)?.map_or(Ok(Reply::Nil), |entry| entry.reply(txn))?),
-        ("last-entry", stream.last(txn)?.map_or(Ok(Reply::Nil), |entry| entry.reply(txn))?),
+        ("first-entry", entry_or_nil(stream.first(txn)?, txn)?),
+        ("last-entry", entry_or_nil(stream.last(txn)?, txn)?),
     ];
     Ok(map(counters(stream, &stream.extent(txn)?).into_iter().chain(rest)))
+}
+
+fn entry_or_nil(entry: Option<Entry>, txn: &mut Txn<'_>) -> CommandResult<'static> {
+    let Some(entry) = entry else { return Ok(Reply::Nil) };
+    entry.reply(txn)
 }
 
 /// XINFO STREAM FULL. Each list of entries has at most `count` items.

@@ -287,11 +287,15 @@ impl Collection<'_> {
                 inline.iter().find(|(found, _)| *found == key).map(|(_, value)| value.len())
             }
         };
-        let growth = match (before, after) {
-            (None, None) => return Ok(false),
-            (_, None) => Growth::Shrinks,
-            _ if after > before => Growth::Grows,
-            _ => Growth::Unchanged,
+        if before.is_none() && after.is_none() {
+            return Ok(false);
+        }
+        let growth = if after.is_none() {
+            Growth::Shrinks
+        } else if after > before {
+            Growth::Grows
+        } else {
+            Growth::Unchanged
         };
         let is_empty = match after {
             Some(_) => false,
