@@ -62,13 +62,15 @@ impl Redelivery {
 /// Returns the error for a client that gets no connection slot, or `None` while `head` is too short to tell its protocol. A TLS client gets
 /// nothing: plaintext would confuse it, and a handshake is too expensive for a refusal.
 pub(super) fn refusal(listener: Listener, head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
-    match *head.first()? {
-        HANDSHAKE_BYTE => Some(Vec::new()),
-        _ if listener == Listener::Etcd => etcd::refusal(
-            head,
-            &format!("this node has its maximum of {connections_max} connections: use fewer, or raise --max-connections"),
-        ),
-        first if resp::begins_redis(first) => Some(resp::NO_SLOT.to_vec()),
-        _ => native::refusal(head, connections_max),
+    let first = *head.first()?;
+    if first == HANDSHAKE_BYTE {
+        Some(Vec::new())
+    } else if listener == Listener::Etcd {
+        let text = format!("this node has its maximum of {connections_max} connections: use fewer, or raise --max-connections");
+        etcd::refusal(head, &text)
+    } else if resp::begins_redis(first) {
+        Some(resp::NO_SLOT.to_vec())
+    } else {
+        native::refusal(head, connections_max)
     }
 }

@@ -71,12 +71,12 @@ impl AdmissionControl {
     }
 
     fn check(&self, in_flight: usize, writes: bool) -> Result<(), Blocked> {
-        match self.state() {
-            AdmissionState::Closed => Err(Blocked::Draining),
-            AdmissionState::WritesPaused if writes => Err(Blocked::Backpressure),
-            _ if in_flight >= self.limit => Err(Blocked::Backpressure),
-            _ => Ok(()),
-        }
+        let is_paused = match self.state() {
+            AdmissionState::Open => false,
+            AdmissionState::WritesPaused => writes,
+            AdmissionState::Closed => return Err(Blocked::Draining),
+        };
+        if is_paused || in_flight >= self.limit { Err(Blocked::Backpressure) } else { Ok(()) }
     }
 
     /// Sleeps while a request is blocked for the reason `why`, at most until `deadline`.
