@@ -161,13 +161,13 @@ else
 bench: bench-build
 	@command -v python3 >/dev/null || { echo 'make: the table needs python3; one measurement does not: make bench ARGS="--workload set"' >&2; \
 	exit 1; }
-	@$(BIN)/apexkv-chaos with-cluster --scratch-in $(SCRATCH) -- \
-	python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
+	@python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
+PAIRS = --new $(BIN) --load $(BIN)/load --scratch-in $(SCRATCH)
 bench-pairs: bench-build
 	@old=$(or $(OLD),$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised)) && \
-	$(BIN)/pairs --new $(BIN) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
+	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
 
 # The etcd server, and where the source of its Go client is installed.
 ETCD ?= etcd
@@ -200,10 +200,10 @@ browser-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
-	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)
+	@python3 -B tests/bench/coordination.py $(PAIRS) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load $(ARGS)
 
 bench-collections: bench-build
-	@$(BIN)/pairs collections --new $(BIN) --scratch-in $(SCRATCH) $(ARGS)
+	@python3 -B tests/bench/lists_and_sets.py $(PAIRS) $(ARGS)
 
 bench-import: $(if $(NEW),,build)
 	@python3 -B tests/bench/transfer.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)

@@ -48,10 +48,6 @@ def load(cluster: ApexKV, keys: int, size: int) -> None:
         raise Failure(f"the import has failed: {said.decode()}")
 
 
-def data_directory(node: Process) -> Path:
-    return Path(node.command[node.command.index("--data-dir") + 1])
-
-
 def row(name: str, figure: str) -> None:
     print(f"| {name} | {figure} |", flush=True)
 
@@ -120,9 +116,6 @@ class Run:
         most = max(node.figure("status", label) for node in self.cluster.nodes) * 1024
         row(name, f"{most / 2**20:,.0f} MiB, {most / keys:.0f} bytes per key")
 
-    def follower(self) -> Process:
-        return self.cluster.nodes[(self.cluster.leader() + 1) % 3]
-
 
 def measure(cluster: ApexKV, keys: int, size: int) -> None:
     run = Run(cluster)
@@ -133,7 +126,7 @@ def measure(cluster: ApexKV, keys: int, size: int) -> None:
     row("… changes of leader", str(sum(status["counters"]["elections_won"] for status in cluster.statuses()) - 1))
     cluster.settle()
     run.memory("memory of a node, without mapped files", "RssAnon", keys)
-    disk = max(sum(file.stat().st_blocks * 512 for file in data_directory(node).iterdir()) for node in cluster.nodes)
+    disk = max(sum(file.stat().st_blocks * 512 for file in folder.iterdir()) for folder in cluster.folders)
     row("disk space of a node", f"{disk / 2**20:,.0f} MiB")
 
     backup = cluster.scratch.folder / "backup"
@@ -144,9 +137,10 @@ def measure(cluster: ApexKV, keys: int, size: int) -> None:
     leader.child.kill()
     row("from `kill -9` of the leader to the next write", f"{run.write() * 1000:.0f} ms")
     run.timed_beside_writes("restart of that node, until it has caught up", lambda: run.restart([leader]))
-    lost = run.follower()
+    follower = cluster.follower()
+    lost = cluster.nodes[follower]
     lost.kill()
-    shutil.rmtree(data_directory(lost))
+    shutil.rmtree(cluster.folders[follower])
     run.timed_beside_writes("replacement of a node by an empty one, until it votes", lambda: run.replace(lost))
     run.timed("restart of all three at once", lambda: run.restart(cluster.nodes))
     run.memory("memory of a node after that", "RssAnon", keys)

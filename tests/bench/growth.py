@@ -11,16 +11,17 @@ import contextlib
 import json
 import os
 import resource
-import select
 import shutil
-import signal
 import statistics
-import subprocess
 import sys
 import time
+from pathlib import Path
 
-from measuring import Cluster, fail, failures, machine, median, milliseconds, number, progress
+from measuring import fail, failures, machine, median, milliseconds, number, progress
 from plot import Panel, svg
+from processes import require_programs, run_main, scratch_in
+from rounds import in_rounds, retry
+from stores import ApexKV
 
 KEY_SIZE, VALUE_SIZE = 16, 256
 # Keys as they grow, and the connections meanwhile.
@@ -37,9 +38,7 @@ OPERATIONS = ["get", "set"]
 
 NODES = 3
 # Seconds.
-WARMUP, POINT_OVERHEAD, START, START_MAX, END_MAX = 0.2, 0.2, 1.5, 60, 30
-# How often a load is tried that ends without a result, because an election came in between.
-ATTEMPTS = 3
+WARMUP, POINT_OVERHEAD, START = 0.2, 0.2, 1.5
 # The disk is calm when all servers together write less than this in a look, for so many seconds.
 CALM_BYTES, CALM_LOOK, CALM = 1 << 20, 0.5, 2
 # What to expect of the fill, for the estimate only.
@@ -48,43 +47,19 @@ FILL_KEYS_PER_SECOND, FILL_BYTES_PER_SECOND = 80_000, 80_000_000
 NODE_BYTES, RECORD_HEAD, VALUES_FACTOR = 700 << 20, 64, 2
 
 
-class ScratchCluster(Cluster):
-    """A cluster that lives until `end`, or until this program is gone: it waits for the end of its standard input."""
+class Cluster(ApexKV):
+    """A cluster, with the loads and the figures of this program."""
 
-    def __init__(self, binaries, folder):
-        super().__init__(binaries["apexkv-client"], None)
-        command = [binaries["apexkv-chaos"], "with-cluster", "--nodes", str(NODES), "--scratch-in", folder]
-        command += ["--", "sh", "-c", 'echo "$APEXKV_ENDPOINTS"; exec cat']
-        # In a session of its own, so that Ctrl-C ends the cluster in order: through this program.
-        pipe = subprocess.PIPE
-        self.process = subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, start_new_session=True)
-
-    def wait_ready(self):
-        ready, _, _ = select.select([self.process.stdout], [], [], START_MAX)
-        endpoints = self.process.stdout.readline().strip() if ready else ""
-        if not endpoints:
-            fail(f"no scratch cluster within {START_MAX} s")
-        self.environment = {**os.environ, "APEXKV_ENDPOINTS": endpoints}
-        nodes = self.nodes()
-        if len(nodes) < NODES:
-            fail("a node of the scratch cluster does not answer")
-        self.processes = [node["pid"] for node in nodes]
-        self.elections_seen = {node["id"]: node["counters"]["elections_started"] for node in nodes}
-
-    def end(self):
-        self.process.stdin.close()
-        # The first SIGTERM asks for what the end of the input has asked for; the second ends it at once, with its servers.
-        for _ in range(3):
-            try:
-                self.process.wait(END_MAX)
-                return
-            except subprocess.TimeoutExpired:
-                self.process.terminate()
+    def __init__(self, scratch, programs):
+        super().__init__(scratch, programs, NODES)
+        self.wait_ready()
+        self.elections_seen = {}
+        self.elections()
 
     def elections(self):
         """Elections since the last call."""
         count = 0
-        for node in self.nodes():
+        for node in self.statuses():
             started = node["counters"]["elections_started"]
             count += started - self.elections_seen.get(node["id"], 0)
             self.elections_seen[node["id"]] = started
@@ -92,27 +67,24 @@ class ScratchCluster(Cluster):
 
     def applied(self):
         """Entries of the log that have been applied: the writes, and an entry for each election."""
-        return max(node["counters"]["entries_applied"] for node in self.nodes())
-
-    def written(self):
-        """Bytes that each server has sent to the disk."""
-        return [field(f"/proc/{process}/io", "write_bytes") for process in self.processes]
+        return max(node["counters"]["entries_applied"] for node in self.statuses())
 
     def resident(self):
         """Bytes of memory that each server holds besides its files."""
-        return [field(f"/proc/{process}/status", "RssAnon") * 1024 for process in self.processes]
+        return [node.figure("status", "RssAnon") * 1024 for node in self.nodes]
 
     def fill(self, keys, key_size, value_size):
         progress(f"writing {keys:,} keys with values of {size(value_size)}")
         flags = ["--workload", "get", "--prefill", "yes", "--keys", keys, "--key-size", key_size, "--value-size", value_size]
         longest = 60 + 20 * fill_seconds(keys, value_size)
-        self.bench(*flags, "--duration", "200ms", "--warmup", "0s", "--timeout", "30s", timeout=longest, attempts=ATTEMPTS)
+        flags += ["--duration", "200ms", "--warmup", "0s", "--timeout", "30s"]
+        retry("fill", lambda: self.bench(*flags, timeout=longest))
 
     def measure(self, operation, connections, keys, key_size, value_size, seconds):
         flags = ["--workload", operation, "--prefill", "no", "--connections", connections]
         flags += ["--keys", keys, "--key-size", key_size, "--value-size", value_size]
         flags += ["--duration", f"{seconds * 1000:.0f}ms", "--warmup", f"{WARMUP * 1000:.0f}ms"]
-        result = self.bench(*flags, timeout=seconds + 60, attempts=ATTEMPTS)
+        result = retry(operation.upper(), lambda: self.bench(*flags, timeout=seconds + 60))
         result["elections"] = self.elections()
         return result
 
@@ -120,7 +92,7 @@ class ScratchCluster(Cluster):
 def settle(clusters, longest):
     """Waits until the servers write no more, at most so many seconds. Returns whether they do."""
     def written():
-        return sum(sum(cluster.written()) for cluster in clusters)
+        return sum(cluster.written_bytes() for cluster in clusters)
 
     deadline = time.monotonic() + longest
     calm_since, last = time.monotonic(), written()
@@ -133,18 +105,6 @@ def settle(clusters, longest):
             return True
         last = now
     return False
-
-
-def field(file, name):
-    """A number out of a file of the proc file system."""
-    try:
-        with open(file, encoding="utf-8") as lines:
-            for line in lines:
-                if line.startswith(name + ":"):
-                    return int(line.split()[1])
-    except OSError as error:
-        fail(f"{file}: {error.strerror}; has the server ended?")
-    return fail(f"{file} does not tell {name}")
 
 
 def values_keys(value_size):
@@ -167,19 +127,15 @@ def points_of_size():
 class Run:
     """One run of this program: its settings, and what it found."""
 
-    def __init__(self, binaries, folder, runs, seconds, keys):
-        self.binaries, self.folder, self.runs, self.seconds, self.keys = binaries, folder, runs, seconds, keys
+    def __init__(self, programs, folder, runs, seconds, keys):
+        self.programs, self.folder, self.runs, self.seconds, self.keys = programs, folder, runs, seconds, keys
         self.points, self.costs, self.restless = {}, [], 0
 
     @contextlib.contextmanager
     def cluster(self):
         progress("starting a cluster")
-        cluster = ScratchCluster(self.binaries, self.folder)
-        try:
-            cluster.wait_ready()
-            yield cluster
-        finally:
-            cluster.end()
+        with scratch_in(self.folder) as scratch:
+            yield Cluster(scratch, self.programs)
 
     def settle(self, clusters, longest):
         progress("waiting until the disk is calm")
@@ -188,44 +144,51 @@ class Run:
         for cluster in clusters:
             cluster.elections()
 
-    def turn(self, turn, steps):
-        """Measures each step once: the cluster, the curve, x, and the arguments."""
-        for position, (cluster, curve, x, operation, arguments) in enumerate(steps):
-            progress(f"{curve}: run {turn + 1} of {self.runs}, {position + 1} of {len(steps)}: {operation.upper()} at {x:,}")
-            result = cluster.measure(operation, *arguments, self.seconds)
-            self.points.setdefault((curve, x, operation), []).append(result)
+    def step(self, step):
+        """Measures a point once. A step is the cluster, the curve, x, the operation, and the arguments."""
+        cluster, _, _, operation, arguments = step
+        return cluster.measure(operation, *arguments, self.seconds)
+
+    def in_rounds(self, what, steps, measure, before_round):
+        results = in_rounds(what, steps, self.runs, measure, rotates=False, before_round=before_round)
+        for (_, curve, x, operation, _), runs in results.items():
+            self.points[curve, x, operation] = runs
 
     def measure_keys(self):
         with contextlib.ExitStack() as stack:
             clusters = {keys: stack.enter_context(self.cluster()) for keys in self.keys}
             # Whatever new nodes prepare is done before their bytes count.
             self.settle(clusters.values(), 10)
-            before = {keys: (sum(cluster.written()), cluster.applied()) for keys, cluster in clusters.items()}
+            before = {keys: (cluster.written_bytes(), cluster.applied()) for keys, cluster in clusters.items()}
             for keys, cluster in clusters.items():
                 cluster.fill(keys, KEY_SIZE, VALUE_SIZE)
             resident = {keys: [0] * NODES for keys in clusters}
-            for turn in range(self.runs):
+
+            def measure(step):
+                result = self.step(step)
+                for keys, cluster in clusters.items():
+                    resident[keys] = [max(pair) for pair in zip(resident[keys], cluster.resident())]
+                return result
+
+            def rest(turn):
                 self.settle(clusters.values(), 10 + (max(self.keys) / 50_000 if turn == 0 else 0))
-                for operation in OPERATIONS:
-                    self.turn(turn, [(cluster, "keys", keys, operation, (KEYS_CONNECTIONS, keys, KEY_SIZE, VALUE_SIZE))
-                                     for keys, cluster in clusters.items()])
-                    for keys, cluster in clusters.items():
-                        resident[keys] = [max(pair) for pair in zip(resident[keys], cluster.resident())]
+
+            steps = [(cluster, "keys", keys, operation, (KEYS_CONNECTIONS, keys, KEY_SIZE, VALUE_SIZE))
+                     for operation in OPERATIONS for keys, cluster in clusters.items()]
+            self.in_rounds("keys", steps, measure, rest)
             self.settle(clusters.values(), 10)
             for keys, cluster in clusters.items():
                 written, applied = before[keys]
                 user = (cluster.applied() - applied) * (KEY_SIZE + VALUE_SIZE)
-                self.costs.append({"keys": keys, "resident": resident[keys], "written": sum(cluster.written()) - written, "user": user})
+                self.costs.append({"keys": keys, "resident": resident[keys], "written": cluster.written_bytes() - written, "user": user})
 
     def measure_sizes(self):
         points = points_of_size()
         with self.cluster() as cluster:
             for value_size, key_size in VALUES.items():
                 cluster.fill(values_keys(value_size), key_size, value_size)
-            for turn in range(self.runs):
-                self.settle([cluster], 10)
-                steps = [(cluster, curve, x, operation, arguments) for operation in OPERATIONS for curve, x, arguments in points]
-                self.turn(turn, steps)
+            steps = [(cluster, curve, x, operation, arguments) for operation in OPERATIONS for curve, x, arguments in points]
+            self.in_rounds("connections and values", steps, self.step, lambda _: self.settle([cluster], 10))
         for operation in OPERATIONS:
             self.points["values", VALUE_SIZE, operation] = self.points["connections", VALUES_CONNECTIONS, operation]
 
@@ -351,16 +314,6 @@ class Report:
         ])
 
 
-def programs(folder):
-    """The paths of the three programs."""
-    found = {}
-    for name in ("apexkv", "apexkv-client", "apexkv-chaos"):
-        found[name] = os.path.abspath(os.path.join(folder, name))
-        if not os.access(found[name], os.X_OK) or not os.path.isfile(found[name]):
-            fail(f"there is no program {found[name]}: run `make build`, or name their folder with --bin")
-    return found
-
-
 def check_output(file):
     """Refuses before the work what could not be written after it."""
     folder = os.path.dirname(os.path.abspath(file))
@@ -378,14 +331,14 @@ def write(file, content):
 
 def measure(arguments):
     """All figures, from scratch clusters that are gone afterwards."""
-    binaries = programs(arguments.bin)
+    programs = Path(arguments.bin).resolve()
+    require_programs({str(programs / name): "run `make build`, or name its folder with --bin" for name in ("apexkv", "apexkv-client")})
     try:
         os.makedirs(arguments.scratch_in, exist_ok=True)
         free = shutil.disk_usage(arguments.scratch_in).free
     except OSError as error:
         fail(f"cannot use the folder {arguments.scratch_in}: {error.strerror}; name another one with --scratch-in")
-    folder = os.path.join(os.path.abspath(arguments.scratch_in), f"apexkv-growth-{os.getpid()}")
-    run = Run(binaries, folder, arguments.runs, arguments.seconds, [keys for keys in KEYS if keys <= arguments.keys_max])
+    run = Run(programs, Path(arguments.scratch_in), arguments.runs, arguments.seconds, [keys for keys in KEYS if keys <= arguments.keys_max])
     if free < run.room():
         fail(f"{arguments.scratch_in} has {free / 1e9:.1f} GB free and {run.room() / 1e9:.1f} GB are needed: make room, or name another "
              "folder with --scratch-in")
@@ -396,15 +349,11 @@ def measure(arguments):
     raise_descriptors()
     lines = machine(arguments.scratch_in)
     try:
-        os.mkdir(folder)
         run.measure_keys()
         run.measure_sizes()
     except OSError as error:
         fail(str(error))
     finally:
-        # A second Ctrl-C would leave behind what is being removed.
-        signal.signal(signal.SIGINT, signal.SIG_IGN)
-        shutil.rmtree(folder, ignore_errors=True)
         progress("")
     return run.figures(lines)
 
@@ -443,7 +392,7 @@ def show(figures, name, plot):
 
 def parse():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", default="target/release", help="folder of apexkv, apexkv-client and apexkv-chaos")
+    parser.add_argument("--bin", default="target/release", help="folder of apexkv and apexkv-client")
     parser.add_argument("--scratch-in", default="target", help="where the clusters make their files: on a real disk")
     parser.add_argument("--runs", type=int, default=3, help="runs of each point, 1 to 100")
     parser.add_argument("--seconds", type=float, default=3, help="of each point, 0.1 to 600")
@@ -470,16 +419,11 @@ def main():
     if arguments.source:
         show(read_figures(arguments.source), arguments.source, arguments.plot)
         return
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda number, _: sys.exit(128 + number))
-    try:
-        figures = measure(arguments)
-    except KeyboardInterrupt:
-        sys.exit(130)
+    figures = measure(arguments)
     if arguments.figures:
         write(arguments.figures, json.dumps(figures) + "\n")
     show(figures, "the run", arguments.plot)
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

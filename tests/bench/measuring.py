@@ -1,12 +1,10 @@
-"""What the programs that measure share: asking the client and the servers, the machine in words, medians, and figures as text."""
+"""What the programs that measure share: the machine in words, medians, and figures as text."""
 
-import json
 import os
 import platform
 import statistics
-import subprocess
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable
 from typing import Any, NoReturn
 
 # A JSON object.
@@ -16,44 +14,6 @@ Object = dict[str, Any]
 def fail(reason: str) -> NoReturn:
     """Ends the program with one line that starts with its name."""
     sys.exit(f"{os.path.splitext(os.path.basename(sys.argv[0]))[0]}: {reason}")
-
-
-def objects(
-    command: Sequence[str], environment: Mapping[str, str] | None = None, timeout: float | None = None, attempts: int = 1
-) -> list[Object]:
-    """What a program prints: one JSON object a line. It is run again when it fails, up to so many times in all."""
-    for _ in range(attempts):
-        try:
-            done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False, env=environment, timeout=timeout)
-        except OSError as error:
-            fail(f"{command[0]} cannot be run: {error.strerror}; `make build` makes it")
-        except subprocess.TimeoutExpired:
-            fail(f"{' '.join(command)} has not ended within {timeout:.0f} s")
-        try:
-            lines = [json.loads(line) for line in done.stdout.splitlines()]
-        except ValueError:
-            lines = []
-        if done.returncode == 0 and lines:
-            return lines
-    times = f", {attempts} times in a row" if attempts > 1 else ""
-    fail(f"{' '.join(command)} ended with {done.returncode}{times}: {done.stdout.strip()}")
-
-
-class Cluster:
-    """The servers, as far as they tell of themselves; those in APEXKV_ENDPOINTS if none are named."""
-
-    def __init__(self, client: str, endpoints: str | None = None) -> None:
-        self.client = client
-        self.environment = {**os.environ, "APEXKV_ENDPOINTS": endpoints} if endpoints else None
-
-    def nodes(self) -> list[Object]:
-        """The STATUS of every node that answers."""
-        lines = objects([self.client, "-o", "json", "status"], self.environment, timeout=60)
-        return [line["node"] for line in lines if line["ok"]]
-
-    def bench(self, *flags: object, timeout: float | None = None, attempts: int = 1) -> Object:
-        """The result of one run of the client's load."""
-        return objects([self.client, "-o", "json", "bench", *map(str, flags)], self.environment, timeout, attempts)[0]
 
 
 def machine(folder: str) -> list[str]:

@@ -32,6 +32,10 @@ class Failure(Exception):
     """A program did not start, or did not do what was expected."""
 
 
+class Timeout(Failure):
+    """What was waited for did not happen."""
+
+
 def run_main(main: Callable[[], None]) -> None:
     """Runs `main` so that a signal unwinds it, and a Failure ends it with a message."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -54,24 +58,27 @@ def die_with_parent() -> None:
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
-def output(command: Command, stdin: str = "") -> str:
-    """Runs a command to its end, and returns what it printed."""
+def output(command: Command, stdin: str = "", timeout: float | None = TIMEOUT_SECONDS, warns: bool = False) -> str:
+    """Runs a command to its end, and returns what it printed. If it `warns`, its standard error is shown even if it succeeds."""
     args = [str(arg) for arg in command]
     try:
         done = subprocess.run(
-            args, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False, preexec_fn=die_with_parent
+            args, input=stdin, capture_output=True, text=True, timeout=timeout, check=False, preexec_fn=die_with_parent
         )
     except subprocess.TimeoutExpired:
-        raise Failure(f"{' '.join(args)} has not ended within {TIMEOUT_SECONDS:.0f} s") from None
+        raise Failure(f"{' '.join(args)} has not ended within {timeout:.0f} s") from None
     if done.returncode != 0:
         raise Failure(f"{' '.join(args)} exited with code {done.returncode}: {(done.stdout + done.stderr).strip()[-500:]}")
+    if warns:
+        sys.stderr.write(done.stderr)
     return done.stdout
 
 
 class Process:
     """A process in a group of its own, so that its children are killed with it. Its output goes to `log`."""
 
-    def __init__(self, command: Command, log: Path, environment: Mapping[str, str]) -> None:
+    def __init__(self, command: Command, log: Path, environment: Mapping[str, str], stdin: int) -> None:
+        self.stdin = stdin
         self.command, self.log, self.environment = [str(arg) for arg in command], log, {**os.environ, **environment}
         self.start()
 
@@ -79,7 +86,7 @@ class Process:
         self.killed = False
         with self.log.open("a") as log:
             self.child = subprocess.Popen(
-                self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment,
+                self.command, stdin=self.stdin, stdout=log, stderr=log, env=self.environment,
                 start_new_session=True, preexec_fn=die_with_parent,
             )
 
@@ -88,6 +95,13 @@ class Process:
         if self.child.poll() is None:
             os.killpg(self.child.pid, signal.SIGKILL)
             self.child.wait()
+
+    def stop(self) -> None:
+        """Lets it shut down in order."""
+        self.child.terminate()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.child.wait(TIMEOUT_SECONDS)
+        self.kill()
 
     def has_finished(self) -> bool:
         """Whether it has exited by itself with code 0. Any other code is a Failure."""
@@ -126,13 +140,18 @@ class Scratch:
     def new_folder(self, name: str) -> Path:
         return Path(tempfile.mkdtemp(prefix=f"{name}-", dir=self.folder))
 
-    def start(self, command: Command, environment: Mapping[str, str] | None = None) -> Process:
-        self.processes.append(Process(command, self.folder / f"{len(self.processes)}.log", environment or {}))
+    def start(self, command: Command, environment: Mapping[str, str] | None = None, stdin: int = subprocess.DEVNULL) -> Process:
+        log = self.folder / f"{len(self.processes)}-{Path(str(command[0])).name}.log"
+        self.processes.append(Process(command, log, environment or {}, stdin))
         return self.processes[-1]
 
-    def wait_for(self, what: str, attempt: Callable[[], T | None]) -> T:
+    def kill_all(self) -> None:
+        for process in reversed(self.processes):
+            process.kill()
+
+    def wait_for(self, what: str, attempt: Callable[[], T | None], seconds: float = TIMEOUT_SECONDS) -> T:
         """Repeats `attempt` until it returns something true. Gives up at once if a process has failed."""
-        deadline, reason = time.monotonic() + TIMEOUT_SECONDS, ""
+        deadline, reason = time.monotonic() + seconds, ""
         while time.monotonic() < deadline:
             try:
                 if result := attempt():
@@ -142,7 +161,7 @@ class Scratch:
             for process in self.processes:
                 process.has_finished()
             time.sleep(0.05)
-        raise Failure(f"waited {TIMEOUT_SECONDS:.0f} s in vain for {what}{reason}")
+        raise Timeout(f"waited {seconds:.0f} s in vain for {what}{reason}")
 
 
 @contextlib.contextmanager
@@ -153,5 +172,4 @@ def scratch_in(parent: Path) -> Iterator[Scratch]:
         try:
             yield scratch
         finally:
-            for process in reversed(scratch.processes):
-                process.kill()
+            scratch.kill_all()

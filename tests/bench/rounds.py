@@ -10,7 +10,9 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+from typing import TypeVar
 
 from measuring import progress
 from processes import Failure
@@ -21,6 +23,9 @@ Sample = dict[str, float]
 # For each store, a sample from each round.
 Samples = dict[str, list[Sample]]
 ATTEMPTS = 3
+
+Side = TypeVar("Side")
+T = TypeVar("T")
 
 
 def positive(text: str) -> float:
@@ -70,31 +75,55 @@ def keep_going(what: str) -> Iterator[None]:
         print(f"{what} has failed: {failure}", file=sys.stderr)
 
 
-def order(names: Sequence[str], number: int) -> list[str]:
+def order(names: Sequence[Side], number: int) -> list[Side]:
     """The order of a round. It rotates, and changes direction after each full turn, so that no store always follows the same one."""
     turn, first = divmod(number, len(names))
     rotated = [*names[first:], *names[:first]]
     return rotated[::-1] if turn % 2 and len(names) > 2 else rotated
 
 
-def interleave(row: str, stores: Mapping[str, Store], rounds: int, measure: Callable[[Store], Sample]) -> Samples:
-    """Measures each store once in each round. A run that fails is reported and repeated."""
-    samples: Samples = {name: [] for name in stores}
-    started = time.monotonic()
+def in_rounds(
+    what: str,
+    sides: Sequence[Side],
+    rounds: int,
+    measure: Callable[[Side], T],
+    *,
+    rotates: bool = True,
+    before_round: Callable[[int], None] | None = None,
+) -> dict[Side, list[T]]:
+    """Measures each side once in each round, and returns the results of each."""
+    results: dict[Side, list[T]] = {side: [] for side in sides}
     for number in range(rounds):
-        progress(f"{row}: round {number + 1} of {rounds}")
-        for name in order(list(stores), number):
-            for attempt in range(1, ATTEMPTS + 1):
-                try:
-                    samples[name].append(measure(stores[name]))
-                    break
-                except Failure as failure:
-                    if attempt == ATTEMPTS:
-                        raise
-                    print(f"{row}, {name}: a run failed and is repeated: {failure}", file=sys.stderr)
-                finally:
-                    stores[name].settle()
+        if before_round:
+            before_round(number)
+        for step, side in enumerate(order(sides, number) if rotates else sides):
+            progress(f"{what}: round {number + 1} of {rounds}, run {step + 1} of {len(sides)}")
+            results[side].append(measure(side))
     progress("")
+    return results
+
+
+def retry(what: str, run: Callable[[], T]) -> T:
+    """A run that fails, as it does if an election comes in between, is reported and repeated."""
+    for _ in range(ATTEMPTS - 1):
+        try:
+            return run()
+        except Failure as failure:
+            print(f"{what}: a run failed and is repeated: {failure}", file=sys.stderr)
+    return run()
+
+
+def interleave(row: str, stores: Mapping[str, Store], rounds: int, measure: Callable[[Store], Sample]) -> Samples:
+    """Measures stores in rounds, and lets each come to rest after its run."""
+
+    def run(store: Store) -> Sample:
+        try:
+            return measure(store)
+        finally:
+            store.settle()
+
+    started = time.monotonic()
+    samples = in_rounds(row, list(stores), rounds, lambda name: retry(f"{row}, {name}", partial(run, stores[name])))
     print(f"{row}: measured in {time.monotonic() - started:.0f} s", file=sys.stderr)
     return samples
 

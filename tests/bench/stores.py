@@ -47,6 +47,15 @@ class Store:
         running = [node for node, process in enumerate(self.nodes) if not process.killed]
         return self.scratch.wait_for("a leader", lambda: [node for node in running if self.leads(node)])[0]
 
+    def follower(self) -> int:
+        return 1 if self.leader() == 0 else 0
+
+    def address(self, node: int) -> str:
+        return f"{HOST}:{self.ports[node]}"
+
+    def pids(self) -> str:
+        return ",".join(str(node.child.pid) for node in self.nodes)
+
     def wait_ready(self) -> None:
         """Waits until all nodes take part."""
         raise NotImplementedError
@@ -75,22 +84,42 @@ class Store:
 
 
 class ApexKV(Store):
+    """`programs` is the folder of the client, and of the server unless `server` names another. `flags` go to each node."""
+
     def __init__(
-        self, scratch: Scratch, programs: Path, nodes: int = 3, etcd_api: bool = False, environment: Mapping[str, str] | None = None
+        self,
+        scratch: Scratch,
+        programs: Path,
+        nodes: int = 3,
+        *,
+        server: Path | None = None,
+        flags: Sequence[str] = (),
+        etcd_api: bool = False,
+        sentinels: bool = False,
+        environment: Mapping[str, str] | None = None,
     ) -> None:
         super().__init__(scratch)
+        self.ports = [scratch.port() for _ in range(nodes)]
+        self.etcd_ports = [scratch.port() for _ in range(nodes if etcd_api else 0)]
+        self.sentinel_ports = [scratch.port() for _ in range(nodes if sentinels else 0)]
+        self.folders = [scratch.new_folder("apexkv") for _ in range(nodes)]
         peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
-        for peer in peers:
-            self.ports.append(scratch.port())
-            client = f"{HOST}:{self.ports[-1]}"
-            flags = ["--id", peer, "--peers", ",".join(peers), "--listen-client", client, "--advertise-client", client]
-            flags += ["--listen-admin", f"{HOST}:{scratch.port()}", "--data-dir", str(scratch.new_folder("apexkv"))]
+        for node, peer in enumerate(peers):
+            command = [server or programs / "apexkv", "--id", peer, "--peers", ",".join(peers), "--data-dir", self.folders[node]]
+            command += ["--listen-client", self.address(node), "--advertise-client", self.address(node)]
+            command += ["--listen-admin", f"{HOST}:{scratch.port()}", *flags]
             if etcd_api:
-                self.etcd_ports.append(scratch.port())
-                flags += ["--listen-etcd", f"{HOST}:{self.etcd_ports[-1]}"]
-            self.nodes.append(scratch.start([programs / "apexkv", *flags], environment))
-        self.client_flags = ["-o", "json", "--endpoints", ",".join(f"{HOST}:{port}" for port in self.ports)]
+                command += ["--listen-etcd", f"{HOST}:{self.etcd_ports[node]}"]
+            if sentinels:
+                command += ["--listen-sentinel", f"{HOST}:{self.sentinel_ports[node]}"]
+            self.nodes.append(scratch.start(command, environment))
+        self.client_flags = ["-o", "json", "--endpoints", ",".join(map(self.address, range(nodes)))]
         self.client = [str(programs / "apexkv-client"), *self.client_flags]
+
+    def bench(self, *flags: object, timeout: float | None = None) -> Object:
+        """The result of one run of the client's load."""
+        result: Object = json.loads(output([*self.client, "bench", *flags], timeout=timeout, warns=True).splitlines()[-1])
+        return result
 
     def statuses(self) -> list[Object]:
         return [reply["node"] for reply in map(json.loads, output([*self.client, "status"]).splitlines()) if reply["ok"]]

@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
-"""The standard table: what the cluster in APEXKV_ENDPOINTS does, beside what this machine can do at all, as ratios.
+"""The standard table: what a cluster of three nodes does, beside what this machine can do at all, as ratios.
 
-Run by `make bench` around a scratch cluster on this machine. Each point is measured RUNS times, all points in turn rather than one after
+Run by `make bench`, with a scratch cluster on this machine. Each point is measured RUNS times, all points in turn rather than one after
 the other, so that a slow minute of the machine does not fall on one point alone; the table shows medians. Processor time is that of the
 servers' processes, divided by the requests that they have counted; syncs are those of the leader's log.
 """
 
 import argparse
 import json
-import os
-import shutil
-import time
+from pathlib import Path
 
-from measuring import Cluster, fail, failures, machine, median, milliseconds, number, objects, progress
+from measuring import fail, failures, machine, median, milliseconds, number
+from processes import output, require_programs, run_main, scratch_in
+from rounds import in_rounds
+from stores import ApexKV
 
 # The work: operation, connections, depth, and the limit that it is held against.
 POINTS = [
@@ -29,19 +30,18 @@ OTHERS = [
 ]
 KEYS = 10_000
 VALUE_SIZE = 256
-TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class Servers(Cluster):
+class Servers(ApexKV):
     """The cluster, with what its work costs."""
 
     def counters(self):
         """Processor seconds, requests, elections and syncs of the leader's log so far."""
-        nodes = self.nodes()
+        nodes = self.statuses()
         leaders = [node for node in nodes if node["role"] == "leader"]
         if not leaders:
             fail("no node leads")
-        total = {"cpu": sum(processor_seconds(node["pid"]) for node in nodes)}
+        total = {"cpu": self.cpu_seconds()}
         for name in ("requests_set", "requests_get", "elections_started"):
             total[name] = sum(node["counters"][name] for node in nodes)
         total["log_syncs"] = max(leaders, key=lambda node: node["term"])["counters"]["log_syncs"]
@@ -64,12 +64,6 @@ class Servers(Cluster):
         self.bench("--prefill", "yes", "--keys", KEYS, "--value-size", VALUE_SIZE, "--duration", "500ms", "--warmup", "0s")
 
 
-def processor_seconds(pid):
-    with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as stat:
-        fields = stat.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
-
-
 def medians(runs):
     return {name: median(runs, name) for name in
             ("operations_per_second", "p50_us", "p99_us", "server_cpu_us", "syncs_per_1000")}
@@ -81,21 +75,17 @@ def limit_arguments(name, connections, depth):
 
 def run_all(cluster, limits, folder, runs, seconds):
     """All points and limits, RUNS times in turn: lists of results by what was measured."""
-    found = {}
     steps = [("point", point) for point in POINTS]
     steps += [("limit", tuple(limit_arguments(limit, connections, depth))) for _, connections, depth, limit in POINTS]
     steps += [("limit", tuple(arguments)) for _, arguments in OTHERS]
-    began = time.monotonic()
-    for number in range(runs):
-        for step, (kind, what) in enumerate(steps):
-            progress(f"run {number + 1} of {runs}, {step + 1} of {len(steps)}, {time.monotonic() - began:.0f} s")
-            if kind == "point":
-                result = cluster.measure(*what[:3], seconds)
-            else:
-                result = objects([limits, *what, "--dir", folder, "--seconds", str(seconds)])[0]
-            found.setdefault((kind, what), []).append(result)
-    progress("")
-    return found
+
+    def measure(step):
+        kind, what = step
+        if kind == "point":
+            return cluster.measure(*what[:3], seconds)
+        return json.loads(output([limits, *what, "--dir", folder, "--seconds", seconds], timeout=None))
+
+    return in_rounds("table", steps, runs, measure, rotates=False)
 
 
 HEADS = ["work", "conns x depth", "ops/s", "p50 / p99 ms", "CPU us/op", "syncs/1,000", "limit ops/s", "p50 / p99 ms", "CPU us/op", "ratio"]
@@ -145,27 +135,24 @@ def show(found, elections, lines, runs, seconds):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--bin", required=True, help="folder of apexkv-client and limits")
-    parser.add_argument("--scratch-in", required=True, help="where the limits make their files: on the file system of the cluster")
+    parser.add_argument("--bin", type=Path, required=True, help="folder of apexkv, apexkv-client and limits")
+    parser.add_argument("--scratch-in", required=True, help="where the cluster and the limits make their files: on a real disk")
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=2, help="of each point")
     parser.add_argument("--json", action="store_true", help="print every run as one JSON object instead of the table")
     arguments = parser.parse_args()
     if arguments.runs < 1 or arguments.seconds < 1:
         fail("--runs and --seconds are at least 1")
-    if "APEXKV_ENDPOINTS" not in os.environ:
-        fail("APEXKV_ENDPOINTS names no cluster; run it as `make bench` does")
+    programs = arguments.bin.resolve()
+    require_programs({str(programs / name): "make bench-build" for name in ("apexkv", "apexkv-client", "limits")})
     lines = machine(arguments.scratch_in)
-    cluster = Servers(os.path.join(arguments.bin, "apexkv-client"))
-    folder = os.path.join(arguments.scratch_in, f"apexkv-limits-{os.getpid()}")
-    os.makedirs(folder)
-    try:
+    with scratch_in(Path(arguments.scratch_in)) as scratch:
+        cluster = Servers(scratch, programs)
+        cluster.wait_ready()
         cluster.prefill()
         before = cluster.counters()
-        found = run_all(cluster, os.path.join(arguments.bin, "limits"), folder, arguments.runs, arguments.seconds)
+        found = run_all(cluster, programs / "limits", scratch.new_folder("limits"), arguments.runs, arguments.seconds)
         elections = cluster.counters()["elections_started"] - before["elections_started"]
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
     if arguments.json:
         points = [{"kind": kind, "what": what, "runs": results} for (kind, what), results in found.items()]
         print(json.dumps({"machine": lines, "elections": elections, "points": points}))
@@ -174,4 +161,4 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    run_main(main)

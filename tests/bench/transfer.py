@@ -6,6 +6,7 @@ node, so that ten million keys fit.
 """
 
 import argparse
+import itertools
 import statistics
 import subprocess
 import time
@@ -13,6 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from processes import HOST, Command, Failure, Scratch, require_programs, run_main, scratch_in
+from rounds import in_rounds
 from stores import ApexKV
 
 VALUE = "v" * 32
@@ -55,13 +57,15 @@ def measure(command: Command, path: Path) -> tuple[float, float]:
 def compare_speed(scratch: Scratch, programs: Path, keys: int, runs: int) -> None:
     cluster = ApexKV(scratch, programs)
     cluster.wait_ready()
-    seconds: dict[str, list[float]] = {"import": [], "pipe": []}
-    for run in range(runs):
-        for name in sorted(seconds, reverse=run % 2 == 1):
-            path = write_keys(scratch, json_line if name == "import" else redis_command, f"{name[0]}{run}", keys)
-            pipe = ["redis-cli", "-h", HOST, "-p", str(cluster.ports[cluster.leader()]), "--pipe"]
-            cluster.settle()
-            seconds[name].append(measure([*cluster.client, "import", "-"] if name == "import" else pipe, path)[0])
+    numbers = {"import": itertools.count(), "pipe": itertools.count()}
+
+    def load(name: str) -> float:
+        path = write_keys(scratch, json_line if name == "import" else redis_command, f"{name[0]}{next(numbers[name])}", keys)
+        pipe = ["redis-cli", "-h", HOST, "-p", str(cluster.ports[cluster.leader()]), "--pipe"]
+        cluster.settle()
+        return measure([*cluster.client, "import", "-"] if name == "import" else pipe, path)[0]
+
+    seconds = in_rounds("import", ["import", "pipe"], runs, load)
     ours, theirs = statistics.median(seconds["import"]), statistics.median(seconds["pipe"])
     print(f"{keys:,} keys, median of {runs}: import {ours:.2f} s, redis-cli --pipe {theirs:.2f} s, ratio {ours / theirs:.2f}\n")
 

@@ -1,6 +1,7 @@
 """Runs BullMQ and Celery on a scratch cluster while its leaders are killed, and compares BullMQ's speed with that on Redis.
 
-Start it with `make queue-tests`. It exits with 1 if the cluster has lost a job, or a worker or a node has exited.
+Start it with `make queue-tests`. It exits with 1 if the cluster has lost a job, or a worker or a node has exited. It imports the
+modules in tests/bench, which must be in PYTHONPATH.
 
 An application has two roles. `produce` sends QUEUE_RATE numbered jobs a second until its input closes, and `work` runs them. Both find
 the leader through the ports in QUEUE_SENTINELS. They append lines to the file QUEUE_JOURNAL: `sent N` when the library has confirmed a job,
@@ -21,7 +22,10 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from servers import TIMEOUT_SECONDS, Cluster, Failure, Process, redis, require, wait_until
+from processes import TIMEOUT_SECONDS, Failure, Process, Scratch, Timeout, output
+from rounds import in_rounds
+from servers import Cluster
+from stores import Redis, Store
 
 HERE = Path(__file__).resolve().parent
 APPLICATIONS = {"bullmq": ["node", str(HERE / "bullmq_app.js")], "celery": [sys.executable, "-B", str(HERE / "celery_app.py")]}
@@ -36,36 +40,42 @@ def count(journal: Path, event: str) -> Counter[int]:
     return Counter(int(line.split()[1]) for line in lines if line.startswith(f"{event} "))
 
 
-def survive_kills(name: str, cluster: Cluster, folder: Path, options: argparse.Namespace) -> bool:
+def survive_kills(name: str, cluster: Cluster, options: argparse.Namespace) -> bool:
     """Prints what became of the application's jobs. Returns whether all that were confirmed have reached a worker."""
-    journal = folder / f"{name}.journal"
+    scratch = cluster.scratch
+    journal = scratch.folder / f"{name}.journal"
     journal.touch()
     sentinels = ",".join(map(str, cluster.sentinel_ports))
     environment = {"QUEUE_SENTINELS": sentinels, "QUEUE_JOURNAL": str(journal), "QUEUE_RATE": str(options.rate)}
-    with contextlib.ExitStack() as stack:
-        producer, *workers = (
-            stack.enter_context(Process([*APPLICATIONS[name], role], folder / f"{name}-{role}-{number}.log", environment))
-            for number, role in enumerate(["produce"] + ["work"] * WORKERS)
-        )
+    roles = ["produce"] + ["work"] * WORKERS
+    producer, *workers = (scratch.start([*APPLICATIONS[name], role], environment, subprocess.PIPE) for role in roles)
 
-        def done(processes: list[Process]) -> set[int]:
-            for process in processes:
-                process.check_alive()
-            return set(count(journal, "done"))
+    def done(processes: list[Process]) -> set[int]:
+        # A process that fails ends any wait. One that exits with code 0 would not.
+        for process in processes:
+            if process.child.poll() == 0:
+                raise subprocess.SubprocessError(f"a process has exited with code 0; its output is in {process.log}")
+        return set(count(journal, "done"))
 
-        def let_jobs_flow() -> None:
-            newest = max(count(journal, "sent"), default=-1)
-            require(lambda: max(done([producer, *workers]), default=-1) > newest, f"{name} to send and run another job")
-            time.sleep(options.interval)
+    def let_jobs_flow() -> None:
+        newest = max(count(journal, "sent"), default=-1)
+        scratch.wait_for(f"{name} to send and run another job", lambda: max(done([producer, *workers]), default=-1) > newest)
+        time.sleep(options.interval)
 
-        for _ in range(options.kills):
-            let_jobs_flow()
-            cluster.kill_leader()
+    for _ in range(options.kills):
         let_jobs_flow()
-        producer.child.communicate(timeout=TIMEOUT_SECONDS)
-        sent = set(count(journal, "sent"))
-        wait_until(lambda: sent <= done(workers) | set(count(journal, "dropped")), options.patience)
-        wait_until(lambda: sent <= done(workers), REDELIVERY_SECONDS)
+        cluster.kill_leader()
+    let_jobs_flow()
+    producer.child.communicate(timeout=TIMEOUT_SECONDS)
+    producer.kill()
+    sent = set(count(journal, "sent"))
+    with contextlib.suppress(Timeout):
+        scratch.wait_for("all jobs", lambda: sent <= done(workers) | set(count(journal, "dropped")), options.patience)
+    with contextlib.suppress(Timeout):
+        scratch.wait_for("the dropped jobs", lambda: sent <= done(workers), REDELIVERY_SECONDS)
+    for worker in workers:
+        worker.has_finished()
+        worker.kill()
     runs, unconfirmed = count(journal, "done"), set(count(journal, "unconfirmed"))
     lost, repeated = sent - set(runs), sum(times > 1 for times in runs.values())
     print(f"{name}: {options.kills} leaders killed; {len(sent)} jobs sent, {len(lost)} lost, {repeated} repeated", end="")
@@ -77,15 +87,15 @@ def survive_kills(name: str, cluster: Cluster, folder: Path, options: argparse.N
     return lost == dropped
 
 
-def compare_speed(cluster: Cluster, folder: Path, options: argparse.Namespace) -> None:
+def compare_speed(cluster: Cluster, options: argparse.Namespace) -> None:
     """Measures both servers in turns, so that a temporary slowdown of the machine affects both."""
-    rates: list[list[list[float]]] = [[], []]
-    with redis(folder) as redis_port:
-        for round_number in range(options.rounds):
-            for side in (round_number % 2, 1 - round_number % 2):
-                port = redis_port if side else cluster.client_ports[cluster.leader()]
-                command = [*APPLICATIONS["bullmq"], "speed", str(port), str(options.jobs)]
-                rates[side].append(json.loads(subprocess.check_output(command, timeout=TIMEOUT_SECONDS + options.jobs / 100)))
+    redis = Redis(cluster.scratch, replicas=0)
+
+    def measure(store: Store) -> list[float]:
+        command = [*APPLICATIONS["bullmq"], "speed", store.ports[store.leader()], options.jobs]
+        return list(json.loads(output(command, timeout=TIMEOUT_SECONDS + options.jobs / 100, warns=True)))
+
+    rates = in_rounds("bullmq", [cluster, redis], options.rounds, measure).values()
     print(f"bullmq: medians of {options.rounds} pairs of {options.jobs} jobs, 50 at a time; three nodes, and Redis with appendfsync always")
     for index, what in enumerate(["added", "processed"]):
         ours, theirs = (statistics.median(run[index] for run in side) for side in rates)
@@ -118,16 +128,18 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     options.scratch_in.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="queues-", dir=options.scratch_in)).resolve()
+    scratch = Scratch(folder)
     passed = False
     try:
-        with contextlib.ExitStack() as stack:
-            cluster = Cluster(options.server, folder, stack)
-            results = [survive_kills(name, cluster, folder, options) for name in APPLICATIONS if name in options.only]
-            if "speed" in options.only:
-                compare_speed(cluster, folder, options)
-            passed = all(results)
+        cluster = Cluster(scratch, options.server.resolve())
+        results = [survive_kills(name, cluster, options) for name in APPLICATIONS if name in options.only]
+        if "speed" in options.only:
+            compare_speed(cluster, options)
+        passed = all(results)
     except (Failure, OSError, subprocess.SubprocessError, KeyboardInterrupt) as error:
         print(f"run.py: {str(error) or 'interrupted'}", file=sys.stderr)
+    finally:
+        scratch.kill_all()
     if passed:
         shutil.rmtree(folder)
     else:

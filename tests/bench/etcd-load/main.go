@@ -1,6 +1,6 @@
 // A load generator for etcd's API. Each run takes one measurement through etcd's own Go client, and prints its numbers.
 //
-// This file has the etcd side of `make bench-coordination`, by the method of pairs/coordination/apexkv.rs.
+// This file has the etcd side of `make bench-coordination`, by the method of load/coordination.rs.
 //
 // Many watches use the gRPC stream directly. That is faster than clientv3.Watch, which has a goroutine for each watch.
 package main

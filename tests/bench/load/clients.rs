@@ -11,13 +11,13 @@ const VALUE: &[u8] = &[b'v'; 256];
 const TTL_MS: u64 = 3_600_000;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Protocol {
     Native,
     Redis,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Request {
     Set,
     Get,
@@ -31,12 +31,16 @@ pub(crate) enum Request {
 }
 
 /// The parameters of a load.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, clap::Args)]
 pub(crate) struct Load {
+    #[arg(long)]
     pub(crate) protocol: Protocol,
+    #[arg(long)]
     pub(crate) request: Request,
+    #[arg(long)]
     pub(crate) connections: usize,
     /// Requests in each pipeline.
+    #[arg(long)]
     pub(crate) depth: u64,
 }
 

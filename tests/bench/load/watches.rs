@@ -1,6 +1,5 @@
 //! Many watches on few connections, in the native protocol: the library would use a connection for each. One thread reads each connection.
 
-use super::method::Watches;
 use apexkv_client::protocol::coordination::{WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_STATE, WATCH_WITH_STATE};
 use apexkv_client::protocol::{EXTENDED_RESPONSE_HEADER, Extension, ResponseHeader, Status, encode_raw_request};
 use std::io::{BufReader, Error, Read, Result, Write};
@@ -12,6 +11,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The position of an event count in a response, after the kind, the cluster id and the revision.
 const COUNT_AT: usize = 1 + 16 + 8;
 
+/// A number of watches.
+#[derive(Clone, Copy, clap::Args)]
+pub(crate) struct Watches {
+    /// Also the number of clients of `lock`
+    #[arg(long, default_value_t = 1)]
+    pub(crate) connections: usize,
+    /// Watches on each connection
+    #[arg(long = "watches", default_value_t = 0)]
+    pub(crate) each: usize,
+}
+
 /// What a connection reports about all of its watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Report {
@@ -21,7 +31,7 @@ enum Report {
     Ended,
 }
 
-pub(super) struct OpenWatches {
+pub(crate) struct OpenWatches {
     size: Watches,
     streams: Vec<TcpStream>,
     reports: Receiver<Result<Report>>,
@@ -29,7 +39,7 @@ pub(super) struct OpenWatches {
 
 impl OpenWatches {
     /// Opens watches that start at revision `seen` or later, and waits for their states. `range` gives the key and flags of each.
-    pub(super) fn open(address: &str, size: Watches, seen: u64, range: impl Fn(usize) -> (String, u8)) -> Result<OpenWatches> {
+    pub(crate) fn open(address: &str, size: Watches, seen: u64, range: impl Fn(usize) -> (String, u8)) -> Result<OpenWatches> {
         let (sender, reports) = mpsc::channel();
         let mut watches = OpenWatches { size, streams: Vec::new(), reports };
         for connection in 0..size.connections {
@@ -50,12 +60,12 @@ impl OpenWatches {
     }
 
     /// Waits until there have been as many further events as there are watches.
-    pub(super) fn wait_for_events(&self) -> Result<()> {
+    pub(crate) fn wait_for_events(&self) -> Result<()> {
         self.expect(Report::Delivered, self.size.connections)
     }
 
     /// Cancels the watches, and waits until the node has ended them. Fails if any has failed, or got an event that nobody waited for.
-    pub(super) fn close(mut self) -> Result<()> {
+    pub(crate) fn close(mut self) -> Result<()> {
         let mut requests = Vec::new();
         (0..self.size.each).for_each(|number| encode(&mut requests, number, "", WATCH_CANCEL, 0));
         self.streams.iter_mut().try_for_each(|stream| stream.write_all(&requests))?;

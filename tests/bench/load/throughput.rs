@@ -1,0 +1,57 @@
+//! Measures the throughput of one kind of request, and the servers' CPU time meanwhile.
+
+use crate::clients::{Clients, KEYS, Load, Protocol, Request};
+use crate::seconds;
+use crate::usage::CpuTimes;
+use serde_json::{Value, json};
+use std::io::Result;
+use std::time::{Duration, Instant};
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// The node that gets the load
+    #[arg(long)]
+    address: String,
+    /// The node that gets the writes which prepare the keys
+    #[arg(long)]
+    leader: String,
+    /// The processes of all nodes
+    #[arg(long, value_delimiter = ',')]
+    pids: Vec<u32>,
+    #[arg(long, value_parser = seconds)]
+    time: Duration,
+    #[command(flatten)]
+    load: Load,
+}
+
+/// GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys are prepared again, outside
+/// the measured time.
+pub(crate) fn measure(options: &Options) -> Result<Value> {
+    let (preparation, count) = match options.load.request {
+        Request::Get => (Some(Request::Set), u64::MAX),
+        Request::SetNxPx => (Some(Request::Del), KEYS),
+        Request::Del => (Some(Request::Set), KEYS),
+        Request::Set | Request::Incr | Request::IncrGet | Request::EvalSha => (None, u64::MAX),
+    };
+    let mut clients = Clients::connect(&options.address, options.load)?;
+    // Warms each connection up.
+    clients.run(count, Duration::ZERO)?;
+    let mut time = Duration::ZERO;
+    let mut cpu = Duration::ZERO;
+    let mut succeeded = 0;
+    let mut failed = 0;
+    while time < options.time {
+        if let Some(request) = preparation {
+            let load = Load { protocol: Protocol::Redis, request, connections: 4, depth: 256 };
+            Clients::connect(&options.leader, load)?.run(KEYS, Duration::from_secs(60))?;
+        }
+        let cpu_before = CpuTimes::of(&options.pids)?;
+        let started = Instant::now();
+        let replies = clients.run(count, options.time - time)?;
+        time += started.elapsed();
+        cpu += CpuTimes::of(&options.pids)?.since(&cpu_before);
+        succeeded += replies.succeeded;
+        failed += replies.failed;
+    }
+    Ok(json!({"succeeded": succeeded, "failed": failed, "seconds": time.as_secs_f64(), "cpu_seconds": cpu.as_secs_f64()}))
+}

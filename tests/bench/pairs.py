@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+"""Compares this build with a release, a follower with its leader, and ApexKV with Redis: throughput, and CPU time per request.
+
+Run by `make bench-pairs`, on scratch clusters of three nodes.
+"""
+
+import argparse
+import math
+import statistics
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from paired import duration_text, in_pairs, new_parser, parse, ready_cluster, run_load
+from processes import require_programs, run_main, scratch_in
+from rounds import Sample, Spread, folder, select
+from stores import Redis, Store
+
+
+@dataclass(frozen=True)
+class Row:
+    name: str
+    protocol: str
+    request: str
+    connections: int
+    depth: int
+    # The store at whose leader the second side runs. If that is "new", the first side runs at a follower.
+    base: str
+    # The least ratio of the two throughputs.
+    target: float
+
+
+def all_rows() -> Iterator[Row]:
+    for protocol, protocol_name in (("native", "native"), ("redis", "RESP")):
+        for request in ("SET", "GET", "SET NX PX", "DEL"):
+            for connections, depth in ((1, 1), (64, 1), (8, 64)):
+                name = f"{protocol_name} {request} {connections}x{depth} : old"
+                yield Row(name, protocol, request.lower().replace(" ", "-"), connections, depth, "old", 0.98)
+    for request in ("SET", "GET", "INCR"):
+        yield Row(f"follower {request} 64x1 : leader", "redis", request.lower(), 64, 1, "new", 0.85)
+    yield Row("INCR+GET 1x1000 : Redis", "redis", "incr-get", 1, 1000, "redis", 0.1)
+    yield Row("EVALSHA 50x1 : Redis", "redis", "eval-sha", 50, 1, "redis", 0.3)
+
+
+def measure(options: argparse.Namespace, row: Row, stores: Mapping[str, Store]) -> list[tuple[Sample, Sample]]:
+    def run(is_base: bool) -> Sample:
+        store = stores[row.base if is_base else "new"]
+        leader = store.leader()
+        node = store.follower() if row.base == "new" and not is_base else leader
+        flags: list[object] = ["--address", store.address(node), "--leader", store.address(leader), "--pids", store.pids()]
+        flags += ["--protocol", row.protocol, "--request", row.request, "--connections", row.connections, "--depth", row.depth]
+        result = run_load(options, "throughput", *flags, "--time", f"{options.seconds}s")
+        cpu = divide(result["cpu_seconds"] * 1e6, result["succeeded"])
+        return {"rate": result["succeeded"] / result["seconds"], "cpu": cpu, "failed": result["failed"]}
+
+    return in_pairs(row.name, (False, True), options.rounds, run)
+
+
+def divide(dividend: float, divisor: float) -> float:
+    """A run in which every request fails must not cost the other runs."""
+    return dividend / divisor if divisor else math.inf
+
+
+def print_row(row: Row, pairs: list[tuple[Sample, Sample]]) -> None:
+    sides = list(zip(*pairs, strict=True))
+    new, base = (statistics.median(run["rate"] for run in side) for side in sides)
+    new_cpu, base_cpu = (statistics.median(run["cpu"] for run in side) for side in sides)
+    new_failed, base_failed = (sum(run["failed"] for run in side) for side in sides)
+    rate, cpu = (Spread.of([divide(ours[figure], theirs[figure]) for ours, theirs in pairs]) for figure in ("rate", "cpu"))
+    mark = "!" if rate.median < row.target else " "
+    print(
+        f"| {row.name:<28} | {new:>8.0f} | {base:>8.0f} | {rate.median:>5.3f} | {rate.lowest:.2f}-{rate.highest:.2f} "
+        f"| {row.target:>5.2f}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu.median:>5.3f} | {new_failed}, {base_failed} |",
+        flush=True,
+    )
+
+
+def main() -> None:
+    parser = new_parser(__doc__, rounds=6, seconds=0.5)
+    parser.add_argument("--old", type=folder, required=True, metavar="DIR", help="folder of the apexkv to compare with")
+    parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
+    options = parse(parser)
+    names = select((row.name for row in all_rows()), options.only)
+    rows = [row for row in all_rows() if row.name in names]
+    bases = {row.base for row in rows}
+    with scratch_in(options.scratch_in) as scratch:
+        stores: dict[str, Store] = {"new": ready_cluster(options, scratch)}
+        if "old" in bases:
+            require_programs({str(options.old / "apexkv"): "--old names the folder of a build"})
+            stores["old"] = ready_cluster(options, scratch, options.old / "apexkv")
+        if "redis" in bases:
+            require_programs({"redis-server": "install it, or use --only"})
+            stores["redis"] = Redis(scratch, replicas=0)
+        method = f"Medians of {options.rounds} pairs of {duration_text(options.seconds)}."
+        print(f"{method} 8x64: 8 connections, pipelines of 64. !: below the target.")
+        print("CPU: microseconds per request, of all servers together.\n")
+        print("| new : base                   |    new/s |   base/s | ratio |     range | target | new CPU | base CPU | ratio | failed |")
+        print("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|", flush=True)
+        for row in rows:
+            print_row(row, measure(options, row, stores))
+
+
+if __name__ == "__main__":
+    run_main(main)
