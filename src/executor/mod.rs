@@ -18,6 +18,9 @@
 
 pub(crate) mod contested;
 pub(crate) mod entries;
+#[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
+pub(crate) mod fixture;
 pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod scheduler;

@@ -304,7 +304,8 @@ fn the_longest_value_that_creates_a_key_also_overwrites_one() {
 
 #[test]
 fn a_cluster_at_level_1_refuses_writes() {
-    let mut node = Node { level: 1, ..Node::new() };
+    let mut node = Node::new();
+    node.level = 1;
     assert_eq!(node.call(&put("a")).map_err(|status| status.code), Err(Code::FailedPrecondition));
     assert_eq!(node.values.store.keys(), 0);
 }

@@ -1,0 +1,134 @@
+//! A node for tests and fuzzing: a real store and the real scheduler, without threads. Every entry commits.
+
+use crate::executor::inbox::{ExecutorJob, ReplyTo};
+use crate::executor::job::{Finished, JobOutcome};
+use crate::executor::scheduler::{BatchStart, Scheduler};
+use crate::executor::thread::StoreSource;
+use crate::replica::event::{ClientBatch, Request, Slot, TransactionReads};
+use crate::replica::outcome::{Outcome, Transacted};
+use crate::service::reply::Reply;
+use crate::service::session::SharedState;
+use crate::service::values::Values;
+use crate::storage::files::record::{self, Operation};
+use crate::storage::fixture;
+use crate::storage::index::applier::Effect;
+use crate::storage::recovery::OpenedStorage;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub(crate) const TERM: u64 = 1;
+
+pub(crate) struct Node {
+    pub(crate) storage: OpenedStorage,
+    pub(crate) values: Values,
+    /// The feature level.
+    pub(crate) level: u32,
+    shared: SharedState,
+    pub(crate) scheduler: Scheduler<ExecutorJob>,
+    /// The proposed records, and `None` for each group that waits for ReadIndex.
+    pub(crate) in_flight: VecDeque<(Slot, Option<Vec<u8>>)>,
+    pub(crate) redis_replies: Vec<Reply<'static>>,
+}
+
+impl Node {
+    pub(crate) fn on(storage: OpenedStorage) -> Node {
+        Node {
+            values: Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}"))),
+            storage,
+            level: 2,
+            shared: SharedState::default(),
+            scheduler: Scheduler::new(),
+            in_flight: VecDeque::new(),
+            redis_replies: Vec::new(),
+        }
+    }
+
+    pub(crate) fn applied(&self) -> u64 {
+        self.values.store.applied()
+    }
+
+    /// Applies a write that has not gone through the scheduler, and returns its version.
+    pub(crate) fn direct(&mut self, operations: &[Operation<'_>]) -> u64 {
+        let mut bytes = Vec::new();
+        record::encode_operations(&mut bytes, operations);
+        assert_eq!(fixture::apply(&mut self.storage, &bytes).effect, Effect::Written);
+        self.applied()
+    }
+
+    /// Runs one batch, which never runs out of time. Returns whether any job ran.
+    pub(crate) fn batch(&mut self) -> bool {
+        let start = BatchStart { term: TERM, applied: self.applied(), level: self.level, ..BatchStart::default() };
+        let mut source = StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600) };
+        let mut finished = Vec::new();
+        let entries = self.scheduler.run(&mut source, start, &self.shared, &mut finished);
+        self.finish(finished);
+        let Some(entries) = entries else { return false };
+        let records = record::split(&entries.records).map(|bytes| Some(bytes.to_vec()));
+        self.in_flight.extend(entries.requests.iter().map(Request::slot).zip(records));
+        self.in_flight.extend(entries.confirmations.iter().map(|slot| (*slot, None)));
+        true
+    }
+
+    /// Applies or confirms the oldest group in flight.
+    pub(crate) fn commit(&mut self) -> Option<Outcome> {
+        let (slot, bytes) = self.in_flight.pop_front()?;
+        let outcome = match bytes {
+            Some(bytes) => self.apply(&bytes),
+            None => Outcome::Proceed,
+        };
+        let mut finished = Vec::new();
+        self.scheduler.answered(slot, &outcome, &mut finished);
+        self.finish(finished);
+        Some(outcome)
+    }
+
+    pub(crate) fn settle(&mut self) {
+        while self.batch() | self.commit().is_some() {}
+        assert!(self.scheduler.is_idle());
+    }
+
+    /// Does what the Raft thread does with a batch of a client or of an executor thread, and returns the outcomes.
+    pub(crate) fn serve(&mut self, batch: &ClientBatch<ReplyTo>) -> Vec<(Slot, Outcome)> {
+        let mut records = record::split(&batch.records);
+        let mut outcomes = Vec::new();
+        for request in &batch.requests {
+            let outcome = match request {
+                Request::Write { .. } => self.apply(records.next().expect("each write has a record")),
+                Request::Lookup { key, .. } => self.values.store.lookup(key).map_or(Outcome::NotFound, Outcome::Found),
+                Request::Transaction { looks, .. } => self.transact(records.next().expect("each write has a record"), looks),
+            };
+            outcomes.push((request.slot(), outcome));
+        }
+        outcomes.extend(batch.barrier.map(|slot| (slot, Outcome::Proceed)));
+        outcomes
+    }
+
+    fn apply(&mut self, record: &[u8]) -> Outcome {
+        match fixture::apply(&mut self.storage, record).effect {
+            Effect::Refused { operation, current } => Outcome::Refused { operation, current },
+            _ => Outcome::Written { version: self.applied() },
+        }
+    }
+
+    fn transact(&mut self, record: &[u8], reads: &TransactionReads) -> Outcome {
+        let store = Arc::clone(&self.values.store);
+        let look_up = |keys: &[Box<[u8]>]| keys.iter().map(|key| store.lookup(key)).collect::<Vec<_>>();
+        let before = look_up(&reads.before);
+        let transacted = match self.apply(record) {
+            Outcome::Refused { operation, current } => Transacted { result: Err((operation, current)), found: look_up(&reads.otherwise) },
+            _ => Transacted { result: Ok(self.applied()), found: [before, look_up(&reads.after)].concat() },
+        };
+        Outcome::Transacted(Box::new(transacted))
+    }
+
+    fn finish(&mut self, finished: Finished<ExecutorJob>) {
+        for (job, outcome) in finished {
+            let JobOutcome::Done { output, version, .. } = outcome else { panic!("{job:?} ends with {outcome:?}") };
+            match job {
+                ExecutorJob::Solo(job) => job.finish(Ok(version)),
+                ExecutorJob::Client(_) => self.redis_replies.push(output),
+            }
+        }
+    }
+}
