@@ -9,7 +9,7 @@ SEEDS ?= 100000
 FIRST ?= 0
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
-LINTED := --workspace --all-targets --test as_root --test upgrade
+LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
 RELEASED := 0bb8fa36
 # The last release that supports only feature level 1.
@@ -20,6 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
+.PHONY: differential differential-build record
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -57,6 +58,8 @@ help:
 	@echo 'make model        visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
+	@echo 'make differential compare with redis-server 7.0 and etcd 3.4, from SEED=100, and check the recordings of their replies'
+	@echo 'make record       record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
 	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
@@ -264,12 +267,22 @@ btrfs-test: build
 redis-tests: build
 	@tests/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
 
-redis-differential: cargo
-	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) \
-	$(CARGO) test --workspace --test cluster differential:: -- --nocapture --skip differential::etcd
+# The imports need the client, which `cargo test --test` does not build.
+DIFFERENTIAL = $(CARGO) test --workspace --test differential --
+differential-build: cargo
+	$(CARGO) build --workspace --bins --test differential
 
-etcd-differential: cargo
-	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(CARGO) test --workspace --test cluster differential::etcd -- --nocapture
+differential: differential-build
+	APEXKV_SEED=$(or $(SEED),100) $(DIFFERENTIAL)
+
+record: differential-build
+	APEXKV_BLESS=1 $(DIFFERENTIAL) recording imports::
+
+redis-differential: differential-build
+	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) $(DIFFERENTIAL) --nocapture --skip etcd
+
+etcd-differential: differential-build
+	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(DIFFERENTIAL) --nocapture etcd
 
 # QUEUE_NODE_MODULES and QUEUE_PYTHON may name existing installations.
 queue-tests: build

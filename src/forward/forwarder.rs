@@ -111,3 +111,6 @@ impl LinkService for Forwarder {
         self.server.serve(self.last_link.fetch_add(1, Relaxed), peer, &stream)
     }
 }
+
+#[cfg(test)]
+mod fixture;

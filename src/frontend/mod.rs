@@ -8,6 +8,8 @@
 //! | `protocols` | the list of protocols |
 
 mod accept;
+#[cfg(test)]
+mod fixture;
 mod overflow;
 mod protocols;
 

@@ -9,16 +9,19 @@
 //! | `disks` | corrupt and full disks, snapshots, backups |
 //! | `clients` | large values, many connections, users, hostile clients |
 //! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
-//! | `differential` | the same commands against a real Redis |
+//! | `recorded`, `comparison` | the recorded replies of Redis and etcd, at followers and across faults; imports from both |
+//! | `transfer` | `export` and `import` |
 //! | `operators` | settings, signals, tools, health and metrics |
 //! | `releases` | compatibility with the interface of all releases |
 
 mod clients;
-mod differential;
+mod comparison;
 mod disks;
 mod etcd;
 mod harness;
 mod leaders;
 mod members;
 mod operators;
+mod recorded;
 mod releases;
+mod transfer;

@@ -1,11 +1,10 @@
-//! Collections beyond their commands: what native clients see, reads while a collection changes, and the largest entries.
+//! Collections beyond their commands: what native clients see, and the largest entries.
 
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, rounds, wait_for};
 use apexkv_client::ScanOptions;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
 fn numbers(numbers: Range<usize>) -> String {
@@ -36,52 +35,6 @@ fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
     assert_eq!(redis.run("GET inline"), Reply::text("text"));
     assert!(client.expire(b"large", Some(Duration::from_millis(1))).expect("the node works"));
     wait_for("the list expires", TIMEOUT, || (redis.run("LLEN large") == Reply::Number(0)).then_some(()));
-}
-
-/// A rotation keeps the items consecutive modulo their number, so a read that mixes two states shows.
-#[test]
-fn a_read_of_a_busy_collection_sees_one_state() {
-    let cluster = Cluster::for_redis(1, &[]);
-    // One is read on the client's thread unless it changes meanwhile, the other always in the executor.
-    for len in [3_000, 9_000] {
-        let (mut reader, mut writer, is_done) = (cluster.nodes[0].redis(), cluster.nodes[0].redis(), AtomicBool::new(false));
-        assert_eq!(reader.run(&format!("RPUSH q{len} {}", numbers(0..len))), Reply::Number(len as i64));
-        let replies: Vec<Reply> = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                while !is_done.load(SeqCst) {
-                    assert!(matches!(writer.run(&format!("LMOVE q{len} q{len} LEFT RIGHT")), Reply::Text(_)));
-                }
-            });
-            let replies = (0..rounds(5, 100)).map(|_| reader.run(&format!("LRANGE q{len} 0 -1"))).collect();
-            is_done.store(true, SeqCst);
-            replies
-        });
-        for reply in replies {
-            let Reply::List(items) = reply else { panic!("the reply is {reply:?}") };
-            let Some(Reply::Text(first)) = items.first() else { panic!("the list is empty") };
-            let first: usize = first.parse().expect("a number");
-            assert!(items.into_iter().eq((first..first + len).map(|number| Reply::Text((number % len).to_string()))));
-        }
-    }
-}
-
-/// A member moves between two sets, so their union always has it. The absent keys between them leave time for a move.
-#[test]
-fn a_read_of_several_collections_sees_one_state() {
-    let cluster = Cluster::for_redis(1, &[]);
-    let (mut reader, mut writer) = (cluster.nodes[0].redis(), cluster.nodes[0].redis());
-    assert_eq!(writer.run("SADD a member"), Reply::Number(1));
-    let union = format!("SUNION a {} b", numbers(0..2_000));
-    std::thread::scope(|scope| {
-        let mover = scope.spawn(|| {
-            for command in ["SMOVE a b member", "SMOVE b a member"].repeat(rounds(100, 1_000)) {
-                assert_eq!(writer.run(command), Reply::Number(1));
-            }
-        });
-        while !mover.is_finished() {
-            assert_eq!(reader.run(&union), Reply::texts(&["member"]));
-        }
-    });
 }
 
 #[test]

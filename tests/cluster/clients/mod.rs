@@ -13,16 +13,15 @@
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
-//! | `tools` | INFO, COMMAND, OBJECT and MEMORY |
+//! | `tools` | the counters of INFO |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
-//! | `families` | hashes, lists, sets and sorted sets: scan cursors, limits, commands that change nothing |
+//! | `restarts` | scan cursors and stream ids across a restart |
 //! | `expiry` | expired keys, while many keys expire |
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
-//! | `collections` | collections for native clients, under concurrent changes, and in the largest entries |
+//! | `collections` | collections for native clients, and in the largest entries |
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
-//! | `streams` | ids and idle times, approximate trimming, limits |
 //! | `role` | `--redis-role` |
 //! | `count` | the number of keys with a prefix |
 
@@ -33,7 +32,6 @@ mod coordination;
 mod count;
 mod databases;
 mod expiry;
-mod families;
 mod forwarding;
 mod hostile;
 mod leases;
@@ -41,11 +39,11 @@ mod limits;
 mod notifications;
 mod outsiders;
 mod redelivery;
+mod restarts;
 mod role;
 mod root_secret;
 mod sessions;
 mod sizes;
-mod streams;
 mod tls;
 mod tools;
 mod transactions;

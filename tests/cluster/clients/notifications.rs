@@ -23,16 +23,6 @@ fn expect(subscriber: &mut Redis, expected: &[&str]) {
 }
 
 #[test]
-fn the_setting_is_shown_as_redis_shows_it() {
-    let cluster = Cluster::for_redis(1, &[]);
-    let mut redis = cluster.nodes[0].redis();
-    for (given, shown) in [("KEA", "AKE"), ("Exg", "gxE"), ("nmdtexzhsl$gEK", "AKEm"), ("nmdtexzhs$gEK", "g$shzxetdnKEm"), ("", "")] {
-        assert_eq!(redis.call(&["CONFIG", "SET", "notify-keyspace-events", given]).expect("a reply"), Reply::ok());
-        assert_eq!(redis.run("CONFIG GET notify-keyspace-events"), Reply::texts(&["notify-keyspace-events", shown]));
-    }
-}
-
-#[test]
 fn subscribers_at_every_node_get_the_chosen_events_of_all_databases_once() {
     let cluster = Cluster::for_redis(2, &[]);
     let mut subscribers: Vec<Redis> = cluster.nodes.iter().map(Node::redis).map(subscribed_to_all).collect();

@@ -1,7 +1,7 @@
-//! What monitoring tools and client libraries ask: INFO, COMMAND, OBJECT and MEMORY.
+//! What INFO counts.
 
 use crate::harness::node::TIMEOUT;
-use crate::harness::redis::{Redis, Reply, is_closed};
+use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, wait_for};
 use std::collections::BTreeMap;
 
@@ -35,79 +35,4 @@ fn info_counts_commands_hits_misses_expired_keys_and_the_keys_of_each_database()
     let keyspace = info(&mut redis, "keyspace");
     assert_eq!((keyspace.len(), &*keyspace["db0"]), (2, "keys=3,expires=0,avg_ttl=0"));
     assert!(keyspace["db15"].starts_with("keys=2,expires=1,avg_ttl=") && !keyspace["db15"].ends_with("=0"), "{keyspace:?}");
-}
-
-/// Redis gives the flags and keys of these only with their subcommands.
-const WITH_SUBCOMMANDS: [&str; 4] = ["memory", "object", "xgroup", "xinfo"];
-
-#[test]
-fn command_describes_each_command_as_redis_does() {
-    let cluster = Cluster::for_redis(1, &[]);
-    let Reply::List(all) = cluster.nodes[0].redis().run("COMMAND") else { panic!("COMMAND is a list") };
-    let mut of_redis: BTreeMap<_, _> = include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
-    // These take WITHSCORE, as in Redis 7.2.
-    of_redis.extend(["zrank", "zrevrank"].map(|name| (name, "-3 1 1 1 readonly")));
-    let (mut compared, mut wrong) = (0, Vec::new());
-    for description in &all {
-        let Reply::List(fields) = description else { panic!("{description:?} is no list") };
-        let [
-            Reply::Text(name),
-            Reply::Number(arity),
-            Reply::List(flags),
-            Reply::Number(first),
-            Reply::Number(last),
-            Reply::Number(step),
-            _,
-            _,
-            _,
-            _,
-        ] = &fields[..]
-        else {
-            panic!("{fields:?} are not the ten fields of Redis 7")
-        };
-        let Some(expected) = of_redis.get(&**name).filter(|_| !WITH_SUBCOMMANDS.contains(&&**name)) else { continue };
-        let flags = ["write", "readonly", "blocking"].into_iter().filter(|flag| flags.contains(&Reply::text(flag)));
-        let found = flags.fold(format!("{arity} {first} {last} {step}"), |line, flag| line + " " + flag);
-        wrong.extend((found != *expected).then(|| format!("{name}: {found}, but in Redis {expected}")));
-        compared += 1;
-    }
-    assert!(wrong.is_empty() && compared > 150, "of {compared}: {wrong:#?}");
-}
-
-#[test]
-fn object_names_the_form_of_a_collection_and_memory_estimates_its_size() {
-    let cluster = Cluster::for_redis(1, &[]);
-    let (mut redis, long) = (cluster.nodes[0].redis(), "x".repeat(1_000));
-    assert_eq!(redis.run("SELECT 3"), Reply::ok());
-    for (command, small, large) in [
-        ("HSET k #@ v", "listpack", "hashtable"),
-        ("RPUSH k #@", "listpack", "quicklist"),
-        ("SADD k #@", "listpack", "hashtable"),
-        ("ZADD k # #@", "listpack", "skiplist"),
-        ("XADD k * f #@", "stream", "stream"),
-    ] {
-        let add = |number: usize, text: &str| command.replace('#', &number.to_string()).replace('@', text);
-        let replies = redis.pipeline(&["DEL k", &add(0, ""), "OBJECT ENCODING k", "MEMORY USAGE k"]);
-        assert!(replies[2] == Reply::text(small) && matches!(replies[3], Reply::Number(1..500)), "{command}: {replies:?}");
-        redis.transact(&(1..=50).map(|number| add(number, &long)).collect::<Vec<_>>());
-        assert_eq!(redis.run("OBJECT ENCODING k"), Reply::text(large));
-        for usage in redis.pipeline(&["MEMORY USAGE k", "MEMORY USAGE k SAMPLES 0"]) {
-            assert!(matches!(usage, Reply::Number(50_000..100_000)), "{command}: {usage:?} for 50 elements of 1,000 bytes");
-        }
-    }
-}
-
-#[test]
-fn a_blocked_worker_is_listed_by_its_name_and_can_be_killed() {
-    let cluster = Cluster::for_redis(1, &[]);
-    let (mut redis, mut worker) = (cluster.nodes[0].redis(), cluster.nodes[0].redis());
-    worker.pipeline(&["CLIENT SETNAME worker", "SELECT 2"]);
-    worker.send(&["BLPOP jobs 0"]).expect("the connection is open");
-    wait_for("the worker blocks", TIMEOUT, || (info(&mut redis, "clients")["blocked_clients"] == "1").then_some(()));
-    let Reply::Text(list) = redis.run("CLIENT LIST") else { panic!("the list is text") };
-    let line = list.lines().find(|line| line.contains(" name=worker ")).expect("the worker is listed");
-    assert!(line.contains(" flags=b db=2 ") && line.contains(" cmd=blpop "), "{line}");
-    assert_eq!(redis.run("CLIENT KILL TYPE normal"), Reply::Number(1));
-    assert!(worker.receive().is_err_and(|error| is_closed(&error)));
-    wait_for("the worker is gone", TIMEOUT, || (info(&mut redis, "clients")["blocked_clients"] == "0").then_some(()));
 }

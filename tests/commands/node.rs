@@ -1,0 +1,78 @@
+//! A leader without a process, a disk or Raft: the real client port and executor, in front of [`Node`].
+
+use crate::executor::fixture::{Node, TERM};
+use crate::executor::inbox::{RaftInbox, ReplyTo};
+use crate::frontend::{Frontend, FrontendConfig, Protocols};
+use crate::replica::event::Event;
+use crate::replica::outcome::Outcome;
+use crate::runtime::mailbox::{Receiver, unbounded};
+use crate::service::limits::Limits;
+use crate::service::memory::ClientMemory;
+use crate::service::reply_queue::fixture::NoCluster;
+use crate::service::session::SharedState;
+use crate::storage::fixture;
+use crate::watch::notifier::Notifier;
+use apexkv_kit::TIMEOUT;
+use apexkv_kit::redis::Redis;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Its keys never expire.
+pub(super) struct MemoryNode {
+    pub(super) address: String,
+    _frontend: Frontend,
+}
+
+impl MemoryNode {
+    pub(super) fn start() -> MemoryNode {
+        MemoryNode::with(Limits::default())
+    }
+
+    pub(super) fn with(limits: Limits) -> MemoryNode {
+        let listener = crate::net::accept::listen(([127, 0, 0, 1], 0).into()).expect("a port is free");
+        let address = listener.local_addr().expect("it is bound").to_string();
+        let node = Node::on(fixture::open());
+        node.values.time.publish(TERM, 1, Instant::now());
+        let limits = Limits { redis_timeout: TIMEOUT, request_timeout: TIMEOUT, ..limits };
+        let config = FrontendConfig {
+            listeners: vec![listener],
+            etcd_listeners: Vec::new(),
+            protocols: Protocols::new(None, false),
+            tls: None,
+            users: Arc::default(),
+            members: Arc::default(),
+            shared: SharedState { limits, time: Arc::clone(&node.values.time), ..SharedState::default() },
+            memory: ClientMemory::new(1 << 30),
+            metrics: Arc::default(),
+            cluster: Arc::new(NoCluster),
+        };
+        let mut frontend = Frontend::start(config).expect("the port starts");
+        let (events, inbox) = unbounded();
+        let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None };
+        raft.read_index.set_level(node.level);
+        raft.read_index.set_serving(TERM);
+        let notifier = frontend.serve_without_peers(raft, node.values.clone()).expect("the threads start");
+        std::thread::spawn(move || lead(node, &inbox, &notifier));
+        MemoryNode { address, _frontend: frontend }
+    }
+
+    pub(super) fn redis(&self) -> Redis {
+        Redis::connect(&self.address).expect("the client port is open")
+    }
+}
+
+/// Takes the place of the Raft thread, until the client port is gone.
+fn lead(mut node: Node, inbox: &Receiver<Event<ReplyTo>>, notifier: &Notifier) {
+    for event in inbox.iter() {
+        match event {
+            Event::Client(batch) => batch.client.complete(node.serve(&batch)),
+            Event::Reads(queue) => {
+                for read in queue.take() {
+                    read.client.complete([(read.slot, Outcome::Proceed)]);
+                }
+            }
+            event => panic!("a Redis client causes no {event:?}"),
+        }
+        notifier.wake_if_behind();
+    }
+}

@@ -1,0 +1,108 @@
+//! Compares the replies to commands, and the contents after them, with those of a real `redis-server`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `reference` | the `redis-server` |
+//! | `case` | a command, and the rule for its reply |
+//! | `recorder` | runs cases at Redis, and writes down its replies |
+//! | `contents` | cases that read all keys |
+//! | `generators` | random cases, one file for each family of commands |
+//! | `edges` | chosen cases |
+
+pub(crate) mod case;
+pub(crate) mod contents;
+mod edges;
+mod generators;
+pub(crate) mod recorder;
+pub(crate) mod reference;
+
+use self::case::args;
+use self::generators::{FAMILIES, Generator};
+use self::recorder::Recorder;
+use self::reference::Reference;
+use crate::comparison::faults::{replay_after_fault, start_cluster};
+use crate::comparison::replay::session::{Mode, Role};
+use crate::comparison::replay::{Round, path_of};
+use crate::harness::Cluster;
+use crate::recordings::{check_or_store, with_fresh};
+use apexkv_kit::redis::Redis;
+use apexkv_kit::{rounds, seed, setting};
+
+/// The random commands in the recording of a family, for each unit of its weight.
+const FAMILY_COMMANDS: usize = 180;
+/// The random commands in each of the four rounds of the mixed recording.
+const MIXED_COMMANDS: usize = 700;
+
+/// Records the contents, at least `count` random commands, and the contents again.
+fn record_round(recorder: &mut Recorder, generator: &mut Generator, count: usize) {
+    contents::record(recorder, Role::Leader);
+    let mut sent = 0;
+    while sent < count {
+        let mode = generator.pick(&[Mode::Alone, Mode::Pipeline, Mode::Pipeline, Mode::Multi, Mode::Multi, Mode::Script]);
+        let length = generator.number(1..=if mode == Mode::Alone { 3 } else { 24 });
+        let cases: Vec<_> = (0..length).map(|_| generator.case(mode)).collect();
+        recorder.use_connection(generator.pick(&[2, 3]), generator.pick(&[Role::Leader, Role::Follower]));
+        recorder.record(mode, &cases);
+        sent += cases.len();
+    }
+    contents::record(recorder, Role::Follower);
+}
+
+#[test]
+fn random_commands_get_the_replies_of_redis_across_faults() {
+    let seed = seed();
+    let round_count = setting("APEXKV_ROUNDS").unwrap_or(rounds(4, 16));
+    let commands = setting("APEXKV_COMMANDS").unwrap_or(rounds(2_000, 5_000));
+    let mut cluster = start_cluster();
+    let reference = Reference::start(&cluster);
+    let mut generator = Generator::new(seed, None);
+    for number in 0..round_count {
+        let mut recorder = Recorder::unabridged(&reference);
+        record_round(&mut recorder, &mut generator, commands);
+        with_fresh(&format!("redis-{seed}-{number}.txt"), &recorder.text, |path| {
+            replay_after_fault(&mut cluster, number, &Round::read_all(path)[0]);
+        });
+    }
+}
+
+/// Records a file from an empty Redis.
+fn record_file(reference: &Reference, name: &str, record: impl FnOnce(&mut Recorder)) {
+    reference.connect().value(args!["FLUSHALL"]);
+    let mut recorder = Recorder::new(reference);
+    record(&mut recorder);
+    check_or_store(&format!("redis/{name}.txt"), &recorder.text);
+}
+
+#[test]
+fn the_recordings_of_random_commands_have_the_replies_of_redis() {
+    let scratch = Cluster::new(1);
+    let reference = Reference::start(&scratch);
+    for (seed, family) in (1..).zip(FAMILIES) {
+        let mut generator = Generator::new(seed, Some(family));
+        let count = family.weight as usize * FAMILY_COMMANDS;
+        record_file(&reference, family.name, |recorder| record_round(recorder, &mut generator, count));
+    }
+    let mut generator = Generator::new(0, None);
+    record_file(&reference, "mixed", |recorder| {
+        record_round(recorder, &mut generator, MIXED_COMMANDS);
+        for _ in 0..3 {
+            recorder.next_round();
+            record_round(recorder, &mut generator, MIXED_COMMANDS);
+        }
+    });
+}
+
+#[test]
+fn the_recordings_of_edge_cases_have_the_replies_of_redis_and_of_a_node() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let address = &cluster.nodes[0].client_address;
+    let reference = Reference::start(&cluster);
+    for (name, record) in edges::ALL {
+        record_file(&reference, name, |recorder| {
+            record(recorder);
+            contents::record(recorder, Role::Leader);
+        });
+        Redis::connect(address).expect("the client port is open").value(args!["FLUSHALL"]);
+        Round::read_all(&path_of(&format!("redis/{name}.txt")))[0].replay(address, address);
+    }
+}

@@ -1,0 +1,77 @@
+//! Runs cases at Redis, and writes them down with its replies. `comparison::replay` describes the format.
+
+use super::case::Case;
+use super::reference::Reference;
+use crate::comparison::replay::NEXT_ROUND;
+use crate::comparison::replay::rules::{NAMES, Rule};
+use crate::comparison::replay::session::{Group, Mode, Role, Session};
+use crate::comparison::replay::text::{abbreviate, escape};
+use apexkv_kit::resp::{Args, Value};
+
+pub(crate) struct Recorder {
+    address: String,
+    session: Session,
+    version: u8,
+    role: Role,
+    abbreviates: bool,
+    pub(crate) text: String,
+}
+
+impl Recorder {
+    /// Starts a recording that is small enough to be stored.
+    pub(crate) fn new(reference: &Reference) -> Recorder {
+        Recorder {
+            address: reference.address.clone(),
+            session: Session::new(&reference.address, &reference.address),
+            version: 2,
+            role: Role::Leader,
+            abbreviates: true,
+            text: "# The replies of Redis 7.0. `make record` writes this file; ../replay/mod.rs describes it.\n".to_owned(),
+        }
+    }
+
+    /// Starts a recording that has all of each reply.
+    pub(super) fn unabridged(reference: &Reference) -> Recorder {
+        Recorder { abbreviates: false, ..Recorder::new(reference) }
+    }
+
+    /// Chooses the connection of the next cases, by its version of RESP and the role of its node.
+    pub(super) fn use_connection(&mut self, version: u8, role: Role) {
+        self.version = version;
+        self.role = role;
+    }
+
+    pub(super) fn next_round(&mut self) {
+        self.session = Session::new(&self.address, &self.address);
+        self.text += &format!("\n{NEXT_ROUND}\n");
+    }
+
+    /// Runs a command without recording it.
+    pub(super) fn ask(&mut self, args: Args) -> Value {
+        self.session.connection(self.version, self.role).value(args)
+    }
+
+    pub(super) fn record(&mut self, mode: Mode, cases: &[Case]) {
+        if cases.is_empty() {
+            return;
+        }
+        let group = Group { mode, version: self.version, role: self.role, commands: cases.iter().flat_map(Case::commands).collect() };
+        self.text += &format!("\n{}\n", group.heading());
+        for ((args, rule), reply) in group.commands.iter().zip(self.session.run(&group)) {
+            let reply = if self.abbreviates { abbreviate(&reply) } else { reply };
+            self.text += &format!("{}\n  {reply}\n", show_command(args, *rule));
+        }
+    }
+}
+
+fn show_command(args: &Args, rule: Rule) -> String {
+    let words: Vec<String> = args.iter().map(|arg| show_argument(arg)).collect();
+    let (_, name) = NAMES.iter().find(|(named, _)| *named == rule).expect("each rule has a name");
+    if name.is_empty() { words.join(" ") } else { format!("{}  # {name}", words.join(" ")) }
+}
+
+fn show_argument(bytes: &[u8]) -> String {
+    let text = escape(bytes);
+    let needs_quotes = text.is_empty() || text.contains([' ', '\\', '#']);
+    if needs_quotes { format!("\"{text}\"") } else { text }
+}
