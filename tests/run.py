@@ -13,8 +13,6 @@ import re
 import signal
 import subprocess
 import sys
-import tempfile
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
@@ -73,35 +71,21 @@ def choose(targets: list[str]) -> list[Suite]:
     return sorted(suites, key=lambda suite: order.index(suite.name if suite.name in order else "others"))
 
 
-class Runner:
-    """Runs each suite in a process group of its own, so that no server outlives a suite that is interrupted or hangs."""
-
-    def __init__(self, only: list[str], timeout: float) -> None:
-        self.only = only
-        self.timeout = timeout
-        self.interrupted = threading.Event()
-
-    def run(self, suite: Suite) -> Outcome:
-        threads = CLUSTER_THREADS if suite.name == "apexkv cluster" else THREADS
-        environment = {"RUST_TEST_THREADS": str(threads), **os.environ, "CARGO_MANIFEST_DIR": str(suite.folder)}
-        began = time.monotonic()
-        with tempfile.TemporaryFile("w+", errors="replace") as log:
-            process = subprocess.Popen(
-                [*suite.command, *self.only], cwd=suite.folder, env=environment,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-            )
-            note = self.wait(process, began + self.timeout)
-            log.seek(0)
-            return Outcome(suite, process.returncode, log.read() + note, time.monotonic() - began)
-
-    def wait(self, process: subprocess.Popen[bytes], deadline: float) -> str:
-        """Returns why the process was killed, if it was."""
-        while process.poll() is None:
-            if self.interrupted.wait(0.05) or time.monotonic() > deadline:
-                os.killpg(process.pid, signal.SIGKILL)
-                process.wait()
-                return f"\nkilled after {self.timeout:.0f} s; a test that has no result above hangs\n"
-        return ""
+def run(suite: Suite, only: list[str]) -> Outcome:
+    """Keeps the output of a suite for its report, except for the names of tests that may hang."""
+    threads = CLUSTER_THREADS if suite.name == "apexkv cluster" else THREADS
+    began = time.monotonic()
+    lines = []
+    with subprocess.Popen(
+        [*suite.command, *only], cwd=suite.folder, env={"RUST_TEST_THREADS": str(threads), **os.environ},
+        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace",
+    ) as process:
+        for line in process.stdout or []:
+            if " has been running for over " in line:
+                print(line, end="", flush=True)
+            else:
+                lines.append(line)
+    return Outcome(suite, process.returncode, "".join(lines), time.monotonic() - began)
 
 
 def report(outcome: Outcome) -> int:
@@ -120,27 +104,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("targets", nargs="*", help="lib, bins, doc, or the name of a test such as cluster; all by default")
     parser.add_argument("--only", action="append", default=[], metavar="WORD", help="run the tests with this word in their name")
-    parser.add_argument("--timeout", type=float, default=3600, metavar="SECONDS", help="how long one test program may take")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    signal.signal(signal.SIGHUP, signal.default_int_handler)
-    runner = Runner(options.only, options.timeout)
+    # Ctrl-C reaches the whole process group, so the tests and their servers end too.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    suites = choose(options.targets)
+    print("Running the tests; each program reports when it ends.", flush=True)
+    began = time.monotonic()
     passed = 0
     failed = []
     with ThreadPoolExecutor(PROGRAMS_AT_ONCE) as pool:
-        try:
-            suites = choose(options.targets)
-            began = time.monotonic()
-            print("Running the tests; each program reports when it ends.", flush=True)
-            for future in as_completed([pool.submit(runner.run, suite) for suite in suites]):
-                outcome = future.result()
-                passed += report(outcome)
-                if outcome.code != 0:
-                    failed.append(outcome.suite.name)
-        except KeyboardInterrupt:
-            runner.interrupted.set()
-            pool.shutdown(cancel_futures=True)
-            sys.exit(130)
+        for future in as_completed([pool.submit(run, suite, options.only) for suite in suites]):
+            outcome = future.result()
+            passed += report(outcome)
+            if outcome.code != 0:
+                failed.append(outcome.suite.name)
     print(f"{passed} tests passed in {time.monotonic() - began:.0f} s")
     if failed:
         sys.exit(f"FAILED: {', '.join(failed)}")
