@@ -28,7 +28,7 @@ help:
 	@echo 'make check        format, lints and all tests; with STRICT=1 warnings are errors, as in CI'
 	@echo 'make lint         only the format and the lints'
 	@echo 'make root-test    the tests that need root'
-	@echo 'make proof        as make test, but the long tests try all their cases instead of a sample'
+	@echo 'make proof        make test and make differential; the long tests try all their cases instead of a sample'
 	@echo 'make doc          build the documentation of the code; warnings are errors'
 	@echo 'make upgrade-test build the releases 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo 'make bless        record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
@@ -112,7 +112,7 @@ check: lint
 	@$(MAKE) --no-print-directory test
 
 proof: cargo
-	@APEXKV_THOROUGH=1 $(MAKE) --no-print-directory test
+	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential
 
 root-test: cargo
 	$(CARGO) test --workspace --test as_root

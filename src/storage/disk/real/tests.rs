@@ -131,7 +131,7 @@ fn the_lock_is_no_symbolic_link() {
 #[test]
 fn only_debug_builds_read_the_fault_injection_variables() {
     assert!(std::env::var_os("PATH").is_some(), "every shell sets it");
-    assert_eq!(test_variable("PATH").is_some(), cfg!(debug_assertions));
+    assert_eq!(test_variable("PATH").is_some(), cfg!(debug_build));
 }
 
 #[test]
