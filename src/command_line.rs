@@ -1,5 +1,5 @@
-//! Entry point of the `apexkv` binary: reads the settings and runs the server. If the first argument names a tool, that tool runs instead.
-//! This is unambiguous because all server arguments start with a dash.
+//! Entry point of the `apexkv` binary: reads the settings and runs the server. If the first argument names a tool, that
+//! tool runs instead. This is unambiguous because all server arguments start with a dash.
 
 use crate::config::preflight;
 use crate::config::sources::{Settings, misspelt_variables};

@@ -14,11 +14,14 @@ use std::net::TcpStream;
 const USER: u32 = 54321;
 const THREADS: u32 = 150;
 
-/// Unit tests in `runtime/system.rs` check how many threads clients get. This test shows with a real process that the remaining threads
-/// suffice.
+/// Unit tests in `runtime/system.rs` check how many threads clients get. This test shows with a real process that the
+/// remaining threads suffice.
 #[test]
 fn clients_leave_a_node_the_threads_for_its_peers() {
-    assert!(rustix::process::geteuid().is_root(), "run this as root: the limit counts all threads of a user, so the node needs its own");
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "run this as root: the limit counts all threads of a user, so the node needs its own"
+    );
     let mut cluster = Cluster::public(3).with_flags(&STEADY);
     let program = share_server(cluster.scratch());
     let node = &mut cluster.nodes[0];

@@ -19,11 +19,11 @@ pub(crate) const ETCD_PORT_OFFSET: u16 = 3000;
 
 /// Writes to an ApexKV cluster in a loop, across failovers, and checks that no acknowledged write is lost.
 ///
-/// Without a subcommand, it puts load on a running cluster until --duration elapses or you press Ctrl-C. It then reads every key back and
-/// prints the verdict. A second Ctrl-C exits immediately.
+/// Without a subcommand, it puts load on a running cluster until --duration elapses or you press Ctrl-C. It then reads
+/// every key back and prints the verdict. A second Ctrl-C exits immediately.
 ///
-/// Exit codes: 0 every acknowledged write is there; 1 a violation was found, or the cluster failed; 2 usage; 4 cluster unreachable, nothing
-/// proved; 7 local I/O; 130 second Ctrl-C.
+/// Exit codes: 0 every acknowledged write is there; 1 a violation was found, or the cluster failed; 2 usage; 4 cluster
+/// unreachable, nothing proved; 7 local I/O; 130 second Ctrl-C.
 #[derive(Debug, Parser)]
 #[command(name = "apexkv-chaos", version, max_term_width = 110, args_conflicts_with_subcommands = true)]
 pub(crate) struct Arguments {
@@ -123,23 +123,24 @@ pub(crate) struct LoadArguments {
     /// Number of writer threads; each has its own keys
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) writers: u16,
-    /// Number of clients that mix SET, GET, DEL and CAS on a few shared keys, half of them at random nodes. Their history is checked for
-    /// linearizability at the end [default: 4 for run, otherwise 0]
+    /// Number of clients that mix SET, GET, DEL and CAS on a few shared keys, half of them at random nodes. Their
+    /// history is checked for linearizability at the end [default: 4 for run, otherwise 0]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=1024))]
     pub(crate) mixed: Option<u16>,
-    /// Also run Redis clients at every node: commands must be linearizable and in order, transactions atomic, and no subscriber may miss a
-    /// message while its connection stays open
+    /// Also run Redis clients at every node: commands must be linearizable and in order, transactions atomic, and no
+    /// subscriber may miss a message while its connection stays open
     #[arg(long)]
     pub(crate) redis: bool,
-    /// Also check watches at every node, a lock, leases and an exactly-once counter, as far as the cluster supports them [default: true for
-    /// run, otherwise false]
+    /// Also check watches at every node, a lock, leases and an exactly-once counter, as far as the cluster supports
+    /// them [default: true for run, otherwise false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) coordination: Option<bool>,
-    /// Also check job queues and other collections through Redis clients at every node, if the cluster supports them [default: true for run
-    /// on a scratch cluster without TLS, otherwise false]
+    /// Also check job queues and other collections through Redis clients at every node, if the cluster supports them
+    /// [default: true for run on a scratch cluster without TLS, otherwise false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) queues: Option<bool>,
-    /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last million
+    /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last
+    /// million
     #[arg(long, value_name = "FILE")]
     pub(crate) history: Option<PathBuf>,
     /// Write a report to this file: a self-contained HTML page with a plot of the timeline
@@ -149,7 +150,12 @@ pub(crate) struct LoadArguments {
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
     /// Total number of keys, divided among the writers
-    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 1000,
+        value_parser = clap::value_parser!(u64).range(1..=10_000_000)
+    )]
     pub(crate) keys: u64,
     /// Maximum writes per second, summed over all writers [default: none]
     #[arg(long, value_name = "N", value_parser = rate)]
@@ -211,10 +217,12 @@ pub(crate) struct ScratchArguments {
     /// Create the scratch directory inside this one [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) scratch_in: Option<PathBuf>,
-    /// Use TLS between nodes and with clients, and make clients log in; certificates are generated in the scratch directory
+    /// Use TLS between nodes and with clients, and make clients log in; certificates are generated in the scratch
+    /// directory
     #[arg(long)]
     pub(crate) tls: bool,
-    /// Also serve the etcd API at every node. run checks its guarantees, and with-cluster passes the addresses in ETCDCTL_ENDPOINTS
+    /// Also serve the etcd API at every node. run checks its guarantees, and with-cluster passes the addresses in
+    /// ETCDCTL_ENDPOINTS
     #[arg(long)]
     pub(crate) etcd: bool,
     /// Turn read leases on once the cluster is up
@@ -232,9 +240,9 @@ pub(crate) struct RunArguments {
     /// Repeat the fault schedule of an earlier run [default: random, and printed]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// Faults to inject: kill (SIGKILL and restart), pause (SIGSTOP and SIGCONT), partition, one-way (a node only sends or only receives),
-    /// bridge (two groups are connected through one node), slow (links), break (connections), or all of these. In addition, members
-    /// replaces, removes and adds nodes
+    /// Faults to inject: kill (SIGKILL and restart), pause (SIGSTOP and SIGCONT), partition, one-way (a node only sends
+    /// or only receives), bridge (two groups are connected through one node), slow (links), break (connections), or all
+    /// of these. In addition, members replaces, removes and adds nodes
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', default_value = "kill", value_parser = fault)]
     pub(crate) faults: Vec<FaultChoice>,
     /// Load and check this running cluster instead of a scratch cluster, without faults
@@ -397,8 +405,8 @@ fn endpoint(text: &str) -> Result<String, String> {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|error| format!("{error}; give a number and a unit, for example 500ms or 30s"))?;
+    let duration = humantime::parse_duration(text)
+        .map_err(|error| format!("{error}; give a number and a unit, for example 500ms or 30s"))?;
     if duration.is_zero() {
         return Err("it must be longer than zero, for example 30s".to_owned());
     }

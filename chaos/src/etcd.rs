@@ -1,4 +1,5 @@
-//! A small blocking client for etcd's JSON gateway, without TLS. It works with ApexKV and with etcd, and never sends a call twice.
+//! A small blocking client for etcd's JSON gateway, without TLS. It works with ApexKV and with etcd, and never sends a
+//! call twice.
 //!
 //! ```no_run
 //! use apexkv_chaos::etcd::{Client, encode, number};
@@ -7,7 +8,8 @@
 //! let mut client = Client::new("127.0.0.1:2379", std::time::Duration::from_secs(5));
 //! let reply = client.call("kv/put", &json!({"key": encode("a"), "value": encode("1")}))?;
 //! let start = number(&reply["header"]["revision"]);
-//! let mut watch = client.stream("watch", &[json!({"create_request": {"key": encode("a"), "start_revision": start}})])?;
+//! let create = json!({"create_request": {"key": encode("a"), "start_revision": start}});
+//! let mut watch = client.stream("watch", &[create])?;
 //! assert_eq!(watch.receive()?["created"], true);
 //! # Ok::<(), apexkv_chaos::etcd::Error>(())
 //! ```
@@ -131,7 +133,8 @@ impl Client {
 
     fn post(&self, mut connection: BufReader<TcpStream>, path: &str, body: &str) -> Result<Stream, Error> {
         let Client { address, headers, .. } = self;
-        let head = format!("POST /v3/{path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n{headers}");
+        let head =
+            format!("POST /v3/{path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n{headers}");
         connection.get_mut().write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
         let mut body = Body::Chunked;
         let mut may_reuse = true;
@@ -178,12 +181,17 @@ impl Stream {
             }
             if !self.fill()? {
                 let rest = std::mem::take(&mut self.buffer);
-                return if rest.is_empty() { Err(Error::Io(ErrorKind::UnexpectedEof.into())) } else { unwrap_reply(&rest) };
+                return if rest.is_empty() {
+                    Err(Error::Io(ErrorKind::UnexpectedEof.into()))
+                } else {
+                    unwrap_reply(&rest)
+                };
             }
         }
     }
 
-    /// Like [`Stream::receive`], but returns `None` if no reply begins within `wait`, which must not be zero. The stream stays usable.
+    /// Like [`Stream::receive`], but returns `None` if no reply begins within `wait`, which must not be zero. The
+    /// stream stays usable.
     pub fn receive_within(&mut self, wait: Duration) -> Result<Option<Value>, Error> {
         if self.buffer.is_empty() && !matches!(self.body, Body::Ended) {
             let timeout = self.connection.get_ref().read_timeout()?;
@@ -191,7 +199,9 @@ impl Stream {
             let failure = self.connection.fill_buf().err();
             self.connection.get_ref().set_read_timeout(timeout)?;
             match failure {
-                Some(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => return Ok(None),
+                Some(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
+                    return Ok(None);
+                }
                 Some(error) => return Err(error.into()),
                 None => {}
             }
@@ -233,10 +243,14 @@ fn invalid(error: impl fmt::Display) -> io::Error {
 
 /// Streams wrap their replies and errors in an object. The code of such an error is `grpc_code` up to etcd 3.5.
 fn unwrap_reply(text: &[u8]) -> Result<Value, Error> {
-    let mut reply: Value = serde_json::from_slice(text).map_err(|_| invalid(String::from_utf8_lossy(&text[..text.len().min(200)])))?;
+    let mut reply: Value =
+        serde_json::from_slice(text).map_err(|_| invalid(String::from_utf8_lossy(&text[..text.len().min(200)])))?;
     let error = if reply["error"].is_object() { &reply["error"] } else { &reply };
     if let Some(code) = error.get("code").or(error.get("grpc_code")) {
-        return Err(Error::Status { code: number(code), message: error["message"].as_str().unwrap_or_default().to_owned() });
+        return Err(Error::Status {
+            code: number(code),
+            message: error["message"].as_str().unwrap_or_default().to_owned(),
+        });
     }
     Ok(reply.get_mut("result").map(Value::take).unwrap_or(reply))
 }

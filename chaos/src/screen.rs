@@ -32,7 +32,8 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// Creates a screen. `verbose` turns sampling off. If standard output is closed, a stop is requested through `stop`.
+    /// Creates a screen. `verbose` turns sampling off. If standard output is closed, a stop is requested through
+    /// `stop`.
     pub(crate) fn new(stop: Arc<Stop>, verbose: bool) -> Screen {
         let terminal = std::io::stdout().is_terminal();
         let colours = terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
@@ -43,7 +44,9 @@ impl Screen {
     pub(crate) fn with_progress(mut self) -> Screen {
         if std::io::stdout().is_terminal() && std::io::stderr().is_terminal() {
             let bar = ProgressBar::new_spinner();
-            bar.set_style(ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()));
+            bar.set_style(
+                ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner()),
+            );
             self.progress = Some(bar);
         }
         self

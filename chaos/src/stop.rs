@@ -1,5 +1,5 @@
-//! Ctrl-C handling. The first Ctrl-C (or SIGTERM) requests a graceful stop. The second kills the nodes that this process started and exits
-//! with code 130.
+//! Ctrl-C handling. The first Ctrl-C (or SIGTERM) requests a graceful stop. The second kills the nodes that this
+//! process started and exits with code 130.
 
 use crate::error::{EXIT_INTERRUPTED, Error};
 use parking_lot::{Condvar, Mutex};

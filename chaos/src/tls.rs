@@ -1,4 +1,5 @@
-//! The process-wide connection settings: TLS and login. A run has one cluster, so they are set once, before the first connection.
+//! The process-wide connection settings: TLS and login. A run has one cluster, so they are set once, before the first
+//! connection.
 
 use crate::error::{Error, warn};
 use apexkv_client::tls::Tls;
@@ -14,8 +15,8 @@ static TLS: OnceLock<Tls> = OnceLock::new();
 static LOGIN: OnceLock<(String, Vec<u8>)> = OnceLock::new();
 static INSECURE: AtomicBool = AtomicBool::new(false);
 
-/// Configures all later connections to use TLS with the files in `dir` and to log in as `user`. The secret comes from `secret_file` or the
-/// environment. If `insecure`, it may be sent to remote nodes without TLS.
+/// Configures all later connections to use TLS with the files in `dir` and to log in as `user`. The secret comes from
+/// `secret_file` or the environment. If `insecure`, it may be sent to remote nodes without TLS.
 pub(crate) fn configure(
     endpoints: &[String],
     dir: Option<&Path>,
@@ -62,6 +63,10 @@ pub(crate) fn client() -> Builder {
 }
 
 /// Opens a connection to one node.
-pub(crate) fn open(endpoint: &str, per_address: Duration, deadline: Instant) -> Result<Connection, apexkv_client::Error> {
+pub(crate) fn open(
+    endpoint: &str,
+    per_address: Duration,
+    deadline: Instant,
+) -> Result<Connection, apexkv_client::Error> {
     client().connect_timeout(per_address).connect(endpoint, deadline)
 }

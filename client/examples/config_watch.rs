@@ -6,8 +6,8 @@
 //! cargo run -p apexkv-client --example config_watch -- 'workers=8'   # in a third terminal: stores a new one
 //! ```
 //!
-//! A key is replaced atomically, so the application never sees a partial change. The watch starts with the current configuration and
-//! continues across failovers, so no change can slip between the first read and the first event.
+//! A key is replaced atomically, so the application never sees a partial change. The watch starts with the current
+//! configuration and continues across failovers, so no change can slip between the first read and the first event.
 #![allow(clippy::print_stdout)] // An example prints.
 
 use apexkv_client::{Client, Error, Watch, WatchOptions};
@@ -23,8 +23,8 @@ impl ConfigWatcher {
         client.watch(&WatchOptions::key(key).with_state()).map(ConfigWatcher)
     }
 
-    /// Waits until the key changes, and returns its newest version and configuration. The first call returns the current ones, if the key
-    /// exists. A deleted key yields an empty configuration.
+    /// Waits until the key changes, and returns its newest version and configuration. The first call returns the
+    /// current ones, if the key exists. A deleted key yields an empty configuration.
     pub fn wait(&mut self) -> Result<(u64, Vec<u8>), Error> {
         loop {
             if let Some(newest) = self.0.wait()?.events.pop() {
@@ -36,7 +36,8 @@ impl ConfigWatcher {
 
 /// Stores the first argument as the new configuration. Without an argument, watches for changes.
 pub fn main() -> Result<(), Error> {
-    let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
+    let endpoints =
+        std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
     if let Some(text) = std::env::args().nth(1) {
         println!("Stored as version {}", client.set(KEY, text.as_bytes())?);

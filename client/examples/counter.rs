@@ -5,8 +5,9 @@
 //! cargo run -p apexkv-client --example counter    # run `make kill-leader` meanwhile: the sum is still exact
 //! ```
 //!
-//! If a response is lost, the client sends the increment again, and the cluster applies it only once. So the application needs no retry
-//! logic of its own. `Error::Unknown` remains possible if no majority is reachable for the whole timeout.
+//! If a response is lost, the client sends the increment again, and the cluster applies it only once. So the
+//! application needs no retry logic of its own. `Error::Unknown` remains possible if no majority is reachable for the
+//! whole timeout.
 
 #![allow(clippy::print_stdout)] // An example prints.
 
@@ -15,7 +16,8 @@ use std::thread;
 
 const KEY: &[u8] = b"example/counter";
 
-/// Increments a counter `times` times from each of `threads` threads, and returns the value that each increment produced. All differ.
+/// Increments a counter `times` times from each of `threads` threads, and returns the value that each increment
+/// produced. All differ.
 pub fn count(settings: &Builder, key: &[u8], threads: usize, times: usize) -> Result<Vec<i64>, Error> {
     let work = || -> Result<Vec<i64>, Error> {
         // Each thread needs its own client.
@@ -31,7 +33,8 @@ pub fn count(settings: &Builder, key: &[u8], threads: usize, times: usize) -> Re
 
 /// Four threads increment one counter, 2,500 times each.
 pub fn main() -> Result<(), Error> {
-    let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
+    let endpoints =
+        std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let settings = Client::builder().endpoints(endpoints.split(','));
     let mut client = settings.clone().build()?;
     let before = client.add(KEY, 0)?;

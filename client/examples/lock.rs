@@ -2,12 +2,13 @@
 //!
 //! ```text
 //! make cluster                                  # in another terminal
-//! cargo run -p apexkv-client --example lock     # run it in several terminals at the same time, and kill or pause the holder
+//! cargo run -p apexkv-client --example lock     # run it in several terminals, and kill or pause the holder
 //! ```
 //!
-//! A thread renews the lock's lease. If the holder dies, the lease expires and the next waiter gets the lock. But a holder that seems dead
-//! may only be paused, and may write again later. So [`write_locked`] makes its write conditional on the lock. A store outside ApexKV needs
-//! the **fencing token** instead: each new holder gets a higher one, and the store must reject a token below the highest it has seen.
+//! A thread renews the lock's lease. If the holder dies, the lease expires and the next waiter gets the lock. But a
+//! holder that seems dead may only be paused, and may write again later. So [`write_locked`] makes its write
+//! conditional on the lock. A store outside ApexKV needs the **fencing token** instead: each new holder gets a higher
+//! one, and the store must reject a token below the highest it has seen.
 
 #![allow(clippy::print_stdout)] // An example prints.
 
@@ -25,7 +26,8 @@ pub fn write_locked(client: &mut Client, lock: &Lock, key: &[u8], data: &[u8]) -
 
 /// Waits for the lock, writes the protected data and releases the lock.
 pub fn main() -> Result<(), Error> {
-    let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
+    let endpoints =
+        std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
     println!("Waiting for the lock");
     let lock = client.lock(b"example/lock", TTL)?;

@@ -1,12 +1,14 @@
-//! Service discovery: each instance of a service registers its address, and each user of the service keeps a current list of them.
+//! Service discovery: each instance of a service registers its address, and each user of the service keeps a current
+//! list of them.
 //!
 //! ```text
 //! make cluster                                                              # in another terminal
-//! cargo run -p apexkv-client --example service_discovery                    # prints the instances whenever they change
-//! cargo run -p apexkv-client --example service_discovery -- 10.0.0.7:8080   # in more terminals: is an instance, until Ctrl-C
+//! cargo run -p apexkv-client --example service_discovery                    # prints the instances as they change
+//! cargo run -p apexkv-client --example service_discovery -- 10.0.0.7:8080   # in more terminals: one instance each
 //! ```
 //!
-//! An instance that dies leaves the list after its TTL. One that was only cut off from the cluster registers itself again.
+//! An instance that dies leaves the list after its TTL. One that was only cut off from the cluster registers itself
+//! again.
 
 #![allow(clippy::print_stdout)] // An example prints.
 
@@ -33,7 +35,10 @@ pub struct Directory {
 impl Directory {
     /// Starts to watch the registry.
     pub fn new(client: &mut Client) -> Result<Directory, Error> {
-        Ok(Directory { watch: client.watch(&WatchOptions::prefix(PREFIX.as_bytes()).with_state())?, addresses: BTreeMap::new() })
+        Ok(Directory {
+            watch: client.watch(&WatchOptions::prefix(PREFIX.as_bytes()).with_state())?,
+            addresses: BTreeMap::new(),
+        })
     }
 
     /// Waits for a change, and returns the addresses of all instances. The first call returns the current ones.
@@ -51,7 +56,8 @@ impl Directory {
 
 /// Registers the first argument as an address. Without an argument, follows the registry.
 pub fn main() -> Result<(), Error> {
-    let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
+    let endpoints =
+        std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
     if let Some(address) = std::env::args().nth(1) {
         let registration = register(&client, &address)?;

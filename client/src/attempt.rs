@@ -1,5 +1,5 @@
-//! Sends one request to one node and classifies the result. The rule: once any byte of a write may have been sent, the write is never
-//! retried, unless the response says that it had no effect. Only a session (`session/`) lifts that rule.
+//! Sends one request to one node and classifies the result. The rule: once any byte of a write may have been sent, the
+//! write is never retried, unless the response says that it had no effect. Only a session (`session/`) lifts that rule.
 
 use crate::connection::{Connection, Response};
 use crate::error::{Error, Failure};
@@ -18,7 +18,8 @@ pub(crate) enum Effect {
     Read,
     /// Nothing that matters if the caller never learns of it, like the grant of a lease. It is repeated.
     Harmless,
-    /// A second attempt changes nothing further. It is repeated, and its outcome is unknown if no attempt gets a response.
+    /// A second attempt changes nothing further. It is repeated, and its outcome is unknown if no attempt gets a
+    /// response.
     Idempotent,
     /// It must not be applied twice.
     Write,
@@ -62,8 +63,8 @@ pub(crate) enum AttemptOutcome<T> {
     Retry(Failure),
 }
 
-/// Converts a response payload into the operation's result. Called for `OK`, `NOT_FOUND`, and the `CONFLICT` of a TXN. The error describes
-/// the malformed payload.
+/// Converts a response payload into the operation's result. Called for `OK`, `NOT_FOUND`, and the `CONFLICT` of a TXN.
+/// The error describes the malformed payload.
 pub(crate) trait DecodeResponse<T>: Fn(Status, &[u8]) -> Result<T, String> {}
 impl<T, F: Fn(Status, &[u8]) -> Result<T, String>> DecodeResponse<T> for F {}
 
@@ -98,12 +99,18 @@ pub(crate) fn attempt<T>(
     match connection.receive_while_alive(request.deadline, idle_timeout) {
         Err(error) if !is_write => (lost(error.to_string()), false),
         Err(error) => (lost(format!("but no response arrived: {error}")), false),
-        Ok(response) if response.request_id.is_some() => (lost("but the response belongs to an extended request".to_owned()), false),
+        Ok(response) if response.request_id.is_some() => {
+            (lost("but the response belongs to an extended request".to_owned()), false)
+        }
         Ok(response) => {
             let outcome = classify(&endpoint, request.kind, &response, decode);
-            // After an oversized frame the node reads nothing more and closes the connection, so never reuse one after `BAD_REQUEST`.
+            // After an oversized frame the node reads nothing more and closes the connection, so never reuse one after
+            // `BAD_REQUEST`.
             let closes = response.status == Status::BadRequest;
-            let in_sync = !matches!(outcome, AttemptOutcome::Retry(Failure::Malformed(_)) | AttemptOutcome::Fail(Error::Unknown { .. }));
+            let in_sync = !matches!(
+                outcome,
+                AttemptOutcome::Retry(Failure::Malformed(_)) | AttemptOutcome::Fail(Error::Unknown { .. })
+            );
             (outcome, in_sync && !closes)
         }
     }
@@ -115,11 +122,18 @@ pub(crate) fn is_rejection(response: &Response<'_>) -> bool {
 }
 
 /// Interprets a response.
-pub(crate) fn classify<T>(endpoint: &str, kind: Kind, response: &Response<'_>, decode: impl DecodeResponse<T>) -> AttemptOutcome<T> {
+pub(crate) fn classify<T>(
+    endpoint: &str,
+    kind: Kind,
+    response: &Response<'_>,
+    decode: impl DecodeResponse<T>,
+) -> AttemptOutcome<T> {
     let command = Command::from_byte(kind.command);
     let text = || String::from_utf8_lossy(response.payload).into_owned();
     let unknown = |reason| match kind.effect {
-        Effect::Harmless | Effect::Idempotent => AttemptOutcome::Retry(Failure::NoAnswer(format!("sent to the node, {reason}"))),
+        Effect::Harmless | Effect::Idempotent => {
+            AttemptOutcome::Retry(Failure::NoAnswer(format!("sent to the node, {reason}")))
+        }
         Effect::Read | Effect::Write => AttemptOutcome::Fail(Error::Unknown { endpoint: endpoint.to_owned(), reason }),
     };
     if response.status_byte == GONE
@@ -135,7 +149,9 @@ pub(crate) fn classify<T>(endpoint: &str, kind: Kind, response: &Response<'_>, d
     if is_result {
         return match decode(response.status, response.payload) {
             Ok(result) => AttemptOutcome::Done(result),
-            Err(reason) if response.status == Status::Ok && kind.effect != Effect::Read => unknown(format!("which returned {reason}")),
+            Err(reason) if response.status == Status::Ok && kind.effect != Effect::Read => {
+                unknown(format!("which returned {reason}"))
+            }
             Err(reason) => AttemptOutcome::Retry(Failure::Malformed(reason)),
         };
     }
@@ -145,16 +161,24 @@ pub(crate) fn classify<T>(endpoint: &str, kind: Kind, response: &Response<'_>, d
                 AttemptOutcome::Fail(Error::Conflict { current })
             }
             _ => {
-                let name = command.map_or_else(|| format!("command {:#04x}", kind.command), |command| format!("{command:?}"));
-                AttemptOutcome::Retry(Failure::Malformed(format!("CONFLICT with {} bytes to {name}", response.payload.len())))
+                let name =
+                    command.map_or_else(|| format!("command {:#04x}", kind.command), |command| format!("{command:?}"));
+                AttemptOutcome::Retry(Failure::Malformed(format!(
+                    "CONFLICT with {} bytes to {name}",
+                    response.payload.len()
+                )))
             }
         },
         Status::NotLeader => AttemptOutcome::Retry(not_leader(response.payload)),
         Status::Busy => AttemptOutcome::Retry(Failure::Busy(text())),
-        Status::Error | Status::BadRequest | Status::Denied => {
-            AttemptOutcome::Fail(Error::Refused { status: response.status, endpoint: endpoint.to_owned(), message: text() })
+        Status::Error | Status::BadRequest | Status::Denied => AttemptOutcome::Fail(Error::Refused {
+            status: response.status,
+            endpoint: endpoint.to_owned(),
+            message: text(),
+        }),
+        Status::Unknown if response.status_byte == Status::Unknown as u8 => {
+            unknown(format!("which returned UNKNOWN: {}", text()))
         }
-        Status::Unknown if response.status_byte == Status::Unknown as u8 => unknown(format!("which returned UNKNOWN: {}", text())),
         Status::Unknown => unknown(format!("which returned the unrecognized status {}", response.status_byte)),
     }
 }

@@ -1,10 +1,10 @@
-//! Backups: a consistent snapshot of a cluster at one log index, streamed from the leader as records and stored in a file. This module
-//! defines the stream and file formats. It opens no files and does not decode the records.
+//! Backups: a consistent snapshot of a cluster at one log index, streamed from the leader as records and stored in a
+//! file. This module defines the stream and file formats. It opens no files and does not decode the records.
 //!
 //! # File format
 //!
-//! Every release reads the backups of all earlier releases, back to commit 5e1ee27. Any format change needs a new version. Version 1,
-//! written by that commit, has the same layout, but no operation 6 and no system keys.
+//! Every release reads the backups of all earlier releases, back to commit 5e1ee27. Any format change needs a new
+//! version. Version 1, written by that commit, has the same layout, but no operation 6 and no system keys.
 //!
 //! Integers are little-endian; a CRC is CRC-32 (IEEE).
 //!
@@ -23,28 +23,31 @@
 //!       -4  4 CRC            of all bytes before it
 //! ```
 //!
-//! Records use the format of the server's log. Each starts with a 32-byte header: payload length u32, kind u8 = 2, flags u8 = 0, extension
-//! u16 = 0, version u64, term u64, payload CRC u32, and a CRC u32 of the preceding 28 bytes.
+//! Records use the format of the server's log. Each starts with a 32-byte header: payload length u32, kind u8 = 2,
+//! flags u8 = 0, extension u16 = 0, version u64, term u64, payload CRC u32, and a CRC u32 of the preceding 28 bytes.
 //!
-//! The payload is one operation: code u8 (1 set, 2 delete, 6 set with expiry), key length u32, value length u32, expiry time u64 (code 6
-//! only), key, value. Expiry times are on the cluster's clock. The system key `ff "apexkv" 00 03` followed by eight zero bytes records that
-//! clock: its expiry field holds the clock's value when the record was written.
+//! The payload is one operation: code u8 (1 set, 2 delete, 6 set with expiry), key length u32, value length u32, expiry
+//! time u64 (code 6 only), key, value. Expiry times are on the cluster's clock. The system key `ff "apexkv" 00 03`
+//! followed by eight zero bytes records that clock: its expiry field holds the clock's value when the record was
+//! written.
 //!
-//! A key may appear several times. The record with the highest version wins; among equal versions, the last one wins. If the winning record
-//! is a delete, the key is absent.
+//! A key may appear several times. The record with the highest version wins; among equal versions, the last one wins.
+//! If the winning record is a delete, the key is absent.
 //!
 //! # Feature levels
 //!
-//! The backup of a cluster above feature level 1 begins with a *level record*. It sets the system key `ff "apexkv" 00 09 "level"` to the
-//! level (u32), and has version and term 0, so it is not part of the state. Such a backup may hold leases and sessions, and an expiry field
-//! of 2^63 + id names a lease. [`Header::encode_before`] gives it format version 3.
+//! The backup of a cluster above feature level 1 begins with a *level record*. It sets the system key
+//! `ff "apexkv" 00 09 "level"` to the level (u32), and has version and term 0, so it is not part of the state. Such a
+//! backup may hold leases and sessions, and an expiry field of 2^63 + id names a lease. [`Header::encode_before`] gives
+//! it format version 3.
 //!
-//! It may also hold operation 9, which stores a value with its type: code u8, key length u32, value length u32, expiry time u64, type u8,
-//! a CRC u32 of the operation's other bytes, a collection id u64 (unless the type is 0 or 1), key, value. The server's
-//! `docs/storage-format.md` lists the types, and the system keys that hold the elements of collections and the other Redis databases.
+//! It may also hold operation 9, which stores a value with its type: code u8, key length u32, value length u32, expiry
+//! time u64, type u8, a CRC u32 of the operation's other bytes, a collection id u64 (unless the type is 0 or 1), key,
+//! value. The server's `docs/storage-format.md` lists the types, and the system keys that hold the elements of
+//! collections and the other Redis databases.
 //!
-//! A program that was written for release 0.1.0 stores the same records under version 2. That file restores just as well, because the level
-//! record decides. Release 0.1.0 refuses both: the first as too new, the second as corrupt.
+//! A program that was written for release 0.1.0 stores the same records under version 2. That file restores just as
+//! well, because the level record decides. Release 0.1.0 refuses both: the first as too new, the second as corrupt.
 
 use crate::attempt::decode_u64;
 use crate::connection::Connection;
@@ -84,7 +87,8 @@ impl Header {
         self.encode_before(&[])
     }
 
-    /// Encodes the header of a file that continues with `records`, the first chunk of the backup. They determine the format version.
+    /// Encodes the header of a file that continues with `records`, the first chunk of the backup. They determine the
+    /// format version.
     pub fn encode_before(&self, records: &[u8]) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(MAGIC);
@@ -106,12 +110,15 @@ impl Header {
             return Err("its header does not match its CRC".to_owned());
         }
         match LE::read_u32(&bytes[8..]) {
-            1..=LEVEL_VERSION => {
-                Ok(Header { cluster: LE::read_u128(&bytes[12..]), term: LE::read_u64(&bytes[28..]), index: LE::read_u64(&bytes[36..]) })
-            }
-            version => {
-                Err(format!("it has format version {version}, this release reads up to {LEVEL_VERSION}: use the release that wrote it"))
-            }
+            1..=LEVEL_VERSION => Ok(Header {
+                cluster: LE::read_u128(&bytes[12..]),
+                term: LE::read_u64(&bytes[28..]),
+                index: LE::read_u64(&bytes[36..]),
+            }),
+            version => Err(format!(
+                "it has format version {version}, this release reads up to {LEVEL_VERSION}: use the release that wrote \
+                 it"
+            )),
         }
     }
 }
@@ -119,7 +126,9 @@ impl Header {
 /// Encodes the level record of a backup.
 #[doc(hidden)]
 pub fn level_record(level: u32) -> Vec<u8> {
-    let payload = [&[1][..], &(LEVEL_KEY.len() as u32).to_le_bytes(), &4_u32.to_le_bytes(), LEVEL_KEY, &level.to_le_bytes()].concat();
+    let payload =
+        [&[1][..], &(LEVEL_KEY.len() as u32).to_le_bytes(), &4_u32.to_le_bytes(), LEVEL_KEY, &level.to_le_bytes()]
+            .concat();
     let mut header = [0; 32];
     LE::write_u32(&mut header, payload.len() as u32);
     header[4] = 2;
@@ -186,7 +195,11 @@ pub(crate) fn decode_opened(status: Status, payload: &[u8]) -> Result<OpenedBack
     if status != Status::Ok || payload.len() != 48 {
         return Err(format!("{} with {} bytes instead of the 48 of an opened backup", status.name(), payload.len()));
     }
-    let header = Header { cluster: LE::read_u128(&payload[8..]), term: LE::read_u64(&payload[24..]), index: LE::read_u64(&payload[32..]) };
+    let header = Header {
+        cluster: LE::read_u128(&payload[8..]),
+        term: LE::read_u64(&payload[24..]),
+        index: LE::read_u64(&payload[32..]),
+    };
     Ok(OpenedBackup { id: LE::read_u64(payload), header, bytes: LE::read_u64(&payload[40..]) })
 }
 
@@ -215,9 +228,9 @@ impl Backup {
         self.opened.bytes
     }
 
-    /// Returns the record count and the bytes of the next chunk, or `None` at the end. The client's timeout applies to each call
-    /// separately. A backup cannot be resumed after an error. [`Error::Unavailable`] means that the node is unreachable or has closed the
-    /// backup: start a new one.
+    /// Returns the record count and the bytes of the next chunk, or `None` at the end. The client's timeout applies to
+    /// each call separately. A backup cannot be resumed after an error. [`Error::Unavailable`] means that the node is
+    /// unreachable or has closed the backup: start a new one.
     pub fn next_records(&mut self) -> Result<Option<(u64, &[u8])>, Error> {
         if self.finished {
             return Ok(None);
@@ -233,14 +246,16 @@ impl Backup {
         encode_request(&mut frame, Command::Backup, &[], &value);
         let deadline = started + self.timeout;
         self.connection.send(&frame, deadline).map_err(|error| unavailable(Failure::NoAnswer(error.to_string())))?;
-        let response = self.connection.receive(deadline).map_err(|error| unavailable(Failure::NoAnswer(error.to_string())))?;
+        let response =
+            self.connection.receive(deadline).map_err(|error| unavailable(Failure::NoAnswer(error.to_string())))?;
         let text = || String::from_utf8_lossy(response.payload).into_owned();
         match response.status {
             Status::Ok => {}
             Status::BadRequest | Status::Busy => return Err(unavailable(Failure::Busy(text()))),
             status => return Err(Error::Refused { status, endpoint, message: text() }),
         }
-        let malformed = || unavailable(Failure::Malformed(format!("an invalid backup chunk of {} bytes", response.payload.len())));
+        let malformed =
+            || unavailable(Failure::Malformed(format!("an invalid backup chunk of {} bytes", response.payload.len())));
         let (header, records) = response.payload.split_at_checked(13).ok_or_else(malformed)?;
         let next = decode_u64(&header[1..9]).ok_or_else(malformed)?;
         let count = u64::from(LE::read_u32(&header[9..]));

@@ -1,5 +1,5 @@
-//! Writes a backup file atomically: to a temporary name first, renamed once it is complete and synced. [`crate::backup`] defines the
-//! format.
+//! Writes a backup file atomically: to a temporary name first, renamed once it is complete and synced.
+//! [`crate::backup`] defines the format.
 
 use crate::backup::{Header, Trailer};
 use crate::text::hex;
@@ -39,18 +39,24 @@ impl BackupFile {
     /// Rejects an unusable target: standard output, a directory, a device, or an existing file unless `replace` is set.
     pub fn check(target: &Path, replace: bool) -> Result<(), String> {
         if target.as_os_str() == "-" {
-            return Err("a backup cannot go to standard output; name a file: a backup must be complete and durable".to_owned());
+            return Err(
+                "a backup cannot go to standard output; name a file: a backup must be complete and durable".to_owned()
+            );
         }
         match std::fs::metadata(target) {
-            Ok(found) if !found.is_file() => {
-                Err(format!("{} is not a regular file; name another one, or use `backup -` for a pipe", target.display()))
+            Ok(found) if !found.is_file() => Err(format!(
+                "{} is not a regular file; name another one, or use `backup -` for a pipe",
+                target.display()
+            )),
+            Ok(_) if !replace => {
+                Err(format!("{} exists; name another file, or replace it with --force", target.display()))
             }
-            Ok(_) if !replace => Err(format!("{} exists; name another file, or replace it with --force", target.display())),
             _ => Ok(()),
         }
     }
 
-    /// Creates the temporary file with mode 0600, because values may be secret. Errors from this and all other methods name the file.
+    /// Creates the temporary file with mode 0600, because values may be secret. Errors from this and all other methods
+    /// name the file.
     pub fn create(target: &Path, replace: bool, header: &Header) -> io::Result<BackupFile> {
         let mut temporary = OsString::from(target);
         temporary.push(".tmp");
@@ -97,7 +103,8 @@ impl BackupFile {
         self.begin(&[])?;
         self.write(&self.trailer.encode())?;
         let bytes = self.sync().map_err(|error| with_path(&self.temporary, error))?;
-        BackupFile::check(&self.target, self.replace).map_err(|reason| io::Error::new(io::ErrorKind::AlreadyExists, reason))?;
+        BackupFile::check(&self.target, self.replace)
+            .map_err(|reason| io::Error::new(io::ErrorKind::AlreadyExists, reason))?;
         fs::rename(&self.temporary, &self.target).map_err(|error| with_path(&self.target, error))?;
         sync_directory(&self.target).map_err(|error| with_path(&self.target, error))?;
         self.temporary = PathBuf::new();
@@ -126,7 +133,8 @@ fn with_path(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Replaces a small file atomically, so that either the old or the new version survives a power failure. The file gets mode 0600.
+/// Replaces a small file atomically, so that either the old or the new version survives a power failure. The file gets
+/// mode 0600.
 #[doc(hidden)]
 pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let temporary = path.with_extension("new");
@@ -137,8 +145,8 @@ pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     sync_directory(path)
 }
 
-/// Creates and locks a new file. An existing file at `path` may be readable by others or be a link, so it is removed first. Fails if
-/// another process is writing it.
+/// Creates and locks a new file. An existing file at `path` may be readable by others or be a link, so it is removed
+/// first. Fails if another process is writing it.
 fn create(path: &Path) -> io::Result<File> {
     let found = fs::symlink_metadata(path).ok();
     // Keep the old file locked until the new one is locked.
@@ -158,7 +166,10 @@ fn claim(path: &Path, file: File) -> io::Result<File> {
     if is_free && fs::symlink_metadata(path)?.ino() == file.metadata()?.ino() {
         return Ok(file);
     }
-    Err(io::Error::new(io::ErrorKind::ResourceBusy, "another process is writing this file; wait for it to finish, or name another file"))
+    Err(io::Error::new(
+        io::ErrorKind::ResourceBusy,
+        "another process is writing this file; wait for it to finish, or name another file",
+    ))
 }
 
 fn sync_directory(path: &Path) -> io::Result<()> {

@@ -32,7 +32,10 @@ pub struct Builder {
 
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Builder").field("endpoints", &self.endpoints).field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("Builder")
+            .field("endpoints", &self.endpoints)
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
     }
 }
 
@@ -52,13 +55,15 @@ impl Builder {
         }
     }
 
-    /// Sets the nodes to try first, each as `host:port` of its client port. One is enough; with more, the client survives more failures.
+    /// Sets the nodes to try first, each as `host:port` of its client port. One is enough; with more, the client
+    /// survives more failures.
     pub fn endpoints<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Builder {
         self.endpoints = endpoints.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Sets the timeout of one operation, including all retries; 5 s by default. No new attempt starts in its last tenth (at most 100 ms).
+    /// Sets the timeout of one operation, including all retries; 5 s by default. No new attempt starts in its last
+    /// tenth (at most 100 ms).
     pub fn timeout(mut self, timeout: Duration) -> Builder {
         self.timeout = timeout;
         self
@@ -70,31 +75,32 @@ impl Builder {
         self
     }
 
-    /// Sets how long a read waits without receiving a byte before it tries another node; 500 ms by default. After the same
-    /// time, an exactly-once write checks whether the node still works. Other writes wait for the full [`Builder::timeout`], because they
-    /// are never sent twice.
+    /// Sets how long a read waits without receiving a byte before it tries another node; 500 ms by default. After the
+    /// same time, an exactly-once write checks whether the node still works. Other writes wait for the full
+    /// [`Builder::timeout`], because they are never sent twice.
     pub fn read_attempt_timeout(mut self, timeout: Duration) -> Builder {
         self.read_attempt = timeout;
         self
     }
 
-    /// Sets whether writes are exactly-once; on by default. The first write then opens a session, in which the client can repeat a write
-    /// after a failover without applying it twice. If this is off, or while the cluster offers no sessions, a write whose response is lost
-    /// ends with [`Error::Unknown`].
+    /// Sets whether writes are exactly-once; on by default. The first write then opens a session, in which the client
+    /// can repeat a write after a failover without applying it twice. If this is off, or while the cluster offers no
+    /// sessions, a write whose response is lost ends with [`Error::Unknown`].
     pub fn exactly_once(mut self, on: bool) -> Builder {
         self.exactly_once = on;
         self
     }
 
-    /// Sets how long the cluster keeps a session after its last write: 1 s to 65,535 s, and 600 s by default. It should be at least twice
-    /// the [`Builder::timeout`]. A program that runs briefly and often should lower it, because each run leaves a session behind.
+    /// Sets how long the cluster keeps a session after its last write: 1 s to 65,535 s, and 600 s by default. It should
+    /// be at least twice the [`Builder::timeout`]. A program that runs briefly and often should lower it, because each
+    /// run leaves a session behind.
     pub fn session_ttl(mut self, ttl: Duration) -> Builder {
         self.session_ttl = ttl;
         self
     }
 
-    /// Uses TLS for all connections. Each node's certificate must be valid for the host that the client dials, including a leader that the
-    /// client is redirected to.
+    /// Uses TLS for all connections. Each node's certificate must be valid for the host that the client dials,
+    /// including a leader that the client is redirected to.
     pub fn tls(mut self, tls: impl Into<Option<Tls>>) -> Builder {
         self.tls = tls.into();
         self
@@ -115,7 +121,8 @@ impl Builder {
         self
     }
 
-    /// Opens a connection to one node and logs in, for load generators and bulk loading. The node need not be the leader.
+    /// Opens a connection to one node and logs in, for load generators and bulk loading. The node need not be the
+    /// leader.
     pub fn connect(&self, endpoint: &str, deadline: Instant) -> Result<Connection, Error> {
         match self.open(endpoint, false, deadline) {
             AttemptOutcome::Done(connection) => Ok(connection),
@@ -127,19 +134,23 @@ impl Builder {
         }
     }
 
-    /// Connects and waits for the response to the login, because until then the node treats requests as unauthenticated.
+    /// Connects and waits for the response to the login, because until then the node treats requests as
+    /// unauthenticated.
     ///
-    /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node rejects a client
-    /// certificate only after the client has started sending. Either would otherwise leave the write with an unknown outcome.
+    /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node
+    /// rejects a client certificate only after the client has started sending. Either would otherwise leave the write
+    /// with an unknown outcome.
     pub(crate) fn open(&self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         // Limit the handshake, so that a hung node leaves time to try the others.
         let handshake_deadline = deadline.min(Instant::now() + self.timeout / (self.endpoints.len() as u32 + 1));
-        let mut connection = match Connection::open_with(self.tls.as_ref(), endpoint, self.connect_timeout, handshake_deadline) {
-            Ok(connection) => connection,
-            Err(error) => return AttemptOutcome::Retry(Failure::NotConnected(error.to_string())),
-        };
+        let mut connection =
+            match Connection::open_with(self.tls.as_ref(), endpoint, self.connect_timeout, handshake_deadline) {
+                Ok(connection) => connection,
+                Err(error) => return AttemptOutcome::Retry(Failure::NotConnected(error.to_string())),
+            };
         if self.login.is_some() && self.tls.is_none() && !self.insecure && !connection.is_loopback() {
-            let reason = "without TLS, the secret would be sent in plain text: use TLS, or `insecure` on a network that you trust";
+            let reason = "without TLS, the secret would be sent in plain text: use TLS, or `insecure` on a network \
+                          that you trust";
             return AttemptOutcome::Fail(Error::Usage(format!("{endpoint} is not on this machine; {reason}")));
         }
         let mut ping = Vec::new();

@@ -18,7 +18,8 @@ impl Cancel {
         Cancel::default()
     }
 
-    /// Ends all current and future waits that were given this flag. They notice within 50 ms, or after the request that is in flight.
+    /// Ends all current and future waits that were given this flag. They notice within 50 ms, or after the request that
+    /// is in flight.
     pub fn cancel(&self) {
         self.0.store(true, Ordering::Release);
     }

@@ -1,5 +1,5 @@
-//! A monotonic clock that keeps running while the machine is suspended. Leases and sessions expire on the cluster's clock, so a client that
-//! wakes up must know how much time has really passed.
+//! A monotonic clock that keeps running while the machine is suspended. Leases and sessions expire on the cluster's
+//! clock, so a client that wakes up must know how much time has really passed.
 
 use std::time::Duration;
 

@@ -1,8 +1,10 @@
-//! One TCP connection that sends requests and receives their responses in order. Handles framing and deadlines, but not redirects or
-//! retries. The input buffer grows with the bytes actually received, never with an announced length.
+//! One TCP connection that sends requests and receives their responses in order. Handles framing and deadlines, but not
+//! redirects or retries. The input buffer grows with the bytes actually received, never with an announced length.
 
 use crate::endpoint;
-use crate::protocol::{Command, EXTENDED, EXTENDED_RESPONSE_HEADER, ResponseHeader, Status, encode_request, response_crc};
+use crate::protocol::{
+    Command, EXTENDED, EXTENDED_RESPONSE_HEADER, ResponseHeader, Status, encode_request, response_crc,
+};
 use crate::tls::{ClientSession, Tls};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -11,7 +13,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 use std::{error, fmt};
 
-/// The maximum accepted payload. A scan page has up to 4 MiB, plus one pair with the largest key (1 MiB) and value (64 MiB).
+/// The maximum accepted payload. A scan page has up to 4 MiB, plus one pair with the largest key (1 MiB) and value (64
+/// MiB).
 pub const MAX_RESPONSE_PAYLOAD: usize = 72 << 20;
 
 /// Initial size of the input buffer.
@@ -96,26 +99,34 @@ fn explain_handshake(endpoint: &str, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
-/// Returns the socket timeout for a wait of `remaining`, rounded down to a power of two in milliseconds, so that consecutive operations
-/// rarely need a system call to change it. The caller loops until `remaining` has passed.
+/// Returns the socket timeout for a wait of `remaining`, rounded down to a power of two in milliseconds, so that
+/// consecutive operations rarely need a system call to change it. The caller loops until `remaining` has passed.
 fn wait_slice(remaining: Duration) -> Duration {
     let milliseconds = remaining.as_millis().clamp(1, 1 << 16);
     Duration::from_millis(1 << milliseconds.ilog2())
 }
 
 impl Connection {
-    /// Connects to `endpoint` (`host:port`). Tries each of its addresses for up to `per_address`, and gives up at `deadline`.
+    /// Connects to `endpoint` (`host:port`). Tries each of its addresses for up to `per_address`, and gives up at
+    /// `deadline`.
     pub fn open(endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
         Connection::open_with(None, endpoint, per_address, deadline)
     }
 
-    /// Like [`Connection::open`], but over TLS if `tls` is given. The node's certificate must be valid for the host of `endpoint`.
-    pub(crate) fn open_with(tls: Option<&Tls>, endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
+    /// Like [`Connection::open`], but over TLS if `tls` is given. The node's certificate must be valid for the host of
+    /// `endpoint`.
+    pub(crate) fn open_with(
+        tls: Option<&Tls>,
+        endpoint: &str,
+        per_address: Duration,
+        deadline: Instant,
+    ) -> io::Result<Connection> {
         let stream = endpoint::connect(endpoint, per_address, deadline)?;
         let session = match tls {
-            Some(tls) => {
-                Some(ClientSession::handshake(tls, endpoint, &stream, deadline).map_err(|error| explain_handshake(endpoint, error))?)
-            }
+            Some(tls) => Some(
+                ClientSession::handshake(tls, endpoint, &stream, deadline)
+                    .map_err(|error| explain_handshake(endpoint, error))?,
+            ),
             None => None,
         };
         stream.set_write_timeout(Some(SEND_POLL_INTERVAL))?;
@@ -144,14 +155,20 @@ impl Connection {
     }
 
     /// Sends one plain request; see [`Connection::send`].
-    pub fn request(&mut self, command: Command, key: &[u8], value: &[&[u8]], deadline: Instant) -> Result<(), SendError> {
+    pub fn request(
+        &mut self,
+        command: Command,
+        key: &[u8],
+        value: &[&[u8]],
+        deadline: Instant,
+    ) -> Result<(), SendError> {
         let mut frame = Vec::new();
         encode_request(&mut frame, command, key, value);
         self.send(&frame, deadline)
     }
 
-    /// Sends `bytes`, which must be whole frames. While the socket is full, buffers incoming responses, so that a long pipeline cannot
-    /// deadlock with its own responses. After an error, do not send further requests on the connection.
+    /// Sends `bytes`, which must be whole frames. While the socket is full, buffers incoming responses, so that a long
+    /// pipeline cannot deadlock with its own responses. After an error, do not send further requests on the connection.
     pub fn send(&mut self, bytes: &[u8], deadline: Instant) -> Result<(), SendError> {
         let mut accepted = 0;
         while accepted < bytes.len() {
@@ -241,21 +258,32 @@ impl Connection {
         let line = String::from_utf8_lossy(&line[..line.len().min(60)]);
         let text = match arrived {
             // A peer port requires a node certificate.
-            [] if error.kind() == io::ErrorKind::InvalidData => format!("{error}; if this is a node's peer port, {}", hint(-1000)),
-            [] => format!("{error}; if this is a node's peer port, {}; Redis and HTTP servers may not respond either", hint(-1000)),
+            [] if error.kind() == io::ErrorKind::InvalidData => {
+                format!("{error}; if this is a node's peer port, {}", hint(-1000))
+            }
+            [] => format!(
+                "{error}; if this is a node's peer port, {}; Redis and HTTP servers may not respond either",
+                hint(-1000)
+            ),
             [0x15, 3, ..] => "this port speaks TLS only: see --tls-dir".to_owned(),
             _ if line.starts_with("HTTP/") => {
-                format!("this port speaks HTTP; if it is a node's admin port, {}; an etcd port serves only etcd clients", hint(1000))
+                format!(
+                    "this port speaks HTTP; if it is a node's admin port, {}; an etcd port serves only etcd clients",
+                    hint(1000)
+                )
             }
-            [b'-' | b'+', ..] if line.len() > 3 => format!("this port speaks only the Redis protocol, and is not an ApexKV node: {line:?}"),
+            [b'-' | b'+', ..] if line.len() > 3 => {
+                format!("this port speaks only the Redis protocol, and is not an ApexKV node: {line:?}")
+            }
             _ if line.len() > 4 => format!("this port speaks another protocol, and is not an ApexKV node: {line:?}"),
             _ => return error,
         };
         io::Error::new(error.kind(), text)
     }
 
-    /// Waits until a whole response has arrived, and returns false if none has by `deadline` or after `idle_timeout` without a byte. The
-    /// connection then stays usable. Bytes that have already arrived count even if the deadline has passed.
+    /// Waits until a whole response has arrived, and returns false if none has by `deadline` or after `idle_timeout`
+    /// without a byte. The connection then stays usable. Bytes that have already arrived count even if the deadline has
+    /// passed.
     pub(crate) fn await_response(&mut self, deadline: Instant, idle_timeout: Duration) -> io::Result<bool> {
         while !self.has_response() {
             let before = self.buffered();
@@ -286,14 +314,17 @@ impl Connection {
         matches!(self.complete_response(), Ok(Some(_)) | Err(_))
     }
 
-    /// Returns the header of the next response once all of it has arrived. Rejects an oversized payload as soon as the header is known.
+    /// Returns the header of the next response once all of it has arrived. Rejects an oversized payload as soon as the
+    /// header is known.
     fn complete_response(&self) -> io::Result<Option<ResponseHeader>> {
         let Some(header) = ResponseHeader::parse(&self.input[self.start..self.end]) else {
             return Ok(None);
         };
         let payload = header.payload_length as usize;
         if payload > MAX_RESPONSE_PAYLOAD {
-            return Err(invalid(format!("a response announces {payload} bytes, but the maximum is {MAX_RESPONSE_PAYLOAD}")));
+            return Err(invalid(format!(
+                "a response announces {payload} bytes, but the maximum is {MAX_RESPONSE_PAYLOAD}"
+            )));
         }
         Ok((self.end - self.start >= header.header_bytes() + payload).then_some(header))
     }
@@ -303,9 +334,13 @@ impl Connection {
         self.reserve_input()?;
         let started = Instant::now();
         loop {
-            let remaining = deadline.saturating_duration_since(Instant::now()).min(idle_timeout.saturating_sub(started.elapsed()));
+            let remaining =
+                deadline.saturating_duration_since(Instant::now()).min(idle_timeout.saturating_sub(started.elapsed()));
             if remaining.is_zero() {
-                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("nothing arrived for {} ms", started.elapsed().as_millis())));
+                return Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    format!("nothing arrived for {} ms", started.elapsed().as_millis()),
+                ));
             }
             let slice = wait_slice(remaining);
             if slice != self.read_timeout {
@@ -345,15 +380,18 @@ impl Connection {
         let size_max = 2 * (MAX_RESPONSE_PAYLOAD + EXTENDED_RESPONSE_HEADER);
         if self.end > self.input.len() / 2 || self.input.len() - self.end < min_free {
             if self.end + min_free > size_max {
-                return Err(invalid(format!("{} bytes of responses are unread; read them before sending more", self.end)));
+                return Err(invalid(format!(
+                    "{} bytes of responses are unread; read them before sending more",
+                    self.end
+                )));
             }
             self.input.resize((2 * self.input.len()).min(size_max), 0);
         }
         Ok(())
     }
 
-    /// Whether the connection can take a new request: it has no leftover bytes, and the node has not closed it. The node may still die
-    /// right after this check.
+    /// Whether the connection can take a new request: it has no leftover bytes, and the node has not closed it. The
+    /// node may still die right after this check.
     pub(crate) fn is_reusable(&self) -> bool {
         if self.start != self.end || self.stream.set_nonblocking(true).is_err() {
             return false;

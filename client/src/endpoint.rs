@@ -1,5 +1,5 @@
-//! Validates endpoints (`host:port`) and connects to them. Names are resolved on every connect and never cached, because a node may come
-//! back with a different address.
+//! Validates endpoints (`host:port`) and connects to them. Names are resolved on every connect and never cached,
+//! because a node may come back with a different address.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -8,17 +8,22 @@ use std::time::{Duration, Instant};
 /// The longest accepted endpoint: a DNS name has at most 253 bytes, a port 5.
 const MAX_ENDPOINT: usize = 260;
 
-/// Checks that `endpoint` is `host:port`, with an IPv6 address in brackets (`[::1]:9001`). Does not resolve the name. The error says how to
-/// fix it.
+/// Checks that `endpoint` is `host:port`, with an IPv6 address in brackets (`[::1]:9001`). Does not resolve the name.
+/// The error says how to fix it.
 pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
     split(endpoint).map(|_| ())
 }
 
 /// Splits an endpoint into its host, without brackets, and its port.
 fn split(endpoint: &str) -> Result<(&str, u16), String> {
-    let refuse = |reason: &str| Err(format!("endpoint {endpoint:?} {reason}; write it as host:port, for example localhost:9001"));
+    let refuse = |reason: &str| {
+        Err(format!("endpoint {endpoint:?} {reason}; write it as host:port, for example localhost:9001"))
+    };
     if endpoint.len() > MAX_ENDPOINT {
-        return Err(format!("an endpoint has {} bytes, the maximum is {MAX_ENDPOINT}; write it as host:port", endpoint.len()));
+        return Err(format!(
+            "an endpoint has {} bytes, the maximum is {MAX_ENDPOINT}; write it as host:port",
+            endpoint.len()
+        ));
     }
     if endpoint.contains("://") {
         return refuse("is a URL with a scheme");
@@ -71,8 +76,8 @@ pub(crate) fn host(endpoint: &str) -> Result<&str, String> {
     split(endpoint).map(|(host, _)| host)
 }
 
-/// Connects to the first address of `endpoint` that accepts. Tries each address for up to `per_address`, and gives up at `deadline`.
-/// Neither limit applies to name resolution.
+/// Connects to the first address of `endpoint` that accepts. Tries each address for up to `per_address`, and gives up
+/// at `deadline`. Neither limit applies to name resolution.
 pub(crate) fn connect(endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<TcpStream> {
     let (host, port) = split(endpoint).map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");

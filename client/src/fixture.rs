@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check`, whose state it prints.
+/// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check`, whose state
+/// it prints.
 pub(crate) fn search<S: Debug + Eq + Hash>(
     start: S,
     next: impl Fn(&S, &mut Vec<S>),

@@ -11,8 +11,8 @@ const UPGRADE: [u8; 6] = [6, 0, 0, 0, 0, 0];
 /// The action of the MEMBER request that turns read leases on or off.
 const READ_LEASES: u8 = 7;
 
-/// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be reused by another
-/// machine.
+/// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be
+/// reused by another machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberRequest {
     /// Adds a node to the cluster.
@@ -68,8 +68,8 @@ impl MemberRequest {
 }
 
 impl Client {
-    /// Sends a membership request to the leader, which responds immediately and does not remember it. Repeat the call until it returns
-    /// [`MemberProgress::Done`].
+    /// Sends a membership request to the leader, which responds immediately and does not remember it. Repeat the call
+    /// until it returns [`MemberProgress::Done`].
     ///
     /// # Errors
     /// [`Error::Refused`], with the reason and the remedy, if the change is not possible.
@@ -77,11 +77,13 @@ impl Client {
         self.perform(Command::Member, &[], &[&request.encode()], decode())
     }
 
-    /// Raises the cluster's feature level to the highest that the leader supports. Leases and exactly-once writes need level 2, at which
-    /// new clusters start. **There is no way back**: afterwards, release 0.1.0 can neither join the cluster nor open its files.
+    /// Raises the cluster's feature level to the highest that the leader supports. Leases and exactly-once writes need
+    /// level 2, at which new clusters start. **There is no way back**: afterwards, release 0.1.0 can neither join the
+    /// cluster nor open its files.
     ///
-    /// Repeat the call until it returns [`MemberProgress::Done`]. Every member must be running, learners included; until then,
-    /// [`MemberProgress::UnderWay`] names those that are down. In a cluster that is upgraded already, the call changes nothing.
+    /// Repeat the call until it returns [`MemberProgress::Done`]. Every member must be running, learners included;
+    /// until then, [`MemberProgress::UnderWay`] names those that are down. In a cluster that is upgraded already, the
+    /// call changes nothing.
     ///
     /// # Errors
     /// [`Error::Refused`], which names the nodes, if any of them runs an older release.
@@ -89,9 +91,9 @@ impl Client {
         self.member_since_level_2(&[&UPGRADE], "an upgrade of the feature level")
     }
 
-    /// Turns read leases on for the whole cluster: the leader then answers reads without asking the other nodes. **Reads then depend on
-    /// clocks**, whose rates must differ by at most 10 %, and after a crash of the leader the others wait for the `promise` time before
-    /// they elect a new one. `None` stands for the leader's election timeout.
+    /// Turns read leases on for the whole cluster: the leader then answers reads without asking the other nodes.
+    /// **Reads then depend on clocks**, whose rates must differ by at most 10 %, and after a crash of the leader the
+    /// others wait for the `promise` time before they elect a new one. `None` stands for the leader's election timeout.
     ///
     /// Repeat the call until it returns [`MemberProgress::Done`]. It needs an admin.
     ///
@@ -102,7 +104,8 @@ impl Client {
         self.member_since_level_2(&[&[READ_LEASES, 1], &promise_ms.to_le_bytes()], "read leases")
     }
 
-    /// Turns read leases off, which is the default. Repeat the call until it returns [`MemberProgress::Done`]. It needs an admin.
+    /// Turns read leases off, which is the default. Repeat the call until it returns [`MemberProgress::Done`]. It needs
+    /// an admin.
     ///
     /// # Errors
     /// [`Error::Refused`] if the leader runs a release without read leases.
@@ -114,7 +117,8 @@ impl Client {
     fn member_since_level_2(&mut self, value: &[&[u8]], feature: &str) -> Result<MemberProgress, Error> {
         match self.perform(Command::Member, &[], value, decode()) {
             Err(Error::Refused { status: Status::BadRequest, endpoint, .. }) => {
-                let message = format!("{endpoint} is too old for {feature}: restart every node with the new release first");
+                let message =
+                    format!("{endpoint} is too old for {feature}: restart every node with the new release first");
                 Err(Error::Refused { status: Status::Error, endpoint, message })
             }
             result => result,

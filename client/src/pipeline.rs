@@ -1,5 +1,6 @@
-//! Pipelining: sends many requests on one connection before reading the first response. For load generators, bulk loading and tests. A
-//! pipeline talks to one node and neither follows redirects nor retries, so the caller must handle every status.
+//! Pipelining: sends many requests on one connection before reading the first response. For load generators, bulk
+//! loading and tests. A pipeline talks to one node and neither follows redirects nor retries, so the caller must handle
+//! every status.
 
 use crate::connection::{Connection, Response, SendError};
 use crate::protocol::{Command, encode_request};
@@ -57,7 +58,8 @@ impl Pipeline {
         self.outstanding += 1;
     }
 
-    /// Sends the buffered requests. After an error the pipeline must be dropped, and it is unknown which requests arrived.
+    /// Sends the buffered requests. After an error the pipeline must be dropped, and it is unknown which requests
+    /// arrived.
     pub fn flush(&mut self, deadline: Instant) -> Result<(), SendError> {
         if self.output.is_empty() {
             return Ok(());
@@ -67,8 +69,8 @@ impl Pipeline {
         sent
     }
 
-    /// Waits for the response to the oldest outstanding request. Call it at most [`Pipeline::outstanding`] times after a flush. After an
-    /// error the pipeline must be dropped.
+    /// Waits for the response to the oldest outstanding request. Call it at most [`Pipeline::outstanding`] times after
+    /// a flush. After an error the pipeline must be dropped.
     pub fn receive(&mut self, deadline: Instant) -> io::Result<Response<'_>> {
         let response = self.connection.receive(deadline)?;
         self.outstanding = self.outstanding.saturating_sub(1);
@@ -86,7 +88,8 @@ impl Pipeline {
     }
 }
 
-/// The socket, for waiting with `poll`. A response may already be in the pipeline's buffer: see [`Pipeline::has_response`].
+/// The socket, for waiting with `poll`. A response may already be in the pipeline's buffer: see
+/// [`Pipeline::has_response`].
 #[cfg(not(windows))]
 impl AsFd for Pipeline {
     fn as_fd(&self) -> BorrowedFd<'_> {

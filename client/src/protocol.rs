@@ -1,15 +1,17 @@
-//! The native client protocol, version 1. This page is its specification. The server uses this module to parse requests, and the client
-//! library to parse responses. It does no I/O and never allocates based on a length that a sender announces.
+//! The native client protocol, version 1. This page is its specification. The server uses this module to parse
+//! requests, and the client library to parse responses. It does no I/O and never allocates based on a length that a
+//! sender announces.
 //!
 //! ```text
 //! request            [Command 1B][KeyLen 4B][ValLen 4B][Key][Value]
 //! response           [Status 1B][PayloadLen 4B][Payload]
-//! extended request   [0x80|Command 1B][KeyLen 4B][ValLen 4B][RequestId 8B][Session 8B][Sequence 8B][DeadlineMs 4B][CRC 4B][Key][Value]
+//! extended request   [0x80|Command 1B][KeyLen 4B][ValLen 4B][RequestId 8B][Session 8B][Sequence 8B]
+//!                    [DeadlineMs 4B][CRC 4B][Key][Value]
 //! extended response  [0x80|Status 1B][PayloadLen 4B][RequestId 8B][CRC 4B][Payload]
 //! ```
 //!
-//! All integers are little-endian and unsigned unless noted. The CRC of an extended frame is CRC-32 (IEEE) over all other bytes of the
-//! frame.
+//! All integers are little-endian and unsigned unless noted. The CRC of an extended frame is CRC-32 (IEEE) over all
+//! other bytes of the frame.
 //!
 //! Requests may be pipelined; responses come in request order. [`Command`] and [`Status`] list the byte values.
 //!
@@ -31,16 +33,17 @@
 //! | PEEK | key or prefix | max age u32 (ms), min index u64; for a prefix, also SCAN options | see below |
 //! | WATCH, LEASE, SESSION | | see [`coordination`] | |
 //!
-//! The SCAN options are: limit u32 (0 means 1,000), flags u8 (1: keys only), cursor (the last key of the previous page, or empty). A page
-//! is: more u8 (1: there are further keys), then for each pair: key length u32, value length u32, version u64, key, value.
+//! The SCAN options are: limit u32 (0 means 1,000), flags u8 (1: keys only), cursor (the last key of the previous page,
+//! or empty). A page is: more u8 (1: there are further keys), then for each pair: key length u32, value length u32,
+//! version u64, key, value.
 //!
-//! With the flags 4 and no cursor, a SCAN returns the number of keys with the prefix (u64) instead of a page, and ignores the limit. A node
-//! of release 0.1.0 returns `BAD_REQUEST`.
+//! With the flags 4 and no cursor, a SCAN returns the number of keys with the prefix (u64) instead of a page, and
+//! ignores the limit. A node of release 0.1.0 returns `BAD_REQUEST`.
 //!
 //! # Transactions
 //!
-//! A TXN checks, writes and reads several keys atomically. If a condition fails, nothing takes effect. The value starts with four u16
-//! counts: conditions, writes, reads and *otherwise* reads. The parts follow in that order:
+//! A TXN checks, writes and reads several keys atomically. If a condition fails, nothing takes effect. The value starts
+//! with four u16 counts: conditions, writes, reads and *otherwise* reads. The parts follow in that order:
 //!
 //! | part | fields |
 //! |---|---|
@@ -48,29 +51,32 @@
 //! | write | kind u8 (1 set, 2 delete; + 16: return the key's previous state), key length u32, value length u32, TTL u64, key, value |
 //! | read, otherwise | kind u8 (1 with the value, 2 without), key length u32, key |
 //!
-//! A *TTL* is in milliseconds from now, at most 2^62; 0 means no expiry. A key never expires early. It expires late by any time during
-//! which the cluster has no leader, and by up to 10 s after a restart of all nodes. All reads return the key until it has expired. A later
-//! write without a TTL removes the expiry. A delete has TTL 0 and no value. A TTL from 2^63 on names a [lease](coordination#leases).
+//! A *TTL* is in milliseconds from now, at most 2^62; 0 means no expiry. A key never expires early. It expires late by
+//! any time during which the cluster has no leader, and by up to 10 s after a restart of all nodes. All reads return
+//! the key until it has expired. A later write without a TTL removes the expiry. A delete has TTL 0 and no value. A TTL
+//! from 2^63 on names a [lease](coordination#leases).
 //!
 //! | status | payload | |
 //! |---|---|---|
 //! | OK | version u64, a key state for each write of kind + 16, then one for each read | reads see the state after the writes |
 //! | CONFLICT | version u64, condition u16, a key state for each *otherwise* | first failed condition and its key's version; no effect |
 //!
-//! A *key state* is: version u64 (0: the key is absent), remaining TTL u64 (milliseconds; 0: no expiry), value length u32 (2^32 - 1:
-//! omitted), value. The value is omitted if the key is absent, if the read has kind 2, if the node cannot read it, or if the preceding
-//! values already total 64 MiB. Use GETV to read an omitted value.
+//! A *key state* is: version u64 (0: the key is absent), remaining TTL u64 (milliseconds; 0: no expiry), value length
+//! u32 (2^32 - 1: omitted), value. The value is omitted if the key is absent, if the read has kind 2, if the node
+//! cannot read it, or if the preceding values already total 64 MiB. Use GETV to read an omitted value.
 //!
-//! A TXN has at most 1,024 parts in total. It may not write a key twice, but it may check and write the same key. If it has more than one
-//! write, its conditions and writes may total at most 1 MiB, counting keys, values and up to 17 bytes per part. The frame size limit
-//! applies to the whole TXN. A TXN without writes is a read: it sees all its keys in one snapshot, and *version* is that snapshot's log
-//! index.
+//! A TXN has at most 1,024 parts in total. It may not write a key twice, but it may check and write the same key. If it
+//! has more than one write, its conditions and writes may total at most 1 MiB, counting keys, values and up to 17 bytes
+//! per part. The frame size limit applies to the whole TXN. A TXN without writes is a read: it sees all its keys in one
+//! snapshot, and *version* is that snapshot's log index.
 //!
-//! Keys that start with the bytes `ff "apexkv" 00` are reserved for the system. No request may name one, and SCAN skips them.
+//! Keys that start with the bytes `ff "apexkv" 00` are reserved for the system. No request may name one, and SCAN skips
+//! them.
 //!
 //! # Updates
 //!
-//! An UPDATE is an atomic read-modify-write of one key. Many clients may update the same key concurrently without having to retry.
+//! An UPDATE is an atomic read-modify-write of one key. Many clients may update the same key concurrently without
+//! having to retry.
 //!
 //! | value | effect | payload of `OK` |
 //! |---|---|---|
@@ -84,29 +90,34 @@
 //! * A number is stored as decimal text without spaces, plus sign or leading zeros.
 //! * Operations 1, 2 and 4 keep the key's expiry time.
 //! * Operation 3 returns `NOT_FOUND` if the key is absent, and `CONFLICT` with its version if the condition fails.
-//! * `ERROR`, with no effect, means that the value is not a number, the sum overflows 64 bits, or the result exceeds the node's limits.
+//! * `ERROR`, with no effect, means that the value is not a number, the sum overflows 64 bits, or the result exceeds
+//!   the node's limits.
 //! * An UPDATE may return `BUSY` if other commands write the key continuously.
-//! * On one connection, an UPDATE and a request of another kind do not run concurrently, so pipelines should not alternate between them.
+//! * On one connection, an UPDATE and a request of another kind do not run concurrently, so pipelines should not
+//!   alternate between them.
 //!
-//! If plain writes to its key force an UPDATE to retry repeatedly, further writes to that key wait for it, for up to a second.
+//! If plain writes to its key force an UPDATE to retry repeatedly, further writes to that key wait for it, for up to a
+//! second.
 //!
-//! Updates that the leader executes in one group share a *version*, even updates of the same key. Do not use it as the expected version of
-//! a CAS, which could then overwrite another client's update. Use GETV to get the version that belongs to a value.
+//! Updates that the leader executes in one group share a *version*, even updates of the same key. Do not use it as the
+//! expected version of a CAS, which could then overwrite another client's update. Use GETV to get the version that
+//! belongs to a value.
 //!
 //! # Stale reads
 //!
-//! Any node serves a PEEK from its local data, even while the cluster has no leader. The payload of `OK` is index u64, age u32, and then
-//! the payload of a GETV, or of a SCAN if the request has SCAN options. `NOT_FOUND` also carries index and age. The response reflects every
-//! write made more than *age* milliseconds ago, and every log entry up to *index*. There is one exception: a partitioned leader notices the
-//! partition only after the election timeout. Until then, it and the nodes that still hear from it may return data older than the *age*
-//! they report.
+//! Any node serves a PEEK from its local data, even while the cluster has no leader. The payload of `OK` is index u64,
+//! age u32, and then the payload of a GETV, or of a SCAN if the request has SCAN options. `NOT_FOUND` also carries
+//! index and age. The response reflects every write made more than *age* milliseconds ago, and every log entry up to
+//! *index*. There is one exception: a partitioned leader notices the partition only after the election timeout. Until
+//! then, it and the nodes that still hear from it may return data older than the *age* they report.
 //!
-//! `BUSY` means that the data is older than *max age* (2^32 - 1 accepts any age), or that *index* is below *min index*. To read its own
-//! writes, a client sends the highest version it has seen as *min index*.
+//! `BUSY` means that the data is older than *max age* (2^32 - 1 accepts any age), or that *index* is below *min index*.
+//! To read its own writes, a client sends the highest version it has seen as *min index*.
 //!
 //! # Membership changes
 //!
-//! A MEMBER request changes the cluster's membership or its leader. Its value is action u8, flags u8, member number u32 and a text:
+//! A MEMBER request changes the cluster's membership or its leader. Its value is action u8, flags u8, member number u32
+//! and a text:
 //!
 //! | action | flags | number | text |
 //! |---|---|---|---|
@@ -118,14 +129,15 @@
 //! | 6 raise the feature level to the highest that the leader supports | | 0 | |
 //! | 7 turn read leases on or off | 1: on | with flag 1, the promise time in ms; 0 for the election timeout | |
 //!
-//! *Progress* is 0 if the change is complete, 1 while it is in progress or waiting, and 2 if it must be confirmed with flag 1. The leader
-//! does not remember the request after responding, so the client repeats it until it is complete. Repeating is safe because member numbers
-//! are never reused. `ERROR` gives the reason why a change is not possible, and the remedy.
+//! *Progress* is 0 if the change is complete, 1 while it is in progress or waiting, and 2 if it must be confirmed with
+//! flag 1. The leader does not remember the request after responding, so the client repeats it until it is complete.
+//! Repeating is safe because member numbers are never reused. `ERROR` gives the reason why a change is not possible,
+//! and the remedy.
 //!
 //! # Users
 //!
-//! A cluster with users returns `DENIED` to clients that are not logged in, and for requests that the user has no permission for. PING and
-//! STATUS need no login, but STATUS reveals little to an unauthenticated client.
+//! A cluster with users returns `DENIED` to clients that are not logged in, and for requests that the user has no
+//! permission for. PING and STATUS need no login, but STATUS reveals little to an unauthenticated client.
 //!
 //! | value of AUTH | effect | payload of `OK` |
 //! |---|---|---|
@@ -133,22 +145,24 @@
 //! | `3`, expected version u64 (0: none), record | stores the user's record if it has this version; an empty one removes it | version u64 |
 //! | `4`, limit u32, cursor (a name, or empty) | lists users; the key is empty | a SCAN page of names and records |
 //!
-//! The last two require an admin. [`crate::user`] specifies the record format. A failed login changes nothing, but the third failure closes
-//! the connection. A follower may return `NOT_LEADER` to a login, because it may not know the user yet. Clients should wait for the
-//! response to a login before they send requests.
+//! The last two require an admin. [`crate::user`] specifies the record format. A failed login changes nothing, but the
+//! third failure closes the connection. A follower may return `NOT_LEADER` to a login, because it may not know the user
+//! yet. Clients should wait for the response to a login before they send requests.
 //!
 //! # Compatibility
 //!
-//! Within version 1, no byte described here changes its meaning. Releases may add commands, actions and parts of existing commands, and
-//! statuses. A node returns `BAD_REQUEST` for an unknown command. A client should treat an unknown status as `UNKNOWN`.
+//! Within version 1, no byte described here changes its meaning. Releases may add commands, actions and parts of
+//! existing commands, and statuses. A node returns `BAD_REQUEST` for an unknown command. A client should treat an
+//! unknown status as `UNKNOWN`.
 //!
 //! # Invalid and slow requests
 //!
-//! A malformed request gets `BAD_REQUEST`, and the connection stays usable. After a length above the node's limits or a CRC mismatch, the
-//! node returns `BAD_REQUEST` and closes the connection.
+//! A malformed request gets `BAD_REQUEST`, and the connection stays usable. After a length above the node's limits or a
+//! CRC mismatch, the node returns `BAD_REQUEST` and closes the connection.
 //!
-//! A request must arrive in full within 10 s of its first byte, plus 1 s for each 256 KiB received. Otherwise the node closes the
-//! connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request has no effect.
+//! A request must arrive in full within 10 s of its first byte, plus 1 s for each 256 KiB received. Otherwise the node
+//! closes the connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request
+//! has no effect.
 
 pub mod coordination;
 pub mod export;
@@ -215,8 +229,8 @@ pub const TXN_RETURNS: u8 = 16;
 /// The value length that marks an omitted value.
 pub const NOT_SENT: u32 = u32::MAX;
 
-/// The command byte of a request. No command uses 0x0a, 0x0d or 0x20 to 0x7f: a connection that starts with one of these speaks the Redis
-/// protocol.
+/// The command byte of a request. No command uses 0x0a, 0x0d or 0x20 to 0x7f: a connection that starts with one of
+/// these speaks the Redis protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Command {
@@ -236,20 +250,22 @@ pub enum Command {
     Ping = 0x07,
     /// The node's state as JSON.
     Status = 0x08,
-    /// Stream a snapshot of all data, in chunks. Takes no key. Only the leader serves it, and the snapshot includes every write that was
-    /// acknowledged before the backup was opened.
+    /// Stream a snapshot of all data, in chunks. Takes no key. Only the leader serves it, and the snapshot includes
+    /// every write that was acknowledged before the backup was opened.
     ///
-    /// The value `0` (1 byte) opens a backup. The payload is: id u64, cluster id u128, term u64 and index u64 of the last entry in the
-    /// snapshot, and an upper bound u64 on the size of all records. A connection has at most one backup; a new one replaces it. A backup is
-    /// closed when the connection closes, when it has been read to the end, or after 60 s without a read. Returns `BUSY` if too many are
-    /// open.
+    /// The value `0` (1 byte) opens a backup. The payload is: id u64, cluster id u128, term u64 and index u64 of the
+    /// last entry in the snapshot, and an upper bound u64 on the size of all records. A connection has at most one
+    /// backup; a new one replaces it. A backup is closed when the connection closes, when it has been read to the end,
+    /// or after 60 s without a read. Returns `BUSY` if too many are open.
     ///
-    /// The value `1`, id u64, position u64 (17 bytes) reads the next chunk. The payload is: more u8 (1 if further chunks follow), next
-    /// position u64, record count u32, the records. Positions number the chunks from 0, and each chunk is sent only once. Returns
-    /// `BAD_REQUEST` for any other id or position, and `ERROR` if a stored record is corrupt. [`crate::backup`] describes the records.
+    /// The value `1`, id u64, position u64 (17 bytes) reads the next chunk. The payload is: more u8 (1 if further
+    /// chunks follow), next position u64, record count u32, the records. Positions number the chunks from 0, and each
+    /// chunk is sent only once. Returns `BAD_REQUEST` for any other id or position, and `ERROR` if a stored record is
+    /// corrupt. [`crate::backup`] describes the records.
     ///
-    /// The value `2`, age u64 (ms) records, for monitoring, that the client has stored a backup that it opened so long ago. The payload is
-    /// empty. It needs no open backup, and is safe to repeat. Returns `ERROR` below feature level 2.
+    /// The value `2`, age u64 (ms) records, for monitoring, that the client has stored a backup that it opened so long
+    /// ago. The payload is empty. It needs no open backup, and is safe to repeat. Returns `ERROR` below feature
+    /// level 2.
     Backup = 0x09,
     /// Check, write and read several keys atomically.
     Txn = 0x0b,
@@ -355,8 +371,8 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Parses the header at the start of `bytes`; `None` if it is incomplete. [`RequestHeader::lengths`] can return the lengths before the
-    /// rest of an extended header has arrived.
+    /// Parses the header at the start of `bytes`; `None` if it is incomplete. [`RequestHeader::lengths`] can return the
+    /// lengths before the rest of an extended header has arrived.
     pub fn parse(bytes: &[u8]) -> Option<RequestHeader> {
         let (key_length, value_length) = Self::lengths(bytes)?;
         let extended = bytes[0] & EXTENDED != 0;

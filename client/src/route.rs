@@ -1,15 +1,17 @@
-//! Picks the node for an operation's next attempt, and the backoff before it. Uses no sockets and no clock; the caller sleeps.
+//! Picks the node for an operation's next attempt, and the backoff before it. Uses no sockets and no clock; the caller
+//! sleeps.
 //!
-//! An operation tries the nodes in rounds. Within a round there is no pause and no node is tried twice: first the known leader, then any
-//! leader that a node redirects to, then the other endpoints in turn. After a failed round the client backs off, doubling the pause each
-//! time, because an election takes time and nodes that redirect to each other must not make the client spin.
+//! An operation tries the nodes in rounds. Within a round there is no pause and no node is tried twice: first the known
+//! leader, then any leader that a node redirects to, then the other endpoints in turn. After a failed round the client
+//! backs off, doubling the pause each time, because an election takes time and nodes that redirect to each other must
+//! not make the client spin.
 
 use std::time::Duration;
 
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(5);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// A node that returns `BUSY` is retried after a pause. After this many in a row, the client tries another node, which may know a newer
-/// leader.
+/// A node that returns `BUSY` is retried after a pause. After this many in a row, the client tries another node, which
+/// may know a newer leader.
 const BUSY_IN_A_ROW_MAX: u32 = 3;
 
 #[derive(Debug)]
@@ -57,7 +59,8 @@ impl Router {
         self.leader = Some(self.target().to_owned());
     }
 
-    /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next attempt.
+    /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next
+    /// attempt.
     pub(crate) fn redirected(&mut self, leader: Option<&str>) -> Duration {
         let is_untried = |leader: &&str| *leader != self.target() && !self.tried.iter().any(|tried| tried == leader);
         let Some(leader) = leader.filter(is_untried) else { return self.failed() };
@@ -73,7 +76,9 @@ impl Router {
         self.tried.push(self.target().to_owned());
         self.leader = None;
         let count = self.endpoints.len();
-        let next = (1..=count).map(|step| (self.turn + step) % count).find(|turn| !self.tried.contains(&self.endpoints[*turn]));
+        let next = (1..=count)
+            .map(|step| (self.turn + step) % count)
+            .find(|turn| !self.tried.contains(&self.endpoints[*turn]));
         match next {
             Some(turn) => {
                 self.turn = turn;
@@ -86,7 +91,8 @@ impl Router {
         }
     }
 
-    /// Records that the target is overloaded or cannot confirm its leadership. Returns the pause before the next attempt.
+    /// Records that the target is overloaded or cannot confirm its leadership. Returns the pause before the next
+    /// attempt.
     pub(crate) fn busy(&mut self) -> Duration {
         self.busy_in_a_row += 1;
         if self.busy_in_a_row < BUSY_IN_A_ROW_MAX {

@@ -1,4 +1,5 @@
-//! Prefix scans: one page, and an iterator over all pages. Every page is validated, so a bad response cannot make the caller loop forever.
+//! Prefix scans: one page, and an iterator over all pages. Every page is validated, so a bad response cannot make the
+//! caller loop forever.
 
 use crate::attempt::decode_u64;
 use crate::client::Client;
@@ -14,7 +15,8 @@ pub struct ScanOptions {
     pub page_limit: u32,
     /// Whether to leave out the values.
     pub keys_only: bool,
-    /// If set, this is a stale read: any node may serve it, even without a leader, with data at most this old. See [`Client::get_recent`].
+    /// If set, this is a stale read: any node may serve it, even without a leader, with data at most this old. See
+    /// [`Client::get_recent`].
     pub max_age: Option<Duration>,
 }
 
@@ -50,8 +52,8 @@ pub struct Scan<'a> {
 }
 
 impl Client {
-    /// Returns one page of the keys that start with `prefix`, in byte order, after the key `after` (empty: from the start). Each page is a
-    /// consistent snapshot, but different pages may come from different snapshots.
+    /// Returns one page of the keys that start with `prefix`, in byte order, after the key `after` (empty: from the
+    /// start). Each page is a consistent snapshot, but different pages may come from different snapshots.
     pub fn scan_page(&mut self, prefix: &[u8], options: ScanOptions, after: &[u8]) -> Result<ScanPage, Error> {
         let flags = if options.keys_only { SCAN_KEYS_ONLY } else { 0 };
         let value = [&options.page_limit.to_le_bytes(), &[flags][..], after].concat();
@@ -64,7 +66,8 @@ impl Client {
         Ok(page)
     }
 
-    /// Iterates over all keys that start with `prefix`. Pages are fetched on demand, and the timeout applies to each page separately.
+    /// Iterates over all keys that start with `prefix`. Pages are fetched on demand, and the timeout applies to each
+    /// page separately.
     ///
     /// ```
     /// # let node = apexkv_client::testing::MemoryNode::start()?;
@@ -83,10 +86,12 @@ impl Client {
         Scan { client: self, prefix: prefix.to_vec(), options, page: VecDeque::new(), after: Vec::new(), more: true }
     }
 
-    /// Returns the number of keys that start with `prefix`, from one snapshot, in a time that hardly depends on that number. A node of
-    /// release 0.1.0 cannot count, so there the client scans the keys.
+    /// Returns the number of keys that start with `prefix`, from one snapshot, in a time that hardly depends on that
+    /// number. A node of release 0.1.0 cannot count, so there the client scans the keys.
     pub fn count(&mut self, prefix: &[u8]) -> Result<u64, Error> {
-        let decode = |_, payload: &[u8]| decode_u64(payload).ok_or_else(|| format!("a count of {} bytes instead of 8", payload.len()));
+        let decode = |_, payload: &[u8]| {
+            decode_u64(payload).ok_or_else(|| format!("a count of {} bytes instead of 8", payload.len()))
+        };
         match self.perform(Command::Scan, prefix, &[&[0; 4], &[SCAN_COUNT]], decode) {
             // If the node has rejected the prefix rather than the flag, the scan fails for the same reason.
             Err(Error::Refused { status: Status::BadRequest, .. }) => {
@@ -125,7 +130,8 @@ impl Iterator for Scan<'_> {
     }
 }
 
-/// Decodes a page. Rejects keys without `prefix`, keys that are not strictly ascending from `after`, and an empty page with `more` set.
+/// Decodes a page. Rejects keys without `prefix`, keys that are not strictly ascending from `after`, and an empty page
+/// with `more` set.
 #[doc(hidden)]
 pub fn decode_page(payload: &[u8], prefix: &[u8], after: &[u8]) -> Result<ScanPage, String> {
     let (more, mut rest) = match payload.split_first() {

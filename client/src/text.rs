@@ -1,9 +1,11 @@
-//! Formats bytes as text, the same way in all ApexKV binaries: escaped (one line, reversible, safe for a terminal), as hex, or as base64.
+//! Formats bytes as text, the same way in all ApexKV binaries: escaped (one line, reversible, safe for a terminal), as
+//! hex, or as base64.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-/// Appends `bytes` to `line`, escaped: `\\`, `\t`, `\n`, `\r`, and `\xNN` for other control characters and for bytes that are not UTF-8.
+/// Appends `bytes` to `line`, escaped: `\\`, `\t`, `\n`, `\r`, and `\xNN` for other control characters and for bytes
+/// that are not UTF-8.
 pub fn escape_into(line: &mut String, bytes: &[u8]) {
     for chunk in bytes.utf8_chunks() {
         for ch in chunk.valid().chars() {

@@ -11,7 +11,12 @@ use std::time::Duration;
 /// ```
 /// use apexkv_client::Transaction;
 ///
-/// let transfer = Transaction::new().check(b"from", 7).check(b"to", 9).set(b"from", b"10").set(b"to", b"30").otherwise(b"from");
+/// let transfer = Transaction::new()
+///     .check(b"from", 7)
+///     .check(b"to", 9)
+///     .set(b"from", b"10")
+///     .set(b"to", b"30")
+///     .otherwise(b"from");
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transaction {
@@ -48,8 +53,8 @@ pub struct KeyState {
     pub version: u64,
     /// The remaining TTL; `None` if the key does not expire.
     pub life: Option<Duration>,
-    /// The value. `None` if the key is absent, if only the version was requested, or if the node omitted the value. In the last case, read
-    /// the key separately.
+    /// The value. `None` if the key is absent, if only the version was requested, or if the node omitted the value. In
+    /// the last case, read the key separately.
     pub value: Option<Vec<u8>>,
 }
 
@@ -60,7 +65,8 @@ pub enum Transacted {
     Done {
         /// The version of the writes.
         version: u64,
-        /// The previous state for each [`Transaction::replace`] and [`Transaction::take`], then one state for each read.
+        /// The previous state for each [`Transaction::replace`] and [`Transaction::take`], then one state for each
+        /// read.
         keys: Vec<KeyState>,
     },
     /// A condition failed, and nothing took effect.
@@ -148,8 +154,8 @@ impl Transaction {
         self
     }
 
-    /// Accepts [`Transacted::Done`] without any key states if the writes took effect but the response was lost. Without this, that case
-    /// is an [`Error::Unknown`](crate::Error::Unknown).
+    /// Accepts [`Transacted::Done`] without any key states if the writes took effect but the response was lost. Without
+    /// this, that case is an [`Error::Unknown`](crate::Error::Unknown).
     pub fn reads_optional(mut self) -> Transaction {
         self.reads_optional = true;
         self

@@ -1,5 +1,5 @@
-//! Carries one operation to the leader, and retries until its timeout. `route.rs` picks the node for each attempt, and `attempt.rs`
-//! classifies the result.
+//! Carries one operation to the leader, and retries until its timeout. `route.rs` picks the node for each attempt, and
+//! `attempt.rs` classifies the result.
 
 use crate::attempt::{AttemptOutcome, DecodeResponse, Effect, EncodedRequest, Kind, attempt};
 use crate::builder::Builder;
@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 /// A larger frame buffer is freed after the operation.
 const FRAME_BYTES_KEPT: usize = 1 << 20;
 
-/// No attempt starts in the last tenth of the timeout, capped at this duration. Such an attempt could time out, turning a write that
-/// definitely had no effect into an unknown outcome and hiding the reasons for the earlier failures.
+/// No attempt starts in the last tenth of the timeout, capped at this duration. Such an attempt could time out, turning
+/// a write that definitely had no effect into an unknown outcome and hiding the reasons for the earlier failures.
 const RESERVE_MAX: Duration = Duration::from_millis(100);
 
 /// A request before it is encoded.
@@ -67,7 +67,8 @@ pub(crate) struct Transport {
     pub(crate) connection: Option<Connection>,
     frame: Vec<u8>,
     pub(crate) last_endpoint: Option<String>,
-    /// Whether the last operation had an idempotent attempt that got no response. It may have taken effect, or may still do so.
+    /// Whether the last operation had an idempotent attempt that got no response. It may have taken effect, or may
+    /// still do so.
     pub(crate) left_doubt: bool,
     /// When the last harmless attempt began, by [`clock::now`].
     pub(crate) last_sent: Duration,
@@ -102,8 +103,14 @@ impl Transport {
         let result = loop {
             let endpoint = self.route.target().to_owned();
             let began = Instant::now();
-            let encoded = EncodedRequest { kind: request.kind, frame: &operation.frame, deadline: operation.deadline, idle_timeout };
-            // A new connection is pinged first, so that a hung node costs one short timeout rather than the doubled one below.
+            let encoded = EncodedRequest {
+                kind: request.kind,
+                frame: &operation.frame,
+                deadline: operation.deadline,
+                idle_timeout,
+            };
+            // A new connection is pinged first, so that a hung node costs one short timeout rather than the doubled one
+            // below.
             let failure = match self.connect(&endpoint, effect != Effect::Read, operation.deadline) {
                 AttemptOutcome::Fail(error) => break Err(unknown.clone().unwrap_or(error)),
                 AttemptOutcome::Retry(failure) => failure,
@@ -113,7 +120,10 @@ impl Transport {
                     AttemptOutcome::Fail(error) => break Err(error),
                     AttemptOutcome::Retry(failure) => {
                         if effect == Effect::Idempotent && matches!(failure, Failure::NoAnswer(_)) {
-                            unknown = Some(Error::Unknown { endpoint: endpoint.clone(), reason: format!("but got {failure}") });
+                            unknown = Some(Error::Unknown {
+                                endpoint: endpoint.clone(),
+                                reason: format!("but got {failure}"),
+                            });
                         }
                         // The node may be waiting for a slow disk, so the next attempt waits longer.
                         if effect != Effect::Read && began.elapsed() >= idle_timeout {
@@ -138,7 +148,13 @@ impl Transport {
         let started = Instant::now();
         let timeout = self.settings.timeout;
         let frame = std::mem::take(&mut self.frame);
-        Operation { started, deadline: started + timeout, reserve: (timeout / 10).min(RESERVE_MAX), attempts: Vec::new(), frame }
+        Operation {
+            started,
+            deadline: started + timeout,
+            reserve: (timeout / 10).min(RESERVE_MAX),
+            attempts: Vec::new(),
+            frame,
+        }
     }
 
     pub(crate) fn end(&mut self, operation: Operation) {
@@ -147,7 +163,8 @@ impl Transport {
         }
     }
 
-    /// Records a failed attempt, picks the next node and pauses if necessary. Returns false if no time is left for another attempt.
+    /// Records a failed attempt, picks the next node and pauses if necessary. Returns false if no time is left for
+    /// another attempt.
     pub(crate) fn back_off(&mut self, operation: &mut Operation, endpoint: String, failure: Failure) -> bool {
         let pause = match &failure {
             Failure::NotLeader { leader } => self.route.redirected(leader.as_deref()),
@@ -164,7 +181,8 @@ impl Transport {
 
     /// Takes the idle connection if it goes to `endpoint`, or else opens one.
     pub(crate) fn connect(&mut self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
-        let reused = self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_reusable());
+        let reused =
+            self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_reusable());
         match reused {
             Some(connection) => AttemptOutcome::Done(connection),
             None => self.settings.open(endpoint, is_write, deadline),

@@ -29,10 +29,11 @@ pub enum When {
     Earlier = 4,
 }
 
-/// The response to an UPDATE also has a version. These methods do not return it, because it is unsafe as the expected version of
-/// [`Client::compare_and_set`]; see [`crate::protocol`].
+/// The response to an UPDATE also has a version. These methods do not return it, because it is unsafe as the expected
+/// version of [`Client::compare_and_set`]; see [`crate::protocol`].
 impl Client {
-    /// Atomically adds `by` to an integer value and returns the result. An absent key counts as 0. The value is stored as decimal text.
+    /// Atomically adds `by` to an integer value and returns the result. An absent key counts as 0. The value is stored
+    /// as decimal text.
     ///
     /// ```
     /// # let node = apexkv_client::testing::MemoryNode::start()?;
@@ -59,7 +60,8 @@ impl Client {
     /// Like [`Client::expire`], but fails with [`Error::Conflict`] unless `when` holds.
     pub fn expire_if(&mut self, key: &[u8], ttl: Option<Duration>, when: When) -> Result<bool, Error> {
         let ttl_bytes = ttl.map_or(0, ttl_millis).to_le_bytes();
-        let version = self.perform(Command::Update, key, &[&[SET_TTL], &ttl_bytes, &[when as u8]], optional(decode_version))?;
+        let version =
+            self.perform(Command::Update, key, &[&[SET_TTL], &ttl_bytes, &[when as u8]], optional(decode_version))?;
         self.observe_version(version.unwrap_or(0));
         Ok(version.is_some())
     }
@@ -71,7 +73,8 @@ impl Client {
         Ok(())
     }
 
-    /// Stores a value that expires after `ttl`, never earlier, and returns its version. The resolution is one millisecond.
+    /// Stores a value that expires after `ttl`, never earlier, and returns its version. The resolution is one
+    /// millisecond.
     pub fn set_for(&mut self, key: &[u8], value: &[u8], ttl: Duration) -> Result<u64, Error> {
         match self.transact(&Transaction::new().set_for(key, value, ttl))? {
             Transacted::Done { version, .. } => Ok(version),

@@ -15,9 +15,15 @@ fn plain_requests() {
     assert_eq!(request(Command::Set, b"key", &[b"value"]), b"\x01\x03\0\0\0\x05\0\0\0keyvalue");
     assert_eq!(request(Command::Get, b"key", &[]), b"\x02\x03\0\0\0\0\0\0\0key");
     assert_eq!(request(Command::Del, b"key", &[]), b"\x03\x03\0\0\0\0\0\0\0key");
-    assert_eq!(request(Command::Cas, b"k", &[&7u64.to_le_bytes(), b"v"]), b"\x04\x01\0\0\0\x09\0\0\0k\x07\0\0\0\0\0\0\0v");
+    assert_eq!(
+        request(Command::Cas, b"k", &[&7u64.to_le_bytes(), b"v"]),
+        b"\x04\x01\0\0\0\x09\0\0\0k\x07\0\0\0\0\0\0\0v"
+    );
     assert_eq!(request(Command::Getv, b"key", &[]), b"\x05\x03\0\0\0\0\0\0\0key");
-    assert_eq!(request(Command::Scan, b"p", &[&[10, 0, 0, 0], &[1], b"p5"]), b"\x06\x01\0\0\0\x07\0\0\0p\x0a\0\0\0\x01p5");
+    assert_eq!(
+        request(Command::Scan, b"p", &[&[10, 0, 0, 0], &[1], b"p5"]),
+        b"\x06\x01\0\0\0\x07\0\0\0p\x0a\0\0\0\x01p5"
+    );
     assert_eq!(request(Command::Ping, b"", &[b"hi"]), b"\x07\0\0\0\0\x02\0\0\0hi");
     assert_eq!(request(Command::Status, b"", &[]), b"\x08\0\0\0\0\0\0\0\0");
     assert_eq!(request(Command::Update, b"k", &[&[2], b"v"]), b"\x10\x01\0\0\0\x02\0\0\0k\x02v");
@@ -27,7 +33,8 @@ fn plain_requests() {
 
 #[test]
 fn a_transaction() {
-    let transaction = Transaction::new().check(b"a", 7).present(b"b").set_for(b"c", b"v", Duration::from_millis(5)).take(b"d");
+    let transaction =
+        Transaction::new().check(b"a", 7).present(b"b").set_for(b"c", b"v", Duration::from_millis(5)).take(b"d");
     let parts: [&[u8]; 8] = [
         b"\x02\0\x02\0\x02\0\x01\0",
         b"\x01\x01\0\0\0\x07\0\0\0\0\0\0\0a",
@@ -101,7 +108,19 @@ fn bytes_and_names_of_commands_and_statuses() {
     assert_eq!(writes, [1, 3, 4, 11, 16, 19]);
 
     let names: Vec<&str> = (0..=10).map(|byte| apexkv_client::protocol::Status::from_byte(byte).name()).collect();
-    let expected = ["OK", "ERROR", "NOT_FOUND", "NOT_LEADER", "UNKNOWN", "CONFLICT", "BUSY", "BAD_REQUEST", "UNKNOWN", "UNKNOWN", "DENIED"];
+    let expected = [
+        "OK",
+        "ERROR",
+        "NOT_FOUND",
+        "NOT_LEADER",
+        "UNKNOWN",
+        "CONFLICT",
+        "BUSY",
+        "BAD_REQUEST",
+        "UNKNOWN",
+        "UNKNOWN",
+        "DENIED",
+    ];
     assert_eq!(names, expected);
 }
 

@@ -59,7 +59,8 @@ fn each_command_sends_its_bytes_and_reads_its_answer() {
     assert_eq!(client.compare_and_set(b"k", 0, b"v"), Ok(9));
     assert_eq!(client.compare_and_set(b"k", 4, b""), Err(Error::Conflict { current: 3 }));
     let pair = Pair { key: b"p1".to_vec(), version: 9, value: b"x".to_vec() };
-    let read = client.scan_page(b"p", ScanOptions { page_limit: 2, ..ScanOptions::default() }, b"p0").expect("a good page");
+    let read =
+        client.scan_page(b"p", ScanOptions { page_limit: 2, ..ScanOptions::default() }, b"p0").expect("a good page");
     assert_eq!((read.pairs, read.more), (vec![pair], false));
     assert_eq!(client.endpoint(), Some(node.endpoint.as_str()));
 
@@ -121,7 +122,11 @@ fn a_transaction_without_writes_leaves_a_silent_node_like_any_read() {
     let answer = response(Status::Ok, &[&[7, 0, 0, 0, 0, 0, 0, 0][..], &[0; 16], &[0xff; 4]].concat());
     let other = FakeNode::always(answer);
     assert_eq!(client([&silent.endpoint, &other.endpoint]).state(b"k").map(|state| state.version), Ok(0));
-    let write = client_with_timeout([&silent.endpoint, &other.endpoint], Duration::from_millis(700)).set_for(b"k", b"v", Duration::MAX);
+    let write = client_with_timeout([&silent.endpoint, &other.endpoint], Duration::from_millis(700)).set_for(
+        b"k",
+        b"v",
+        Duration::MAX,
+    );
     assert!(matches!(write, Err(Error::Unknown { .. })), "a write is never sent twice: {write:?}");
 }
 
@@ -152,7 +157,9 @@ fn the_in_memory_node_refuses_the_transactions_that_a_node_refuses() {
     let new = Transaction::new;
     let many = (0..1025_u16).fold(new(), |many, key| many.look(&key.to_le_bytes()));
     let large = (0..20).fold(new().set(b"a", b"1").set(b"b", b"2"), |large, key| large.check(&[key; 60_000], 0));
-    for wrong in [new().set(b"a", b"1").remove(b"a"), new().set(b"\xffapexkv\0\x03", b"1"), new().read(b""), many, large] {
+    for wrong in
+        [new().set(b"a", b"1").remove(b"a"), new().set(b"\xffapexkv\0\x03", b"1"), new().read(b""), many, large]
+    {
         assert!(matches!(client.transact(&wrong), Err(Error::Refused { status: Status::BadRequest, .. })));
     }
     assert_eq!(client.get(b"a"), Ok(None), "they had no effect");
@@ -188,13 +195,17 @@ fn a_write_whose_answer_is_lost_is_unknown_and_never_sent_again() {
     for (number, write) in writes.into_iter().enumerate() {
         let mut client = client([&closing.endpoint, &other.endpoint]);
         let outcome = write(&mut client);
-        assert!(matches!(&outcome, Err(Error::Unknown { endpoint, .. }) if *endpoint == closing.endpoint), "{outcome:?}");
+        assert!(
+            matches!(&outcome, Err(Error::Unknown { endpoint, .. }) if *endpoint == closing.endpoint),
+            "{outcome:?}"
+        );
         assert_eq!((closing.frames().len(), other.frames().len()), (number + 1, number), "sent once, nowhere else");
         assert_eq!(write(&mut client), Ok(1), "the next operation starts at another node");
     }
 }
 
-/// Unlike other writes, `put_user` is retried after a lost response: the retry is harmless and reveals the outcome of the first attempt.
+/// Unlike other writes, `put_user` is retried after a lost response: the retry is harmless and reveals the outcome of
+/// the first attempt.
 #[test]
 fn put_user_resolves_a_lost_response_by_retrying() {
     let user = User { secrets: vec![Hash::of(b"a secret")], ..User::default() };
@@ -203,7 +214,9 @@ fn put_user_resolves_a_lost_response_by_retrying() {
         response(Status::Ok, &[&[0][..], &lengths, &8_u64.to_le_bytes(), b"shop", record].concat())
     };
     for (present, certain) in [(user.encode(), true), (User::default().encode(), false)] {
-        let mut acts = vec![Act::Close, Act::Send(response(Status::Conflict, &8_u64.to_le_bytes())), Act::Send(list(&present))].into_iter();
+        let mut acts =
+            vec![Act::Close, Act::Send(response(Status::Conflict, &8_u64.to_le_bytes())), Act::Send(list(&present))]
+                .into_iter();
         let node = FakeNode::start(move |_, _| acts.next().expect("three requests"));
         let stored = client([&node.endpoint]).put_user("shop", 7, &user);
         assert!(if certain { stored == Ok(8) } else { matches!(stored, Err(Error::Unknown { .. })) }, "{stored:?}");
@@ -267,13 +280,16 @@ fn a_slow_answer_is_read_to_its_end() {
 
 #[test]
 fn busy_is_tried_again_until_the_deadline() {
-    let node = FakeNode::start(|_, before| Act::Send(if before < 4 { response(Status::Busy, b"full") } else { version(1) }));
+    let node =
+        FakeNode::start(|_, before| Act::Send(if before < 4 { response(Status::Busy, b"full") } else { version(1) }));
     assert_eq!(client([&node.endpoint]).set(b"k", b"v"), Ok(1));
     assert_eq!(node.frames().len(), 5);
 
     let busy = FakeNode::always(response(Status::Busy, b"disk reserve reached"));
     match client_with_timeout([&busy.endpoint], Duration::from_secs(1)).set(b"k", b"v") {
-        Err(Error::Unavailable { attempts, .. }) => assert_eq!(attempts[0].failure, Failure::Busy("disk reserve reached".to_owned())),
+        Err(Error::Unavailable { attempts, .. }) => {
+            assert_eq!(attempts[0].failure, Failure::Busy("disk reserve reached".to_owned()))
+        }
         other => panic!("expected that no node accepts it, got {other:?}"),
     }
 }
@@ -286,7 +302,10 @@ fn without_a_leader_every_endpoint_is_named_with_its_reason() {
     let counter = seen.clone();
     let endpoints = [nodes[0].endpoint.clone(), nodes[1].endpoint.clone(), dead.clone()];
     let builder = Client::builder().endpoints(endpoints.clone()).timeout(Duration::from_secs(1));
-    let mut client = builder.observer(move |_| *counter.lock().expect("no test thread panics with the lock") += 1).build().expect("good");
+    let mut client = builder
+        .observer(move |_| *counter.lock().expect("no test thread panics with the lock") += 1)
+        .build()
+        .expect("good");
     let error = client.set(b"k", b"v").expect_err("there is no leader");
     let Error::Unavailable { attempts, .. } = &error else { panic!("expected no leader, got {error:?}") };
     let mut named: Vec<&str> = attempts.iter().map(|attempt| attempt.endpoint.as_str()).collect();
@@ -309,8 +328,12 @@ fn refusals_are_final_and_unknown_answers_are_unknown() {
         assert_eq!(client([&node.endpoint]).set(b"k", b"v"), Err(refused));
         assert_eq!(node.frames().len(), 1);
     }
-    for bytes in [response(Status::Unknown, b"leadership lost"), b"\x2a\0\0\0\0".to_vec(), version(1)[..9].to_vec(), b"\0\0\0\0\0".to_vec()]
-    {
+    for bytes in [
+        response(Status::Unknown, b"leadership lost"),
+        b"\x2a\0\0\0\0".to_vec(),
+        version(1)[..9].to_vec(),
+        b"\0\0\0\0\0".to_vec(),
+    ] {
         let node = FakeNode::start(move |_, _| Act::SendAndClose(bytes.clone()));
         let outcome = client([&node.endpoint]).set(b"k", b"v");
         assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
@@ -318,11 +341,14 @@ fn refusals_are_final_and_unknown_answers_are_unknown() {
     }
 }
 
-/// After an oversized frame, the node discards all further bytes on the connection, so a write sent there would have an unknown outcome.
+/// After an oversized frame, the node discards all further bytes on the connection, so a write sent there would have an
+/// unknown outcome.
 #[test]
 fn nothing_is_sent_on_a_connection_that_is_about_to_close() {
     let refusal = response(Status::BadRequest, b"value too large");
-    let node = FakeNode::start(move |_, before| if before == 0 { Act::SendAndDiscard(refusal.clone()) } else { Act::Send(version(9)) });
+    let node = FakeNode::start(
+        move |_, before| if before == 0 { Act::SendAndDiscard(refusal.clone()) } else { Act::Send(version(9)) },
+    );
     let mut client = client([&node.endpoint]);
     assert!(matches!(client.set(b"k", b"large"), Err(Error::Refused { status: Status::BadRequest, .. })));
     assert_eq!(client.set(b"k", b"small").expect("a connection of its own"), 9);
@@ -376,7 +402,8 @@ fn extended_answers_are_checked_and_belong_to_extended_requests() {
         let mut corrupt = extended.clone();
         corrupt[byte] ^= 1;
         let node = FakeNode::start(move |_, _| Act::SendAndClose(corrupt.clone()));
-        let mut connection = Connection::open(&node.endpoint, Duration::from_secs(1), deadline).expect("the node listens");
+        let mut connection =
+            Connection::open(&node.endpoint, Duration::from_secs(1), deadline).expect("the node listens");
         connection.request(Command::Set, b"k", &[b"v"], deadline).expect("the node reads");
         assert!(connection.receive(deadline).is_err(), "a flipped bit in byte {byte}");
     }
@@ -394,10 +421,13 @@ fn a_scan_goes_on_page_by_page() {
         response(Status::Ok, &bytes)
     };
     let (first, second) = (page(1, &["p1", "p2"]), page(0, &["p3"]));
-    let node = FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"p2") { second.clone() } else { first.clone() }));
+    let node =
+        FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"p2") { second.clone() } else { first.clone() }));
     let mut client = client([&node.endpoint]);
-    let keys: Result<Vec<Vec<u8>>, Error> =
-        client.scan(b"p", ScanOptions { page_limit: 2, keys_only: true, max_age: None }).map(|pair| pair.map(|pair| pair.key)).collect();
+    let keys: Result<Vec<Vec<u8>>, Error> = client
+        .scan(b"p", ScanOptions { page_limit: 2, keys_only: true, max_age: None })
+        .map(|pair| pair.map(|pair| pair.key))
+        .collect();
     assert_eq!(keys, Ok(vec![b"p1".to_vec(), b"p2".to_vec(), b"p3".to_vec()]));
     assert_eq!(node.frames()[1], b"\x06\x01\0\0\0\x07\0\0\0p\x02\0\0\0\x01p2");
 }

@@ -1,6 +1,6 @@
-//! Health checks. `/livez` reports whether the node needs a restart. `/readyz` reports whether it can serve clients and, with
-//! `failure-tolerance`, whether a node can be stopped safely. Quorum loss, a full disk or a missing leader never fail `/livez`, because a
-//! restart would not help.
+//! Health checks. `/livez` reports whether the node needs a restart. `/readyz` reports whether it can serve clients
+//! and, with `failure-tolerance`, whether a node can be stopped safely. Quorum loss, a full disk or a missing leader
+//! never fail `/livez`, because a restart would not help.
 
 use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::query::Query;
@@ -20,8 +20,8 @@ const STUCK_AFTER: Duration = Duration::from_secs(3);
 /// Name of the query parameter, and of the check that it enables.
 const TOLERANCE: &str = "failure-tolerance";
 
-/// Handles `/livez`. `since_tick` is the time since the Raft thread's loop last ran. It is `None` until that thread starts, because
-/// recovering or repairing the log may take a long time.
+/// Handles `/livez`. `since_tick` is the time since the Raft thread's loop last ran. It is `None` until that thread
+/// starts, because recovering or repairing the log may take a long time.
 pub(super) fn live(since_tick: Option<Duration>) -> HttpResponse {
     match since_tick.filter(|elapsed| *elapsed > LIVENESS_TIMEOUT) {
         None => HttpResponse::text("200 OK", "ok"),
@@ -42,21 +42,27 @@ struct ReadyOptions<'a> {
 }
 
 impl ReadyOptions<'_> {
-    /// Ignores unknown parameters, because load balancers add their own. A misspelt `failure-tolerance` is an error: a 200 without that
-    /// check would tell the operator that a restart is safe.
+    /// Ignores unknown parameters, because load balancers add their own. A misspelt `failure-tolerance` is an error: a
+    /// 200 without that check would tell the operator that a restart is safe.
     fn parse(query: &Query) -> Result<ReadyOptions<'_>, String> {
         let excluded: Vec<&str> = query.values("exclude").flat_map(|names| names.split(',')).collect();
         if let Some(unknown) = excluded.iter().find(|name| !CHECKS.iter().any(|(check, _)| check == *name)) {
-            return Err(format!("unknown check `{}`; the checks are {}", unknown.escape_debug(), CHECKS.map(|(name, _)| name).join(", ")));
+            return Err(format!(
+                "unknown check `{}`; the checks are {}",
+                unknown.escape_debug(),
+                CHECKS.map(|(name, _)| name).join(", ")
+            ));
         }
-        if let Some(name) = query.names().find(|name| *name != TOLERANCE && name.to_ascii_lowercase().contains("toler")) {
+        if let Some(name) = query.names().find(|name| *name != TOLERANCE && name.to_ascii_lowercase().contains("toler"))
+        {
             return Err(format!("unknown parameter `{}`; write {TOLERANCE}=1", name.escape_debug()));
         }
         if query.values(TOLERANCE).count() > 1 {
             return Err(format!("`{TOLERANCE}` is given more than once"));
         }
         let tolerance = |text: &str| {
-            let invalid = |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
+            let invalid =
+                |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
             text.parse().map_err(invalid)
         };
         // `humantime` panics on some inputs longer than 20 characters.
@@ -67,7 +73,11 @@ impl ReadyOptions<'_> {
             {
                 return Ok(wait);
             }
-            Err(format!("`wait={}` is not a duration of at most {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs()))
+            Err(format!(
+                "`wait={}` is not a duration of at most {} s, such as wait=60s",
+                text.escape_debug(),
+                WAIT_MAX.as_secs()
+            ))
         };
         Ok(ReadyOptions {
             excluded,
@@ -123,13 +133,14 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
     let began = Instant::now();
     let mut survey = Survey::begin();
     let mut report = ReadyReport::collect(status, &options, &mut survey);
-    let is_final = |report: &ReadyReport| !report.has_failed || (!report.is_undecided && began.elapsed() >= options.wait);
+    let is_final =
+        |report: &ReadyReport| !report.has_failed || (!report.is_undecided && began.elapsed() >= options.wait);
     if !is_final(&report) {
         // A survey gets its full time even without `wait`.
         let limit = if options.tolerance.is_some() { options.wait.max(SURVEY_TIMEOUT) } else { options.wait };
         let has_waited = connection.wait_until(limit, || {
-            // Start a new survey, so that voters are compared with a recent commit index. Near the deadline, keep the current one: an
-            // unfinished survey would blame every voter.
+            // Start a new survey, so that voters are compared with a recent commit index. Near the deadline, keep the
+            // current one: an unfinished survey would blame every voter.
             if survey.is_over() && began.elapsed() + SURVEY_TIMEOUT <= limit {
                 survey = Survey::begin();
             }
@@ -191,11 +202,14 @@ fn member(status: &StatusView) -> Option<String> {
 fn log(status: &StatusView) -> Option<String> {
     let position = status.position.latest();
     let Some(member) = status.member.get() else {
-        let reason = if position.damage.is_some() { "is being repaired from the other nodes" } else { "is not open yet" };
+        let reason =
+            if position.damage.is_some() { "is being repaired from the other nodes" } else { "is not open yet" };
         return Some(reason.to_owned());
     };
     if position.without_state {
-        return Some("is open, but the state is not loaded: this node restarts itself once another node has all data".to_owned());
+        return Some(
+            "is open, but the state is not loaded: this node restarts itself once another node has all data".to_owned(),
+        );
     }
     if position.damage.is_some() && !position.is_sole_voter() {
         return Some("is corrupt: this node repairs it once the other nodes can continue without it".to_owned());

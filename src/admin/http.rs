@@ -1,5 +1,6 @@
-//! The admin port's minimal HTTP server: one thread and one request per connection, each with a deadline. It parses request heads, writes
-//! responses, and lets a few requests long-poll. It does no routing and never reads a request body.
+//! The admin port's minimal HTTP server: one thread and one request per connection, each with a deadline. It parses
+//! request heads, writes responses, and lets a few requests long-poll. It does no routing and never reads a request
+//! body.
 
 use crate::admin::query::Query;
 use crate::error::Result;
@@ -33,7 +34,8 @@ const WAITING_MAX: usize = 4;
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
-/// Up to this many bytes after the head are read and discarded, so that a client that is still sending receives the response.
+/// Up to this many bytes after the head are read and discarded, so that a client that is still sending receives the
+/// response.
 const DISCARDED_BYTES_MAX: u64 = 1 << 20;
 /// The status page sends this header. A page of another origin cannot, because this port refuses the preflight request.
 const PAGE_HEADER: &str = "x-apexkv-page";
@@ -76,8 +78,10 @@ impl HttpResponse {
 
     /// Asks for a login.
     pub(super) fn challenge() -> HttpResponse {
-        let refusal =
-            HttpResponse::text("401 Unauthorized", "authentication required: send a user name and secret, or a client certificate");
+        let refusal = HttpResponse::text(
+            "401 Unauthorized",
+            "authentication required: send a user name and secret, or a client certificate",
+        );
         refusal.with_headers("WWW-Authenticate: Basic realm=\"apexkv\"\r\n")
     }
 
@@ -91,8 +95,8 @@ impl HttpResponse {
         let length = body.len();
         let date = httpdate::fmt_http_date(SystemTime::now());
         format!(
-            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\nDate: {date}\r\nCache-Control: no-store\r\n\
-             X-Content-Type-Options: nosniff\r\nConnection: close\r\n{headers}\r\n{}",
+            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\nDate: {date}\r\nCache-Control: \
+             no-store\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n{headers}\r\n{}",
             if with_body { body } else { "" }
         )
     }
@@ -148,8 +152,8 @@ impl HttpConnection {
         caller
     }
 
-    /// Blocks until `done` returns true, `timeout` elapses, or the client closes its side of the connection. Returns false immediately if
-    /// too many requests are already waiting.
+    /// Blocks until `done` returns true, `timeout` elapses, or the client closes its side of the connection. Returns
+    /// false immediately if too many requests are already waiting.
     pub(super) fn wait_until(&self, timeout: Duration, mut done: impl FnMut() -> bool) -> bool {
         let began = Instant::now();
         let others = self.waiting.fetch_add(1, Relaxed);
@@ -170,7 +174,9 @@ impl HttpConnection {
         let Some(mut request) = read_head(&mut WithDeadline::new(&self.stream, HEAD_TIMEOUT)) else { return };
         if !accepted {
             let text = match request {
-                Ok(HttpRequest { host: Some(host), path, .. }) => format!("this port speaks TLS only: open https://{host}{path}"),
+                Ok(HttpRequest { host: Some(host), path, .. }) => {
+                    format!("this port speaks TLS only: open https://{host}{path}")
+                }
                 _ => TLS_ONLY.to_owned(),
             };
             request = Err(HttpResponse::text("400 Bad Request", text));
@@ -191,7 +197,8 @@ impl HttpConnection {
     }
 }
 
-/// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing or is too slow.
+/// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing
+/// or is too slow.
 fn read_head(stream: &mut impl Read) -> Option<std::result::Result<HttpRequest, HttpResponse>> {
     let mut head = vec![0; HEAD_BYTES_MAX];
     let mut filled = 0;
@@ -226,13 +233,16 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<HttpRequest>, HttpResponse>
         Some("GET") => true,
         Some("HEAD") => false,
         _ => {
-            let refusal = HttpResponse::text("405 Method Not Allowed", "only GET and HEAD are allowed: this port is read-only");
+            let refusal =
+                HttpResponse::text("405 Method Not Allowed", "only GET and HEAD are allowed: this port is read-only");
             return Err(refusal.with_headers("Allow: GET, HEAD\r\n"));
         }
     };
     let target = head.path.unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let values = |name| head.headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value);
+    let values = |name| {
+        head.headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
+    };
     let host = if values("host").count() == 1 { values("host").next() } else { None };
     Ok(Some(HttpRequest {
         path: path.to_owned(),

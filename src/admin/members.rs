@@ -1,5 +1,5 @@
-//! The members and join requests in STATUS, each with a short description. The leader reports what it observes itself. Other nodes rely on
-//! the node stats that each member sends once per second.
+//! The members and join requests in STATUS, each with a short description. The leader reports what it observes itself.
+//! Other nodes rely on the node stats that each member sends once per second.
 
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
@@ -30,13 +30,23 @@ impl<'a> Members<'a> {
         let membership = &position.members.as_ref()?.membership;
         let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
         let contacts = if leads {
-            let observed = |number, contact: &MemberHealth| MemberHealth { live: contact.live && is_connected(peers, number), ..*contact };
+            let observed = |number, contact: &MemberHealth| MemberHealth {
+                live: contact.live && is_connected(peers, number),
+                ..*contact
+            };
             position.outlook.contacts.iter().map(|(number, contact)| (*number, observed(*number, contact))).collect()
         } else {
             let numbers = membership.members.iter().map(|member| member.number);
             numbers.map(|number| (number, reported_health(peers, uptime, position, number))).collect()
         };
-        Some(Members { eligible: peers.eligible(), position, membership, contacts, own: peers.own(), levels: peers.supported_levels() })
+        Some(Members {
+            eligible: peers.eligible(),
+            position,
+            membership,
+            contacts,
+            own: peers.own(),
+            levels: peers.supported_levels(),
+        })
     }
 
     fn contact(&self, number: NodeId) -> MemberHealth {
@@ -61,7 +71,8 @@ impl<'a> Members<'a> {
         } else {
             format!("{} may fail", quorum.may_fail())
         };
-        let text = format!("{voters} voter{}, {live} live, {needed} needed: {text}", if voters == 1 { "" } else { "s" });
+        let text =
+            format!("{voters} voter{}, {live} live, {needed} needed: {text}", if voters == 1 { "" } else { "s" });
         json!({ "voters": voters, "live": live, "needed": needed, "text": text })
     }
 
@@ -69,14 +80,16 @@ impl<'a> Members<'a> {
     pub(super) fn json(&self) -> Value {
         let members = self.membership.members.iter().map(|member| self.member(member));
         // The list of join requests may be older than the membership, so skip nodes that have been admitted since.
-        let join_requests = self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
+        let join_requests =
+            self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
         members.chain(join_requests.map(|request| self.join_request(request))).collect()
     }
 
     fn member(&self, member: &Member) -> Value {
         let position = self.position;
         let contact = self.contact(member.number);
-        let matched = position.matched.iter().find(|(peer, _)| *peer == member.number).map(|(_, matched)| matched.index);
+        let matched =
+            position.matched.iter().find(|(peer, _)| *peer == member.number).map(|(_, matched)| matched.index);
         let leads = position.leader == Some(member.number);
         let own = position.role == Some(RoleName::Leader) && leads;
         json!({
@@ -102,7 +115,9 @@ impl<'a> Members<'a> {
             Role::Voter => "voter".to_owned(),
             Role::Learner if member.plan == Plan::Stay => "permanent learner".to_owned(),
             Role::Learner if contact.caught_up => format!("learner{replacing}, caught up"),
-            Role::Learner if self.position.role == Some(RoleName::Leader) => format!("learner{replacing} ({} %)", contact.percent),
+            Role::Learner if self.position.role == Some(RoleName::Leader) => {
+                format!("learner{replacing} ({} %)", contact.percent)
+            }
             Role::Learner => format!("learner{replacing}"),
         };
         if self.position.leader == Some(member.number) {
@@ -131,7 +146,11 @@ impl<'a> Members<'a> {
         let replace_after_ms = self.position.outlook.replace_after_ms;
         let Some(old) = self.membership.members.iter().rev().find(|member| member.id == *id) else {
             let is_joining = replace_after_ms.is_some() && applicant.wish != JoinMode::Wait;
-            return if is_joining { "joining".to_owned() } else { format!("asks to join: apexkv-client member add {id}") };
+            return if is_joining {
+                "joining".to_owned()
+            } else {
+                format!("asks to join: apexkv-client member add {id}")
+            };
         };
         let number = old.number.0;
         let silent_ms = self.contact(old.number).silent_ms;

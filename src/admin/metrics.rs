@@ -1,5 +1,5 @@
-//! Builds the `/metrics` response from the node's counters, its log position and the operating system's process statistics. A lock is held
-//! only while a pointer is copied.
+//! Builds the `/metrics` response from the node's counters, its log position and the operating system's process
+//! statistics. A lock is held only while a pointer is copied.
 
 use crate::admin::node_stats::{MemberStats, StatsBoard};
 use crate::admin::prometheus::{MetricsText, label};
@@ -26,7 +26,8 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     let help = "Log segments that were started without fill, under bulk load.";
     text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
     add_position(&mut text, &position);
-    let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis or etcd clients.";
+    let help =
+        "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis or etcd clients.";
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
@@ -59,12 +60,24 @@ fn add_position(text: &mut MetricsText, position: &Position) {
         ("raft_commit_index", "Index of the last entry known to be committed.", position.commit),
         ("raft_applied_index", "Index of the last entry applied to the state.", position.applied),
         ("raft_durable_index", "Index of the last entry synced to this node's disk.", position.durable),
-        ("disk_used_bytes", "Size of log and data files, including the space that is preallocated for the log.", position.disk_bytes),
+        (
+            "disk_used_bytes",
+            "Size of log and data files, including the space that is preallocated for the log.",
+            position.disk_bytes,
+        ),
         ("disk_file_bytes", "Size of the files that are no longer part of the log.", position.file_bytes),
         ("disk_live_bytes", "Live data in the files that are no longer part of the log.", position.live_bytes),
-        ("storage_short_of_room", "Whether the disk is too full for the next log segment.", flag(position.no_room.is_some())),
+        (
+            "storage_short_of_room",
+            "Whether the disk is too full for the next log segment.",
+            flag(position.no_room.is_some()),
+        ),
         ("storage_damaged", "Whether corrupt data was found on this node.", flag(position.damage.is_some())),
-        ("state_diverged", "Whether the nodes hold different data, and no majority agrees.", flag(position.state_hash_alarm.is_some())),
+        (
+            "state_diverged",
+            "Whether the nodes hold different data, and no majority agrees.",
+            flag(position.state_hash_alarm.is_some()),
+        ),
     ];
     for (metric, help, number) in gauges {
         text.gauge(metric, help, number as f64);
@@ -89,12 +102,20 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     text.gauge("leases", "Number of leases.", member.store.leases() as f64);
     text.gauge("sessions", "Number of sessions for exactly-once writes.", member.store.sessions() as f64);
-    text.gauge("pop_receipts", "Popped items that are kept until their delivery is acknowledged.", member.store.receipts() as f64);
+    text.gauge(
+        "pop_receipts",
+        "Popped items that are kept until their delivery is acknowledged.",
+        member.store.receipts() as f64,
+    );
     let orphaned = member.store.orphaned_elements();
     text.gauge("orphaned_elements", "Elements of deleted collections that are still to be removed.", orphaned as f64);
     let history = member.store.history();
     text.gauge("history_bytes", "Memory used by the history of changes.", history.bytes() as f64);
-    text.gauge("history_oldest_revision", "The first revision whose changes are still in the history.", history.oldest() as f64);
+    text.gauge(
+        "history_oldest_revision",
+        "The first revision whose changes are still in the history.",
+        history.oldest() as f64,
+    );
     if let Some(committed) = &position.committed_members {
         text.gauge("feature_level", "The feature level of the cluster.", f64::from(committed.membership.level));
         // A cluster at level 1 records no backups, and must not look like one that has never had any.
@@ -119,11 +140,16 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     }
     for node in member.peers.others().keys() {
         let up = u8::from(member.peers.alive(*node));
-        text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from a peer is open.", f64::from(up));
+        text.gauge(
+            &format!("raft_peer_up{{peer=\"{}\"}}", id(*node)),
+            "Whether the link from a peer is open.",
+            f64::from(up),
+        );
     }
 }
 
-/// Returns the Unix time at which the last stored backup began, 0 if none is recorded, or `None` if the record is corrupt.
+/// Returns the Unix time at which the last stored backup began, 0 if none is recorded, or `None` if the record is
+/// corrupt.
 fn last_backup_ms(store: &Store) -> Option<u64> {
     let Some(located) = store.lookup(LAST_BACKUP) else { return Some(0) };
     let mut value = Vec::new();
@@ -133,7 +159,11 @@ fn last_backup_ms(store: &Store) -> Option<u64> {
 
 fn add_watches(text: &mut MetricsText, watches: &Watches) {
     let metrics = &watches.metrics;
-    text.counter("requests_total{command=\"watch\"}", "Well-formed requests, by command.", metrics.requests.get() as f64);
+    text.counter(
+        "requests_total{command=\"watch\"}",
+        "Well-formed requests, by command.",
+        metrics.requests.get() as f64,
+    );
     text.gauge("watches", "Number of open watches.", watches.count() as f64);
     text.counter("watch_events_total", "Events sent to watchers.", metrics.events.get() as f64);
     let help = "Times that a watcher was sent the whole state, because the history no longer had its next events.";
@@ -143,15 +173,25 @@ fn add_watches(text: &mut MetricsText, watches: &Watches) {
 /// Omits any metric that the operating system does not report.
 fn add_process(text: &mut MetricsText, status: &StatusView) {
     if let Ok(started) = status.started_at.duration_since(SystemTime::UNIX_EPOCH) {
-        text.gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch.", started.as_secs_f64());
+        text.gauge(
+            "process_start_time_seconds",
+            "Start time of the process, in seconds since the Unix epoch.",
+            started.as_secs_f64(),
+        );
     }
     let used = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = used.tv_sec as f64 + used.tv_nsec as f64 / 1e9;
     text.counter("process_cpu_seconds_total", "CPU time used by the process.", seconds);
     let proc_status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let number = |name: &str| proc_status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<f64>().ok());
+    let number = |name: &str| {
+        proc_status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<f64>().ok())
+    };
     if let Some(kilobytes) = number("VmRSS:") {
-        text.gauge("process_resident_memory_bytes", "Resident memory of the process, including mapped files.", kilobytes * 1024.0);
+        text.gauge(
+            "process_resident_memory_bytes",
+            "Resident memory of the process, including mapped files.",
+            kilobytes * 1024.0,
+        );
     }
     if let Some(threads) = number("Threads:") {
         text.gauge("process_threads", "Number of threads.", threads);

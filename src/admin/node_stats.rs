@@ -1,5 +1,6 @@
-//! Cluster-wide statistics for the status page and the metrics. Once per second, a thread samples this node's stats, sends them to the
-//! other members, and records the total request rates. Any node can therefore show the whole cluster. The Raft thread is not involved.
+//! Cluster-wide statistics for the status page and the metrics. Once per second, a thread samples this node's stats,
+//! sends them to the other members, and records the total request rates. Any node can therefore show the whole cluster.
+//! The Raft thread is not involved.
 
 use crate::admin::health::own_health;
 use crate::admin::members::Members;
@@ -135,7 +136,9 @@ impl StatsBoard {
         let first = samples.front().unwrap_or(&now);
         let latency = |now: HistogramSnapshot, first: HistogramSnapshot| {
             let recent = now.since(first);
-            [0.5, 0.99].map(|part| recent.quantile(part).map_or(0, |time| time.as_micros().clamp(1, u128::from(u32::MAX)) as u32))
+            [0.5, 0.99].map(|part| {
+                recent.quantile(part).map_or(0, |time| time.as_micros().clamp(1, u128::from(u32::MAX)) as u32)
+            })
         };
         if let Ok(space) = rustix::fs::statvfs(&status.data_dir) {
             metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));

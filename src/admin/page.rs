@@ -1,6 +1,6 @@
-//! The status page. It is self-contained, and its Content Security Policy allows only its own script and style sheet, so text reported by a
-//! node can never run as a script. The policy also forbids `style="…"` attributes, and parsing strings as HTML except in the function
-//! `markup`, which never gets keys or values.
+//! The status page. It is self-contained, and its Content Security Policy allows only its own script and style sheet,
+//! so text reported by a node can never run as a script. The policy also forbids `style="…"` attributes, and parsing
+//! strings as HTML except in the function `markup`, which never gets keys or values.
 
 use crate::admin::http::HttpResponse;
 use apexkv_client::text::base64;
@@ -16,9 +16,9 @@ static PAGE: LazyLock<String> = LazyLock::new(|| {
 static POLICY: LazyLock<String> = LazyLock::new(|| {
     let hash = |tag: &str| base64(&Sha256::digest(element_text(tag)));
     format!(
-        "Content-Security-Policy: default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types status\r\n\
-         Referrer-Policy: no-referrer\r\n",
+        "Content-Security-Policy: default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src \
+         'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; \
+         trusted-types status\r\nReferrer-Policy: no-referrer\r\n",
         hash("script"),
         hash("style")
     )

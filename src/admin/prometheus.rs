@@ -1,5 +1,5 @@
-//! The Prometheus text exposition format, version 0.0.4. A family is one metric name with all its label sets. The format requires a
-//! family's samples to be contiguous.
+//! The Prometheus text exposition format, version 0.0.4. A family is one metric name with all its label sets. The
+//! format requires a family's samples to be contiguous.
 
 use crate::runtime::metrics::{HistogramSnapshot, MetricSample, MetricValue};
 use std::fmt::Write;
@@ -20,7 +20,8 @@ struct Family {
 }
 
 impl MetricsText {
-    /// Adds a counter. `metric` is a name with its labels. It gets the prefix `apexkv_` unless it starts with `process_`.
+    /// Adds a counter. `metric` is a name with its labels. It gets the prefix `apexkv_` unless it starts with
+    /// `process_`.
     pub(super) fn counter(&mut self, metric: &str, help: &'static str, number: f64) {
         self.number("counter", metric, help, number);
     }

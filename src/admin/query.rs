@@ -7,7 +7,8 @@ pub(super) struct Query(Vec<(String, String)>);
 impl Query {
     /// Parses the text after the `?`. It is split before it is decoded, so `%26` and `%3D` are not separators.
     pub(super) fn parse(text: &str) -> Query {
-        let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+        let pairs =
+            text.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         Query(pairs.map(|(name, value)| (decode(name), decode(value))).collect())
     }
 

@@ -51,8 +51,9 @@ fn exchange(address: SocketAddr, request: &str) -> String {
 fn unauthenticated_clients_get_only_health_checks() {
     let users = Arc::new(Users::new(Some(Hash::of(b"secret")), false));
     let (address, _) = started_with(&users);
-    let get =
-        |path: &str, login: &str| exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{login}\r\n"))[9..12].to_owned();
+    let get = |path: &str, login: &str| {
+        exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{login}\r\n"))[9..12].to_owned()
+    };
     for path in ["/", "/status", "/cluster", "/metrics", "/slow", "/none"] {
         assert_eq!(get(path, ""), "401", "{path}");
         assert_eq!(get(path, "Authorization: Basic cm9vdDp3cm9uZw==\r\n"), "401", "{path}, with a wrong secret");
@@ -67,7 +68,9 @@ const WAIT: &str = "GET /readyz?wait=300s HTTP/1.1\r\n\r\n";
 /// Returns four clients whose requests are waiting, and the response to a fifth, which proves that they are.
 fn waiting(address: SocketAddr) -> (Vec<TcpStream>, String) {
     let mut clients: Vec<TcpStream> = (0..5).map(|_| send(address, WAIT)).collect();
-    let fifth = wait_for("one of five requests does not wait", DEADLINE, || clients.iter().position(|client| !is_pending(client)));
+    let fifth = wait_for("one of five requests does not wait", DEADLINE, || {
+        clients.iter().position(|client| !is_pending(client))
+    });
     let answer = read(&clients.remove(fifth));
     (clients, answer)
 }
@@ -95,23 +98,49 @@ const ROWS: [Case; 20] = [
         "HTTP/1.1 400 ",
         0.0,
     ),
-    ("two hosts", |at| exchange(at, "GET /status HTTP/1.1\r\nHost: localhost\r\nHost: evil\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    (
+        "two hosts",
+        |at| exchange(at, "GET /status HTTP/1.1\r\nHost: localhost\r\nHost: evil\r\n\r\n"),
+        "HTTP/1.1 400 ",
+        0.0,
+    ),
     ("no host", |at| exchange(at, "GET /status HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    ("a long head", |at| exchange(at, &format!("GET / HTTP/1.1\r\nlong: {}\r\n\r\n", "a".repeat(500_000))), "HTTP/1.1 431 ", 0.0),
-    ("65 headers", |at| exchange(at, &format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65))), "HTTP/1.1 431 ", 0.0),
+    (
+        "a long head",
+        |at| exchange(at, &format!("GET / HTTP/1.1\r\nlong: {}\r\n\r\n", "a".repeat(500_000))),
+        "HTTP/1.1 431 ",
+        0.0,
+    ),
+    (
+        "65 headers",
+        |at| exchange(at, &format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65))),
+        "HTTP/1.1 431 ",
+        0.0,
+    ),
     ("a foreign host", |at| exchange(at, "GET /status HTTP/1.1\r\nHost: evil.example:1\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
-    ("a foreign host and an unknown path", |at| exchange(at, "GET /else HTTP/1.1\r\nHost: evil\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
+    (
+        "a foreign host and an unknown path",
+        |at| exchange(at, "GET /else HTTP/1.1\r\nHost: evil\r\n\r\n"),
+        "HTTP/1.1 403 ",
+        0.0,
+    ),
     ("an unknown path", |at| exchange(at, "GET /else HTTP/1.1\r\nHost: [::1]\r\n\r\n"), "HTTP/1.1 404 ", 0.0),
     ("an unknown check", |at| exchange(at, "GET /readyz?exclude=log,moon HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
     ("a wait that is too long", |at| exchange(at, "GET /readyz?wait=6m HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    ("a wait that overflows", |at| exchange(at, "GET /readyz?wait=18446744073709551615s1000ms HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    (
+        "a wait that overflows",
+        |at| exchange(at, "GET /readyz?wait=18446744073709551615s1000ms HTTP/1.1\r\n\r\n"),
+        "HTTP/1.1 400 ",
+        0.0,
+    ),
     ("a head that does not end", |at| read(&send(at, "GET /livez")), "", 0.9),
     (
         "a client that does not close",
         |at| {
             let stream = send(at, LIVE);
             let answer = read(&stream);
-            // The server has shut down its sending side. It discards input until the timeout, then resets the connection.
+            // The server has shut down its sending side. It discards input until the timeout, then resets the
+            // connection.
             wait_for("the server resets the connection", DEADLINE, || (&stream).write_all(b"x").err());
             answer
         },
@@ -167,8 +196,13 @@ fn each_request_gets_its_response_in_time() {
                 let right = if expected.is_empty() { answer.is_empty() } else { answer.starts_with(expected) };
                 assert!(right && took >= min_seconds, "{what}: after {took} s {answer:?}");
                 if answer.starts_with("HTTP") {
-                    let always =
-                        ["Date: ", "Content-Length: ", "Cache-Control: no-store", "X-Content-Type-Options: nosniff", "Connection: close"];
+                    let always = [
+                        "Date: ",
+                        "Content-Length: ",
+                        "Cache-Control: no-store",
+                        "X-Content-Type-Options: nosniff",
+                        "Connection: close",
+                    ];
                     for header in always {
                         assert!(answer.contains(&format!("\r\n{header}")), "{what}: {answer}");
                     }
@@ -213,7 +247,11 @@ fn parameters_are_decoded_and_bad_values_are_refused_with_their_cause() {
         ),
         ("failure-tolerance", "400", "`failure-tolerance=` is not a number of nodes, such as failure-tolerance=1"),
         ("failure-tolerance=-1", "400", "`failure-tolerance=-1` is not a number of nodes, such as failure-tolerance=1"),
-        ("failure-tolerance=1%0A", "400", "`failure-tolerance=1\\n` is not a number of nodes, such as failure-tolerance=1"),
+        (
+            "failure-tolerance=1%0A",
+            "400",
+            "`failure-tolerance=1\\n` is not a number of nodes, such as failure-tolerance=1",
+        ),
         ("failure-tolerance=0&failure-tolerance=1", "400", "`failure-tolerance` is given more than once"),
         ("failure_tolerance=1", "400", "unknown parameter `failure_tolerance`; write failure-tolerance=1"),
         ("wait=%C3%A9", "400", "`wait=é` is not a duration of at most 300 s, such as wait=60s"),
@@ -229,20 +267,28 @@ fn a_node_is_ready_when_all_checks_hold_that_are_asked_for() {
     let (address, status) = started();
     let get = |path: &str| exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\n\r\n"));
     let all = get("/readyz");
-    let list = "\r\n\r\n[-] leader: none is known\n[-] member: this node is not a member yet; see its log\n[-] log: is not open yet\n\
-                [-] applied: no leader has reported its commit index yet\n[+] forward\n[+] running\n";
+    let list = "\r\n\r\n[-] leader: none is known\n[-] member: this node is not a member yet; see its log\n[-] log: is \
+                not open yet\n[-] applied: no leader has reported its commit index yet\n[+] forward\n[+] running\n";
     assert!(all.starts_with("HTTP/1.1 503 ") && all.ends_with(list), "{all}");
     assert!(get("/health").ends_with(list));
-    let waiting = std::thread::spawn(move || exchange(address, "GET /readyz?exclude=log,member&wait=60s HTTP/1.1\r\n\r\n"));
-    let position = |applied| Position { leader: Some(crate::raft::NodeId(1)), to_apply: Some(7), applied, ..Position::default() };
+    let waiting =
+        std::thread::spawn(move || exchange(address, "GET /readyz?exclude=log,member&wait=60s HTTP/1.1\r\n\r\n"));
+    let position =
+        |applied| Position { leader: Some(crate::raft::NodeId(1)), to_apply: Some(7), applied, ..Position::default() };
     status.position.publish(Arc::new(position(6)));
     assert!(get("/readyz?exclude=log,member").contains("[-] applied: 6 of 7 entries\n"));
     status.position.publish(Arc::new(position(7)));
     let answer = waiting.join().expect("it is answered");
     assert!(answer.starts_with("HTTP/1.1 200 ") && answer.ends_with("\r\n\r\nok\n"), "{answer}");
-    assert!(get("/readyz?exclude=log,member&verbose").ends_with("\r\n\r\n[+] leader\n[+] applied\n[+] forward\n[+] running\n"));
+    assert!(
+        get("/readyz?exclude=log,member&verbose")
+            .ends_with("\r\n\r\n[+] leader\n[+] applied\n[+] forward\n[+] running\n")
+    );
     let head = exchange(address, "HEAD /readyz?exclude=log,member HTTP/1.1\r\n\r\n");
-    assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("Content-Length: 3\r\n") && head.ends_with("\r\n\r\n"), "{head}");
+    assert!(
+        head.starts_with("HTTP/1.1 200 ") && head.contains("Content-Length: 3\r\n") && head.ends_with("\r\n\r\n"),
+        "{head}"
+    );
     status.stop.store(true, std::sync::atomic::Ordering::SeqCst);
     assert!(get("/readyz?exclude=log,member").contains("[-] running: this node is stopping\n"));
 }
@@ -251,10 +297,14 @@ fn a_node_is_ready_when_all_checks_hold_that_are_asked_for() {
 fn a_node_is_not_ready_while_its_log_is_repaired() {
     let (address, status) = started();
     let leader = Some(crate::raft::NodeId(1));
-    let position = Position { leader, to_apply: Some(7), applied: 7, damage: Some("a lost sector".into()), ..Position::default() };
+    let position =
+        Position { leader, to_apply: Some(7), applied: 7, damage: Some("a lost sector".into()), ..Position::default() };
     status.position.publish(Arc::new(position));
     let answer = exchange(address, "GET /readyz HTTP/1.1\r\n\r\n");
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("[-] log: is being repaired from the other nodes\n"), "{answer}");
+    assert!(
+        answer.starts_with("HTTP/1.1 503 ") && answer.contains("[-] log: is being repaired from the other nodes\n"),
+        "{answer}"
+    );
 }
 
 #[test]
@@ -274,10 +324,21 @@ fn a_node_is_live_unless_its_raft_thread_is_stuck() {
 #[test]
 fn only_addresses_and_own_names_are_accepted_as_host() {
     let names = ["n1.example".to_owned(), "[::2]".to_owned()];
-    for host in ["localhost", "LOCALHOST:1", "127.0.0.1:10001", "192.0.2.1", "[::1]", "[2001:db8::1]:80", "N1.example:10001"] {
+    for host in
+        ["localhost", "LOCALHOST:1", "127.0.0.1:10001", "192.0.2.1", "[::1]", "[2001:db8::1]:80", "N1.example:10001"]
+    {
         assert!(means_this_node(host, &names), "{host}");
     }
-    for host in ["", ":80", "evil.example", "n1.example.evil.example", "localhost.evil", "1.2.3.4.evil", "[evil]", "localhost:80:evil"] {
+    for host in [
+        "",
+        ":80",
+        "evil.example",
+        "n1.example.evil.example",
+        "localhost.evil",
+        "1.2.3.4.evil",
+        "[evil]",
+        "localhost:80:evil",
+    ] {
         assert!(!means_this_node(host, &names), "{host}");
     }
 }

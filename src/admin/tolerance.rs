@@ -1,8 +1,9 @@
-//! Implements `/readyz?failure-tolerance=N`: checks that the cluster would keep a healthy majority if N more voters failed.
+//! Implements `/readyz?failure-tolerance=N`: checks that the cluster would keep a healthy majority if N more voters
+//! failed.
 //!
-//! An operator stops a node based on this result, so information received before the request is ignored: a frozen or unplugged machine
-//! keeps its links open for seconds. A [`Survey`] therefore waits for fresh node stats from the voters, which every release sends once per
-//! second.
+//! An operator stops a node based on this result, so information received before the request is ignored: a frozen or
+//! unplugged machine keeps its links open for seconds. A [`Survey`] therefore waits for fresh node stats from the
+//! voters, which every release sends once per second.
 //!
 //! A node sees only its own links, so the operator must query a voter that stays up, not the one that is to be stopped.
 
@@ -13,7 +14,8 @@ use crate::replica::position::Position;
 use crate::storage::files::membership::{MembershipEntry, Role};
 use std::time::{Duration, Instant};
 
-/// Maximum duration of a survey. A follower needs the leader's next stats and, under load, two further reports from the other voters.
+/// Maximum duration of a survey. A follower needs the leader's next stats and, under load, two further reports from the
+/// other voters.
 pub(super) const SURVEY_TIMEOUT: Duration = Duration::from_millis(3200);
 /// Node stats arrive once per second. If a node's latest stats are older than this, it has missed a report.
 const OVERDUE: Duration = Duration::from_millis(1500);
@@ -40,7 +42,8 @@ enum VoterHealth {
 /// One assessment of the voters' health.
 pub(super) struct Survey {
     began: Instant,
-    /// An index that the leader had committed at some time after `began`. A voter has caught up once it has applied this index.
+    /// An index that the leader had committed at some time after `began`. A voter has caught up once it has applied
+    /// this index.
     target_index: Option<u64>,
 }
 
@@ -60,7 +63,9 @@ impl Survey {
             Some(member) if position.members.is_some() => member,
             _ => return ToleranceVerdict::NotTolerated("this node does not know the members yet".to_owned()),
         };
-        let Some(leader) = position.leader else { return ToleranceVerdict::NotTolerated("no leader is known".to_owned()) };
+        let Some(leader) = position.leader else {
+            return ToleranceVerdict::NotTolerated("no leader is known".to_owned());
+        };
         if voters(position.members.as_ref()) != voters(position.committed_members.as_ref()) {
             return ToleranceVerdict::NotTolerated("a change of the voters is not committed yet".to_owned());
         }
@@ -83,11 +88,14 @@ impl Survey {
                 return VoterHealth::Unhealthy("is not connected".to_owned());
             }
             match heard {
-                Some(heard) if !is_silent(&position, node) => voter_health(&heard.stats, position.term, self.target_index),
+                Some(heard) if !is_silent(&position, node) => {
+                    voter_health(&heard.stats, position.term, self.target_index)
+                }
                 _ => VoterHealth::Unconfirmed("has not responded".to_owned()),
             }
         };
-        let all: Vec<_> = voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
+        let all: Vec<_> =
+            voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
         count(&all, failures)
     }
 }
@@ -119,7 +127,9 @@ fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> Vote
     }
     match target_index {
         None => VoterHealth::Unconfirmed("cannot be compared with the leader".to_owned()),
-        Some(goal) if stats.applied < goal => VoterHealth::Unconfirmed(format!("has applied {} of {goal} entries", stats.applied)),
+        Some(goal) if stats.applied < goal => {
+            VoterHealth::Unconfirmed(format!("has applied {} of {goal} entries", stats.applied))
+        }
         Some(_) => VoterHealth::Healthy,
     }
 }
@@ -148,7 +158,10 @@ fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict 
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if is_certain {
-        ToleranceVerdict::NotTolerated(format!("at most {} of {all} voters are healthy, {needed} needed: {reasons}", all - lost))
+        ToleranceVerdict::NotTolerated(format!(
+            "at most {} of {all} voters are healthy, {needed} needed: {reasons}",
+            all - lost
+        ))
     } else {
         ToleranceVerdict::Undecided(format!("{text}: {reasons}"))
     }

@@ -1,4 +1,5 @@
-//! Argument forms that several families of collections share: index ranges, counted keys, and the options of LMPOP and ZMPOP.
+//! Argument forms that several families of collections share: index ranges, counted keys, and the options of LMPOP and
+//! ZMPOP.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{at_least, integer, parse_integer};

@@ -1,4 +1,5 @@
-//! Commands on the bits of a string. Bit 0 is the highest bit of the first byte, and a string reads as zeros beyond its end.
+//! Commands on the bits of a string. Bit 0 is the highest bit of the first byte, and a string reads as zeros beyond its
+//! end.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
@@ -21,10 +22,12 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("bitpos", -3, KeySpec::First, READ, bitpos).counted_as(Metric::Get),
     Command::new("bitop", -4, KeySpec::Custom(visit_bitop_keys), WRITE, bitop),
     Command::new("bitfield", -2, KeySpec::First, WRITE, |txn, args| bitfield(txn, args, true)),
-    Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false)).counted_as(Metric::Get),
+    Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false))
+        .counted_as(Metric::Get),
 ];
 
-/// A source of BITOP counts as this many accesses to elements. Reading even a short value may verify a record of several MiB.
+/// A source of BITOP counts as this many accesses to elements. Reading even a short value may verify a record of
+/// several MiB.
 const READ_WORK: usize = 16;
 
 /// An integer at some offset in a string.
@@ -46,7 +49,12 @@ impl Field {
         let (is_signed, bits) = match encoding.split_first().map(|(sign, bits)| (sign, parse_integer(bits))) {
             Some((b'i', Some(bits @ 1..=64))) => (true, bits),
             Some((b'u', Some(bits @ 1..=63))) => (false, bits),
-            _ => return Err("Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.".into()),
+            _ => {
+                return Err(
+                    "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
+                        .into(),
+                );
+            }
         };
         let offset = match offset.strip_prefix(b"#") {
             Some(index) => bit_offset(index, bits)?,
@@ -107,7 +115,8 @@ fn bit_offset(text: &[u8], unit: i64) -> Result<usize, Fault> {
     offset.map(|offset| offset as usize).ok_or_else(|| "bit offset is not an integer or out of range".into())
 }
 
-/// Runs `change` on the value of a key, after padding it with zeros to `length` bytes. `change` returns whether it has changed anything.
+/// Runs `change` on the value of a key, after padding it with zeros to `length` bytes. `change` returns whether it has
+/// changed anything.
 fn update(txn: &mut Txn<'_>, key: &[u8], length: usize, change: impl FnOnce(&mut [u8]) -> bool) -> Result<(), Stop> {
     txn.require(Need::Write(key))?;
     let (mut value, expires_at) = value_and_expiry(txn, key)?.unwrap_or_default();
@@ -138,7 +147,8 @@ fn getbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let field = Field::bit(&args[2])?;
-    let new = parse_integer(&args[3]).filter(|bit| matches!(bit, 0 | 1)).ok_or("bit is not an integer or out of range")?;
+    let new =
+        parse_integer(&args[3]).filter(|bit| matches!(bit, 0 | 1)).ok_or("bit is not an integer or out of range")?;
     let mut old = 0;
     update(txn, &args[1], field.bytes().end, |value| {
         old = field.get(value);
@@ -266,7 +276,10 @@ fn bitop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let length = sources.iter().filter_map(|(_, entry)| entry.as_ref().map(KeyEntry::len)).max().unwrap_or(0);
     if length * sources.len() > BITOP_BYTES_MAX {
         let count = sources.len();
-        return Err(format!("BITOP combines at most {BITOP_BYTES_MAX} bytes, not {count} keys of up to {length}; use several steps").into());
+        return Err(format!(
+            "BITOP combines at most {BITOP_BYTES_MAX} bytes, not {count} keys of up to {length}; use several steps"
+        )
+        .into());
     }
     let mut result = vec![initial_byte; length];
     for (key, entry) in sources {

@@ -1,8 +1,9 @@
-//! The attempts of blocking commands. The function of such a command never waits. The client's node does, and runs the command again and
-//! again, wrapped in [`PROBE`] or [`POP`]; see `src/protocols/resp/blocking/`.
+//! The attempts of blocking commands. The function of such a command never waits. The client's node does, and runs the
+//! command again and again, wrapped in [`PROBE`] or [`POP`]; see `src/protocols/resp/blocking/`.
 //!
-//! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the log of slow
-//! requests. The options are one byte, 1 if the client is already waiting, followed by the id of a receipt if the pop must store one.
+//! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the
+//! log of slow requests. The options are one byte, 1 if the client is already waiting, followed by the id of a receipt
+//! if the pop must store one.
 
 use crate::commands::numbers::{parse_integer, timeout_seconds};
 use crate::commands::{find, receipts, streams};
@@ -20,9 +21,10 @@ use std::time::Duration;
 /// The number of arguments before the wrapped command.
 const HEADER_ARGS: usize = 3;
 
-/// Runs the command as a read. If it would write, the reply is a [`Reply::Version`]. Unlike a write, a probe can be resent after a
-/// failover, so a client that finds nothing never gets UNKNOWN.
-pub(crate) static PROBE: Command = Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT, probe).counted_as(Metric::Get);
+/// Runs the command as a read. If it would write, the reply is a [`Reply::Version`]. Unlike a write, a probe can be
+/// resent after a failover, so a client that finds nothing never gets UNKNOWN.
+pub(crate) static PROBE: Command =
+    Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT, probe).counted_as(Metric::Get);
 /// Runs the command.
 pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), WRITE, attempt);
 
@@ -83,7 +85,9 @@ fn probe<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.is_probe = false;
     match result {
         // For a read this means that it is too large for the client's thread.
-        Err(Stop::NeedsExecutor) if unwrap_attempt(args).is_some_and(|(command, _)| command.has(WRITE)) => Ok(Reply::Version(0)),
+        Err(Stop::NeedsExecutor) if unwrap_attempt(args).is_some_and(|(command, _)| command.has(WRITE)) => {
+            Ok(Reply::Version(0))
+        }
         other => other,
     }
 }
@@ -121,7 +125,11 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
 }
 
-fn first_of_type<'a>(txn: &mut Txn<'_>, keys: impl Iterator<Item = &'a [u8]>, wanted: ValueType) -> Result<Option<&'a [u8]>, Stop> {
+fn first_of_type<'a>(
+    txn: &mut Txn<'_>,
+    keys: impl Iterator<Item = &'a [u8]>,
+    wanted: ValueType,
+) -> Result<Option<&'a [u8]>, Stop> {
     for key in keys {
         if txn.type_of(key)? == Some(wanted) {
             return Ok(Some(key));

@@ -19,14 +19,17 @@ pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ 
 });
 
 /// Checks that the database of its arguments may be used. If not, no command of its transaction runs.
-pub(crate) static SELECT: Command = Command::new("select", 2, KeySpec::None, READ | DIRECT, |txn, _| match txn.stored_key(&[]) {
-    Err(Stop::Error(fault)) => Err(Stop::Abort(fault)),
-    checked => checked.map(|_| Reply::OK),
-})
-.counted_as(Metric::Ping);
+pub(crate) static SELECT: Command =
+    Command::new("select", 2, KeySpec::None, READ | DIRECT, |txn, _| match txn.stored_key(&[]) {
+        Err(Stop::Error(fault)) => Err(Stop::Abort(fault)),
+        checked => checked.map(|_| Reply::OK),
+    })
+    .counted_as(Metric::Ping);
 
-/// `AUTH [name]`, without the secret. It runs as the principal that the client wants to become, and replies nothing on success.
-pub(crate) static CHECK_LOGIN: Command = Command::new("auth", -1, KeySpec::None, LOGIN, check_login).counted_as(Metric::Auth);
+/// `AUTH [name]`, without the secret. It runs as the principal that the client wants to become, and replies nothing on
+/// success.
+pub(crate) static CHECK_LOGIN: Command =
+    Command::new("auth", -1, KeySpec::None, LOGIN, check_login).counted_as(Metric::Auth);
 
 fn check_login<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     match txn.permissions {
@@ -42,10 +45,9 @@ pub(crate) fn login_without_users(name: Option<&[u8]>) -> Result<(), Fault> {
     match name {
         Some(b"default") => Ok(()),
         Some(_) => Err(Fault::WRONG_SECRET),
-        None => {
-            Err("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"
-                .into())
-        }
+        None => Err("AUTH <password> called without any password configured for the default user. Are you sure your \
+                     configuration is correct?"
+            .into()),
     }
 }
 

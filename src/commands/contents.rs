@@ -35,13 +35,18 @@ impl PinnedData {
         } else {
             self.values.read(key, located, 0..located.value_bytes, &mut value)
         };
-        read.map_err(|error| Fault::failed(format!("{error}; the node repairs its corrupt log automatically; try again")))?;
+        read.map_err(|error| {
+            Fault::failed(format!("{error}; the node repairs its corrupt log automatically; try again"))
+        })?;
         Ok(value)
     }
 }
 
 pub(crate) fn too_many_changes(_: TooManyChanges) -> Fault {
-    Fault::failed("so many keys have changed during the export that the node cannot keep their old state; read faster, or write less")
+    Fault::failed(
+        "so many keys have changed during the export that the node cannot keep their old state; read faster, or write \
+         less",
+    )
 }
 
 fn malformed() -> Fault {
@@ -86,7 +91,9 @@ impl Contents {
             ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key))?.map(ExportedItem::Stream),
             value_type => split_member(&key, &value).and_then(|(name, payload)| match value_type {
                 ValueType::Hash => Some(ExportedItem::Field(name.to_vec(), payload.to_vec())),
-                ValueType::SortedSet => Some(ExportedItem::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?))),
+                ValueType::SortedSet => {
+                    Some(ExportedItem::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?)))
+                }
                 _ => Some(ExportedItem::Plain(name.to_vec())),
             }),
         };
@@ -98,7 +105,8 @@ impl Contents {
         let prefix = element_prefix(self.kind.collection);
         while let Some((tag, later)) = self.tags.split_first() {
             if self.kind.collection == 0 {
-                if let Some(skipped) = self.inline[self.position..].iter().position(|(key, _)| key.first() == Some(tag)) {
+                if let Some(skipped) = self.inline[self.position..].iter().position(|(key, _)| key.first() == Some(tag))
+                {
                     self.position += skipped + 1;
                     return Ok(Some(self.inline[self.position - 1].clone()));
                 }

@@ -8,15 +8,18 @@ pub(crate) use crate::keyspace::args::SYNTAX;
 
 pub(crate) const NO_SUCH_KEY: &str = "no such key";
 
-// No client library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY, which is intended. Some libraries resend a whole pipeline
-// if one reply starts with LOADING, TRYAGAIN or NOREPLICAS, and would run its successful commands twice. The legacy relay compares this
-// whole text with replies from other releases, so it must not change.
-pub(crate) const NO_LEADER: &str = "NOLEADER no node leads ApexKV yet, or its leader does not answer; nothing was done, try again";
+// No client library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY, which is intended. Some libraries
+// resend a whole pipeline if one reply starts with LOADING, TRYAGAIN or NOREPLICAS, and would run its successful
+// commands twice. The legacy relay compares this whole text with replies from other releases, so it must not change.
+pub(crate) const NO_LEADER: &str =
+    "NOLEADER no node leads ApexKV yet, or its leader does not answer; nothing was done, try again";
 
 /// Returns the error text, prefixed with its code.
 pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
     match kind {
-        FaultKind::Invalid | FaultKind::Failed | FaultKind::LeaseGone | FaultKind::Repeated(_) => format!("ERR {text}").into(),
+        FaultKind::Invalid | FaultKind::Failed | FaultKind::LeaseGone | FaultKind::Repeated(_) => {
+            format!("ERR {text}").into()
+        }
         FaultKind::Coded => (**text).into(),
         FaultKind::Unauthenticated => "NOAUTH Authentication required.".into(),
         FaultKind::Forbidden { is_channel: true } => {

@@ -1,5 +1,5 @@
-//! Hashes. A field is a [member](crate::commands::members) whose payload is the field's value. A function without a comment implements the
-//! command of the same name.
+//! Hashes. A field is a [member](crate::commands::members) whose payload is the field's value. A function without a
+//! comment implements the command of the same name.
 
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
@@ -18,14 +18,20 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("hsetnx", 4, KeySpec::First, WRITE, hsetnx),
     Command::new("hincrby", 4, KeySpec::First, WRITE, hincrby),
     Command::new("hincrbyfloat", 4, KeySpec::First, WRITE, hincrbyfloat),
-    Command::new("hdel", -3, KeySpec::First, WRITE, |txn, args| open(txn, args)?.remove_all(txn, args.from(2)).map(Reply::count)),
+    Command::new("hdel", -3, KeySpec::First, WRITE, |txn, args| {
+        open(txn, args)?.remove_all(txn, args.from(2)).map(Reply::count)
+    }),
     Command::new("hget", 3, KeySpec::First, READ, hget),
     Command::new("hmget", -3, KeySpec::First, READ, hmget),
     Command::new("hexists", 3, KeySpec::First, READ, |txn, args| Ok(Reply::Int(field(txn, args)?.is_some().into()))),
     Command::new("hstrlen", 3, KeySpec::First, READ, hstrlen),
     Command::new("hlen", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, args)?.len(txn)? as i64))),
-    Command::new("hkeys", 2, KeySpec::First, READ, |txn, args| each_field(txn, args, |field, txn| field.name_reply(txn)).map(Reply::Array)),
-    Command::new("hvals", 2, KeySpec::First, READ, |txn, args| each_field(txn, args, Member::payload_reply).map(Reply::Array)),
+    Command::new("hkeys", 2, KeySpec::First, READ, |txn, args| {
+        each_field(txn, args, |field, txn| field.name_reply(txn)).map(Reply::Array)
+    }),
+    Command::new("hvals", 2, KeySpec::First, READ, |txn, args| {
+        each_field(txn, args, Member::payload_reply).map(Reply::Array)
+    }),
     Command::new("hgetall", 2, KeySpec::First, READ, hgetall),
     Command::new("hrandfield", -2, KeySpec::First, READ, hrandfield),
     Command::new("hscan", -3, KeySpec::First, READ, hscan),
@@ -40,11 +46,16 @@ fn field(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<Option<Member>, Stop> {
     open(txn, args)?.find(txn, &args[2])
 }
 
-fn each_field<T>(txn: &mut Txn<'_>, args: &Args<'_>, convert: fn(Member, &mut Txn<'_>) -> Result<T, Stop>) -> Result<Vec<T>, Stop> {
+fn each_field<T>(
+    txn: &mut Txn<'_>,
+    args: &Args<'_>,
+    convert: fn(Member, &mut Txn<'_>) -> Result<T, Stop>,
+) -> Result<Vec<T>, Stop> {
     open(txn, args)?.all(txn)?.into_iter().map(|field| convert(field, txn)).collect()
 }
 
-/// HSET and HMSET. Returns the number of new fields. As in Redis, setting a field to its value counts as a change for WATCH.
+/// HSET and HMSET. Returns the number of new fields. As in Redis, setting a field to its value counts as a change for
+/// WATCH.
 fn set_fields(txn: &mut Txn<'_>, args: &Args<'_>, command: &str) -> Result<usize, Stop> {
     if !args.len().is_multiple_of(2) {
         return Err(wrong_arity(command).into());
@@ -73,7 +84,11 @@ fn hsetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 /// Replaces the value of the field of a command by the number that `add` makes of it. A missing field counts as 0.
-fn increment<T: ToString>(txn: &mut Txn<'_>, args: &Args<'_>, add: impl FnOnce(&[u8]) -> Result<T, &'static str>) -> Result<T, Stop> {
+fn increment<T: ToString>(
+    txn: &mut Txn<'_>,
+    args: &Args<'_>,
+    add: impl FnOnce(&[u8]) -> Result<T, &'static str>,
+) -> Result<T, Stop> {
     let hash = open(txn, args)?;
     let key = MemberKey::new(&args[2]);
     let value = hash.get(txn, key.bytes())?.map(|field| field.payload(txn)).transpose()?;

@@ -1,5 +1,5 @@
-//! HyperLogLog, in the string format of Redis and with its hash function and estimator, so that values can be copied between the two and
-//! counts are equal. Both the sparse and the dense form are read, and the dense form is written.
+//! HyperLogLog, in the string format of Redis and with its hash function and estimator, so that values can be copied
+//! between the two and counts are equal. Both the sparse and the dense form are read, and the dense form is written.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
@@ -62,7 +62,11 @@ impl Encoded {
     }
 
     fn decode(&self) -> Result<Sketch, Fault> {
-        let registers = if self.header[FORM_AT] == DENSE { Some(dense_registers(&self.body)) } else { sparse_registers(&self.body) };
+        let registers = if self.header[FORM_AT] == DENSE {
+            Some(dense_registers(&self.body))
+        } else {
+            sparse_registers(&self.body)
+        };
         Ok(Sketch { registers: registers.ok_or_else(|| Fault::coded("INVALIDOBJ Corrupted HLL object detected"))? })
     }
 }
@@ -123,7 +127,8 @@ impl Sketch {
         }
     }
 
-    /// Returns the dense form. Its cached count is marked as stale, because PFCOUNT is a read here and cannot fill it in.
+    /// Returns the dense form. Its cached count is marked as stale, because PFCOUNT is a read here and cannot fill it
+    /// in.
     fn encode(&self) -> Vec<u8> {
         let mut value = vec![0; HEADER_BYTES + DENSE_BYTES];
         value[..FORM_AT].copy_from_slice(MAGIC);
@@ -137,7 +142,8 @@ impl Sketch {
         value
     }
 
-    /// The improved estimator from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
+    /// The improved estimator from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017),
+    /// algorithm 6.
     fn estimate(&self) -> i64 {
         let mut histogram = [0_u32; 64];
         for rank in &self.registers {

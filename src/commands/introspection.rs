@@ -25,8 +25,9 @@ const ENTRY_OVERHEAD: usize = 96;
 const INTEGER_BYTES_MAX: usize = 20;
 const EMBEDDED_BYTES_MAX: usize = 44;
 
-const NO_FREQUENCY: &str = "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between \
-                            policies at runtime LRU and LFU data will take some time to adjust.";
+const NO_FREQUENCY: &str = "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that \
+                            when switching between policies at runtime LRU and LFU data will take some time to \
+                            adjust.";
 const OBJECT_HELP: &[&str] = &[
     "OBJECT <subcommand> [<arg> ...]. Subcommands are:",
     "ENCODING <key>: Redis's name for the form of the value; listpack for a collection that is stored as one value.",
@@ -36,7 +37,8 @@ const OBJECT_HELP: &[&str] = &[
 ];
 const MEMORY_HELP: &[&str] = &[
     "MEMORY <subcommand> [<arg> ...]. Subcommands are:",
-    "USAGE <key> [SAMPLES <count>]: the approximate bytes of a key in the index and on disk, from 5 elements by default.",
+    "USAGE <key> [SAMPLES <count>]: the approximate bytes of a key in the index and on disk, from 5 elements by \
+     default.",
     "HELP: prints this.",
 ];
 
@@ -56,7 +58,9 @@ fn object<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn encoding(txn: &Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<&'static str, Stop> {
     Ok(match entry.kind.value_type {
-        ValueType::String if entry.len() <= INTEGER_BYTES_MAX && parse_integer(&txn.value(key, entry)?).is_some() => "int",
+        ValueType::String if entry.len() <= INTEGER_BYTES_MAX && parse_integer(&txn.value(key, entry)?).is_some() => {
+            "int"
+        }
         ValueType::String if entry.len() <= EMBEDDED_BYTES_MAX => "embstr",
         ValueType::String | ValueType::EtcdString => "raw",
         ValueType::Stream => "stream",
@@ -91,7 +95,8 @@ fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::count(ENTRY_OVERHEAD + key.len() + entry.value.len() + elements))
 }
 
-/// Estimates the bytes of a large collection. The samples are spread evenly, because elements of different kinds are in different ranges.
+/// Estimates the bytes of a large collection. The samples are spread evenly, because elements of different kinds are in
+/// different ranges.
 fn element_bytes(txn: &mut Txn<'_>, key: &[u8], value_type: ValueType, samples: u64) -> Result<usize, Stop> {
     let collection = txn.open(key, value_type)?;
     let len = collection.len(txn)?;

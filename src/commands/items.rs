@@ -44,9 +44,14 @@ pub(crate) fn tag_of(value_type: ValueType) -> Option<u8> {
     }
 }
 
-/// Decodes an element that has the tag of its type, with at most `values_max` values. `value` is the element's value, if it was read.
-/// Returns `None` for an element that no command can have written.
-pub(crate) fn decode(value_type: ValueType, element: Element, value: Option<&[u8]>, values_max: usize) -> Option<BrowsedItem> {
+/// Decodes an element that has the tag of its type, with at most `values_max` values. `value` is the element's value,
+/// if it was read. Returns `None` for an element that no command can have written.
+pub(crate) fn decode(
+    value_type: ValueType,
+    element: Element,
+    value: Option<&[u8]>,
+    values_max: usize,
+) -> Option<BrowsedItem> {
     match value_type {
         ValueType::Hash | ValueType::Set => {
             let member = Member(element);

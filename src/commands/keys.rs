@@ -127,7 +127,8 @@ fn all_matching(txn: &mut Txn<'_>, pattern: &[u8]) -> Result<Vec<Box<[u8]>>, Sto
     let glob = Glob::new(pattern);
     let budget = CpuBudget::new(CPU_TIME_MAX);
     let names = txn.all_names(literal_prefix(pattern), |name| glob.matches(name), || budget.is_used_up())?;
-    let too_many = || format!("the names have more than {} MiB, or take too long to compare; use SCAN", NAMES_BYTES_MAX >> 20);
+    let too_many =
+        || format!("the names have more than {} MiB, or take too long to compare; use SCAN", NAMES_BYTES_MAX >> 20);
     Ok(names.ok_or_else(too_many)?)
 }
 
@@ -166,11 +167,18 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 }
 
 /// Builds the reply of SCAN from the next cursor and those names that have the wanted type.
-fn scan_reply(txn: &mut Txn<'_>, next: u64, names: Vec<Box<[u8]>>, wanted_type: Option<&[u8]>) -> CommandResult<'static> {
+fn scan_reply(
+    txn: &mut Txn<'_>,
+    next: u64,
+    names: Vec<Box<[u8]>>,
+    wanted_type: Option<&[u8]>,
+) -> CommandResult<'static> {
     let mut kept = Vec::with_capacity(names.len());
     for name in names {
         let is_wanted = match wanted_type {
-            Some(wanted) => txn.listed_type(&name)?.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes())),
+            Some(wanted) => {
+                txn.listed_type(&name)?.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes()))
+            }
             None => true,
         };
         if is_wanted {

@@ -1,5 +1,6 @@
-//! The Redis commands that need the leader. **A new command is one row of a table and one function.** It then works alone, in pipelines,
-//! in MULTI, in scripts and through every node, with permissions, limits and expiry. This is all of RENAMENX:
+//! The Redis commands that need the leader. **A new command is one row of a table and one function.** It then works
+//! alone, in pipelines, in MULTI, in scripts and through every node, with permissions, limits and expiry. This is all
+//! of RENAMENX:
 //!
 //! ```text
 //! Command::new("renamenx", 3, KeySpec::All, WRITE, keys::renamenx),
@@ -14,10 +15,10 @@
 //! }
 //! ```
 //!
-//! The [`flags`](crate::keyspace::command::flags) decide where it runs. A function must return its errors before its first change. Add test
-//! cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, add a line with its syntax and summary to
-//! `protocols/resp/command_docs/table.txt`, and add the name to `docs/redis.md`. Commands that only affect the connection are in a second
-//! table, in `protocols/resp/session.rs`.
+//! The [`flags`](crate::keyspace::command::flags) decide where it runs. A function must return its errors before its
+//! first change. Add test cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, add a line
+//! with its syntax and summary to `protocols/resp/command_docs/table.txt`, and add the name to `docs/redis.md`.
+//! Commands that only affect the connection are in a second table, in `protocols/resp/session.rs`.
 
 mod arguments;
 mod bits;

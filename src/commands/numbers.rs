@@ -48,8 +48,8 @@ pub(crate) fn database(digits: &[u8]) -> Result<u8, Fault> {
     }
 }
 
-/// Parses what C's `strtod` accepts after its leading spaces, except NaN. Also returns whether the number is in range, and so has not been
-/// rounded to zero or infinity.
+/// Parses what C's `strtod` accepts after its leading spaces, except NaN. Also returns whether the number is in range,
+/// and so has not been rounded to zero or infinity.
 fn c_double(text: &[u8]) -> Option<(f64, bool)> {
     let text = std::str::from_utf8(text).ok()?;
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);

@@ -14,7 +14,8 @@ fn check_name(name: &[u8]) -> Result<(), Fault> {
     Err(format!("the name of a channel has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into())
 }
 
-/// PUBLISH runs after all earlier writes of its client are answered, so a subscriber that receives "unlocked" finds the lock gone.
+/// PUBLISH runs after all earlier writes of its client are answered, so a subscriber that receives "unlocked" finds the
+/// lock gone.
 pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     check_name(&args[1])?;
     Ok(Reply::count(txn.publish(&args[1], &args[2])?))
@@ -28,7 +29,8 @@ pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     let channels = &txn.shared.channels;
     match (&*args.option(1), args.len()) {
         ("CHANNELS", 2..=3) => {
-            let too_many = || format!("the names have more than {} MiB; use a pattern that matches fewer", NAMES_BYTES_MAX >> 20);
+            let too_many =
+                || format!("the names have more than {} MiB; use a pattern that matches fewer", NAMES_BYTES_MAX >> 20);
             let names = channels.names(args.get(2).unwrap_or(b"*"), NAMES_BYTES_MAX).ok_or_else(too_many)?;
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }

@@ -1,5 +1,6 @@
-//! Redelivery for BLPOP and BRPOP, while the cluster setting `pop-redelivery` is on. The entry of a pop also stores a *receipt* with the
-//! item. The client's node removes it once it has sent the reply. If that does not happen, the leader pushes the item back.
+//! Redelivery for BLPOP and BRPOP, while the cluster setting `pop-redelivery` is on. The entry of a pop also stores a
+//! *receipt* with the item. The client's node removes it once it has sent the reply. If that does not happen, the
+//! leader pushes the item back.
 //!
 //! The key of a receipt is [`RECEIPTS`] and its id: the number of the database (1 byte) and a random number (16).
 
@@ -28,7 +29,8 @@ pub(crate) static ACKNOWLEDGE: Command = Command::new("apexkv.ack", 2, KeySpec::
 })
 .counted_as(Metric::Del);
 
-/// `name id`: removes a receipt and pushes its item back. Replies 1 if it has, 0 if there is no such receipt, or why it dropped the item.
+/// `name id`: removes a receipt and pushes its item back. Replies 1 if it has, 0 if there is no such receipt, or why it
+/// dropped the item.
 pub(crate) static REDELIVER: Command = Command::new("apexkv.redeliver", 2, KeySpec::None, WRITE, redeliver);
 
 /// The value of a receipt: side (1), expiry time (8), length of the key (4), key, item.
@@ -49,7 +51,8 @@ impl<'a> Receipt<'a> {
     }
 
     fn decode(value: &'a [u8]) -> Result<Receipt<'a>, Fault> {
-        Receipt::read(Fields::new(value)).ok_or_else(|| Fault::failed("a pop receipt has an unknown format; upgrade all nodes"))
+        Receipt::read(Fields::new(value))
+            .ok_or_else(|| Fault::failed("a pop receipt has an unknown format; upgrade all nodes"))
     }
 
     fn read(mut fields: Fields<'a>) -> Option<Receipt<'a>> {

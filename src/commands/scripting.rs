@@ -12,15 +12,16 @@ use crate::service::reply::Reply;
 use crate::service::script_cache::{Script, ScriptCache};
 use std::sync::Arc;
 
-/// These codes tell a relaying node of release 0.1.0 that the leader executed nothing, so scripts must not be able to return them.
+/// These codes tell a relaying node of release 0.1.0 that the leader executed nothing, so scripts must not be able to
+/// return them.
 const RESERVED_CODES: [&str; 2] = ["NOLEADER", "CLOSED"];
 /// Connection commands that scripts may not call, with their arities.
 #[rustfmt::skip]
 const NOT_IN_SCRIPTS: [(&str, isize); 26] = [
-    ("apexkv", -3), ("asking", 1), ("auth", -2), ("client", -2), ("cluster", -2), ("command", -1), ("config", -2), ("discard", 1),
-    ("exec", 1), ("function", -2), ("hello", -1), ("info", -1), ("multi", 1), ("psubscribe", -2), ("punsubscribe", -1), ("quit", -1),
-    ("readonly", 1), ("readwrite", 1), ("reset", 1), ("role", 1), ("subscribe", -2), ("unsubscribe", -1), ("unwatch", 1), ("wait", 3),
-    ("slowlog", -2), ("watch", -2),
+    ("apexkv", -3), ("asking", 1), ("auth", -2), ("client", -2), ("cluster", -2), ("command", -1), ("config", -2),
+    ("discard", 1), ("exec", 1), ("function", -2), ("hello", -1), ("info", -1), ("multi", 1), ("psubscribe", -2),
+    ("punsubscribe", -1), ("quit", -1), ("readonly", 1), ("readwrite", 1), ("reset", 1), ("role", 1), ("subscribe", -2),
+    ("unsubscribe", -1), ("unwatch", 1), ("wait", 3), ("slowlog", -2), ("watch", -2),
 ];
 const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
@@ -38,14 +39,16 @@ pub(crate) fn is_by_sha(call: &Call<'_>) -> bool {
     call.command.name.starts_with("evalsha")
 }
 
-/// Looks up the script that a command names, or caches the script that it carries. Called when the command is decoded. Fails with the
-/// errors that Redis reports before it queues a command.
+/// Looks up the script that a command names, or caches the script that it carries. Called when the command is decoded.
+/// Fails with the errors that Redis reports before it queues a command.
 pub(crate) fn resolve(call: &mut Call<'_>, cache: &ScriptCache) -> Result<(), Fault> {
     let text = if call.command.name == "script" {
         match (&*call.args.option(1), call.args.len()) {
             ("LOAD", 3) => &call.args[2],
             ("EXISTS", 3..) | ("FLUSH", _) | ("KILL" | "HELP", 2) => return Ok(()),
-            (known @ ("LOAD" | "EXISTS" | "KILL" | "HELP"), _) => return Err(wrong_arity(&format!("script|{}", known.to_lowercase()))),
+            (known @ ("LOAD" | "EXISTS" | "KILL" | "HELP"), _) => {
+                return Err(wrong_arity(&format!("script|{}", known.to_lowercase())));
+            }
             _ => return Err(format!("unknown subcommand '{}'. Try SCRIPT HELP.", call.args.text(1)).into()),
         }
     } else if is_by_sha(call) {
@@ -163,7 +166,8 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
     }
 }
 
-/// SCRIPT, on the leader. [`resolve`] has validated the subcommand. For FLUSH, the client's node clears its own cache separately.
+/// SCRIPT, on the leader. [`resolve`] has validated the subcommand. For FLUSH, the client's node clears its own cache
+/// separately.
 pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cache = &txn.shared.scripts;
     if let Some(script) = &args.script {

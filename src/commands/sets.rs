@@ -1,4 +1,5 @@
-//! Sets: [members](crate::commands::members) without a payload. A function without a comment implements the command of the same name.
+//! Sets: [members](crate::commands::members) without a payload. A function without a comment implements the command of
+//! the same name.
 
 use crate::commands::arguments::{COUNTED_KEYS, NEGATIVE_LIMIT, NO_NUMKEYS};
 use crate::commands::errors::SYNTAX;
@@ -18,13 +19,17 @@ const SORTED_INTEGERS_MAX: usize = 512;
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("sadd", -3, KeySpec::First, WRITE, sadd),
-    Command::new("srem", -3, KeySpec::First, WRITE, |txn, args| open(txn, &args[1])?.remove_all(txn, args.from(2)).map(Reply::count)),
+    Command::new("srem", -3, KeySpec::First, WRITE, |txn, args| {
+        open(txn, &args[1])?.remove_all(txn, args.from(2)).map(Reply::count)
+    }),
     Command::new("smove", 4, KeySpec::FirstTwo, WRITE, smove),
     Command::new("spop", -2, KeySpec::First, WRITE, spop),
     Command::new("scard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, &args[1])?.len(txn)? as i64))),
     Command::new("sismember", 3, KeySpec::First, READ, |txn, args| contains(&open(txn, &args[1])?, txn, &args[2])),
     Command::new("smismember", -3, KeySpec::First, READ, smismember),
-    Command::new("smembers", 2, KeySpec::First, READ, |txn, args| open(txn, &args[1])?.all(txn).and_then(|all| set_reply(txn, &all))),
+    Command::new("smembers", 2, KeySpec::First, READ, |txn, args| {
+        open(txn, &args[1])?.all(txn).and_then(|all| set_reply(txn, &all))
+    }),
     Command::new("srandmember", -2, KeySpec::First, READ, |txn, args| random_members(txn, args, ValueType::Set, None)),
     Command::new("sscan", -3, KeySpec::First, READ, sscan),
     Command::new("sunion", -2, KeySpec::All, READ, |txn, args| combine(txn, args, union)),

@@ -1,5 +1,5 @@
-//! Cluster settings. They are stored under reserved keys, so all nodes have them, and they survive restarts and restores. **A new setting
-//! is one [`ClusterSetting`] and one row of [`ALL`].** Admins change them with CONFIG SET.
+//! Cluster settings. They are stored under reserved keys, so all nodes have them, and they survive restarts and
+//! restores. **A new setting is one [`ClusterSetting`] and one row of [`ALL`].** Admins change them with CONFIG SET.
 
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::WRITE;
@@ -22,14 +22,16 @@ pub(crate) struct ClusterSetting {
 }
 
 /// Whether BLPOP and BRPOP deliver at least once; see `src/commands/receipts.rs`.
-pub(crate) static POP_REDELIVERY: ClusterSetting = ClusterSetting { name: "pop-redelivery", default: "no", normalize: yes_or_no };
+pub(crate) static POP_REDELIVERY: ClusterSetting =
+    ClusterSetting { name: "pop-redelivery", default: "no", normalize: yes_or_no };
 
 /// Which keyspace notifications are published, in Redis's letters; see `src/watch/keyspace_events.rs`.
 static KEYSPACE_EVENTS: ClusterSetting = ClusterSetting { name: EVENTS_SETTING, default: "", normalize: event_classes };
 
 pub(crate) static ALL: &[&ClusterSetting] = &[&KEYSPACE_EVENTS, &POP_REDELIVERY];
 
-/// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with its log index.
+/// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with
+/// its log index.
 pub(crate) static SET: Command = Command::new("config", -4, KeySpec::None, WRITE, set);
 
 /// Looks up a setting by name, ignoring case.
@@ -38,8 +40,8 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static ClusterSetting> {
 }
 
 impl ClusterSetting {
-    /// Returns the value in this node's applied state, which may lag behind the leader's. Costs one lookup. A corrupt value is reported,
-    /// and counts as the default.
+    /// Returns the value in this node's applied state, which may lag behind the leader's. Costs one lookup. A corrupt
+    /// value is reported, and counts as the default.
     pub(crate) fn applied(&self, values: Option<&Values>) -> Cow<'static, str> {
         match values.and_then(|values| self.stored(values)) {
             Some(value) => Cow::Owned(value),
@@ -79,13 +81,15 @@ fn event_classes(value: &[u8]) -> Result<String, &'static str> {
     if !value.iter().all(|letter| b"Ag$lshzxeKEtmdn".contains(letter)) {
         return Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }
-    let among = |letters: &str| letters.bytes().filter(|letter| value.contains(letter)).map(char::from).collect::<String>();
+    let among =
+        |letters: &str| letters.bytes().filter(|letter| value.contains(letter)).map(char::from).collect::<String>();
     let has_all = value.contains(&b'A') || among(ALL_EVENT_CLASSES) == ALL_EVENT_CLASSES;
     let classes = if has_all { "A".to_owned() } else { among(ALL_EVENT_CLASSES) + &among("n") };
     Ok(classes + &among("KEm"))
 }
 
-/// Any user may set the value that a setting already has, at any feature level: many libraries do that when they connect.
+/// Any user may set the value that a setting already has, at any feature level: many libraries do that when they
+/// connect.
 fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.require(Need::User)?;
     let system = &mut txn.as_system();

@@ -16,7 +16,8 @@ use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::ops::Range;
 
-const NO_PATTERNS: &str = "SORT supports neither GET nor a BY pattern with '*'; read the other keys with MGET, or in a script";
+const NO_PATTERNS: &str =
+    "SORT supports neither GET nor a BY pattern with '*'; read the other keys with MGET, or in a script";
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("sort", -2, KeySpec::Custom(visit_keys), WRITE, |txn, args| sort(txn, args, true)),
@@ -43,7 +44,13 @@ struct Options<'a> {
 
 impl<'a> Options<'a> {
     fn parse(args: &'a Args<'_>, may_store: bool) -> Result<Options<'a>, Fault> {
-        let mut options = Options { from: End::First, is_alphabetic: false, keeps_order: false, offsets: 0..u64::MAX, destination: None };
+        let mut options = Options {
+            from: End::First,
+            is_alphabetic: false,
+            keeps_order: false,
+            offsets: 0..u64::MAX,
+            destination: None,
+        };
         let mut rest = OptionReader::new(args, 2);
         while let Some(option) = rest.option() {
             match &*option {

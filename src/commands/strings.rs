@@ -48,7 +48,10 @@ pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     }
     let bytes: usize = entries.iter().flatten().map(KeyEntry::len).sum();
     if keys.len() > 1 && bytes > REPLY_BYTES_MAX {
-        return Err(format!("the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time").into());
+        return Err(format!(
+            "the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time"
+        )
+        .into());
     }
     Ok(Reply::Array(keys.into_iter().zip(entries).map(|(key, entry)| value_or_nil(key, entry)).collect()))
 }
@@ -132,8 +135,8 @@ pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> 
     txn.write(&[set_operation(&args[1], &args[3], Some(expires_at))], ok_or_nil)
 }
 
-/// Splits the arguments into groups of `step`, and maps the first of each group (the key) to the last. For duplicate keys the last one
-/// wins.
+/// Splits the arguments into groups of `step`, and maps the first of each group (the key) to the last. For duplicate
+/// keys the last one wins.
 pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&'a [u8], &'a [u8]>, Stop> {
     let mut keys = BTreeMap::new();
     for at in (1..args.len()).step_by(step) {
@@ -151,8 +154,10 @@ pub(super) fn mset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 }
 
 pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let operations: Vec<_> =
-        distinct(args, 2)?.into_iter().map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value }).collect();
+    let operations: Vec<_> = distinct(args, 2)?
+        .into_iter()
+        .map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value })
+        .collect();
     txn.write_bulk(&operations, false, one_or_zero)
 }
 

@@ -10,7 +10,8 @@ use crate::service::session::SharedState;
 use crate::storage::files::feature::Feature;
 use std::sync::Arc;
 
-/// A view with the limits of a client's thread, in which every key has the same string, except that no collection exists.
+/// A view with the limits of a client's thread, in which every key has the same string, except that no collection
+/// exists.
 struct OneString {
     entry: KeyEntry,
     meter: Meter,
@@ -59,7 +60,9 @@ fn number_within_limits(value: &[u8], line: &str) -> Option<i64> {
 #[test]
 fn a_clients_thread_copies_only_a_small_part_of_a_large_string() {
     let ones = vec![0xff; 2 * DIRECT_READ_BYTES_MAX];
-    for (line, number) in [("getbit k 9000001", 1), ("getbit k 90000001", 0), ("bitcount k -3 -1", 24), ("bitpos k 1 70 80 bit", 70)] {
+    for (line, number) in
+        [("getbit k 9000001", 1), ("getbit k 90000001", 0), ("bitcount k -3 -1", 24), ("bitpos k 1 70 80 bit", 70)]
+    {
         assert_eq!(number_within_limits(&ones, line), Some(number), "{line}");
     }
     for line in ["bitcount k", "bitpos k 0", "bitfield_ro k get u8 0 get u8 16000000"] {
@@ -75,7 +78,11 @@ fn the_work_for_each_input_of_a_command_counts_against_its_limits() {
     let empty_sketch = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80\x7f\xff";
     for (count, expected) in [(2, Some(0)), (DIRECT_READ_ELEMENTS_MAX + 1, None)] {
         for command in ["pfcount".to_owned(), format!("sintercard {count}"), format!("zintercard {count}")] {
-            assert_eq!(number_within_limits(empty_sketch, &format!("{command}{}", " k".repeat(count))), expected, "{command}");
+            assert_eq!(
+                number_within_limits(empty_sketch, &format!("{command}{}", " k".repeat(count))),
+                expected,
+                "{command}"
+            );
         }
     }
 }
@@ -83,7 +90,10 @@ fn the_work_for_each_input_of_a_command_counts_against_its_limits() {
 #[test]
 fn every_row_is_found_by_its_name_in_any_case() {
     for command in all() {
-        assert!(find(command.name.to_uppercase().as_bytes()).is_some_and(|found| std::ptr::eq(found, command)), "{command:?}");
+        assert!(
+            find(command.name.to_uppercase().as_bytes()).is_some_and(|found| std::ptr::eq(found, command)),
+            "{command:?}"
+        );
     }
 }
 

@@ -1,5 +1,5 @@
-//! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public. These flags are read
-//! through `Settings` instead.
+//! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public.
+//! These flags are read through `Settings` instead.
 
 use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_size, split_address};
 use crate::error::{Error, Result};
@@ -21,26 +21,42 @@ pub(crate) struct AddedFlags {
     /// It has the TLS, the users and the connection limit of the client port.
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_ETCD", display_order = 8)]
     listen_etcd: Option<String>,
-    /// Address that etcd's member list shows for this node [default: the host of --advertise-client, the port of --listen-etcd]
+    /// Address that etcd's member list shows for this node [default: the host of --advertise-client, the port of
+    /// --listen-etcd]
     ///
-    /// Some clients, such as Patroni, connect to the addresses in that list. If --listen-etcd is a loopback address, that is the default.
-    #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_ETCD", display_order = 10)]
+    /// Some clients, such as Patroni, connect to the addresses in that list. If --listen-etcd is a loopback address,
+    /// that is the default.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_parser = input::address,
+        env = "APEXKV_ADVERTISE_ETCD",
+        display_order = 10
+    )]
     advertise_etcd: Option<String>,
-    /// Address that the status pages of the other nodes link to [default: --listen-admin; for 0.0.0.0, the host of --advertise-client]
+    /// Address that the status pages of the other nodes link to [default: --listen-admin; for 0.0.0.0, the host of
+    /// --advertise-client]
     ///
     /// Set it if browsers reach the admin port through NAT or a proxy. The port then also accepts this host name.
-    #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_ADMIN", display_order = 10)]
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_parser = input::address,
+        env = "APEXKV_ADVERTISE_ADMIN",
+        display_order = 10
+    )]
     advertise_admin: Option<String>,
     /// Show keys, values, queues, locks and leases on the status page
     ///
-    /// The browser is read-only, and obeys the permissions of the user who has logged in. Without users, everyone who reaches the admin
-    /// port can read all data.
+    /// The browser is read-only, and obeys the permissions of the user who has logged in. Without users, everyone who
+    /// reaches the admin port can read all data.
     #[arg(long, env = "APEXKV_BROWSE", value_parser = clap::builder::FalseyValueParser::new(), display_order = 10)]
     pub(super) browse: bool,
     /// The role that HELLO and INFO report to Redis clients
     ///
-    /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a replica: use master for
-    /// that client. ROLE, and raft_role in INFO, always report the Raft role. The value master cannot be combined with --listen-sentinel.
+    /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a
+    /// replica: use master for that client. ROLE, and raft_role in INFO, always report the Raft role. The value master
+    /// cannot be combined with --listen-sentinel.
     #[arg(long, value_name = "ROLE", value_enum, default_value = "raft", env = "APEXKV_REDIS_ROLE", display_order = 7)]
     pub(super) redis_role: RedisRole,
     /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory]
@@ -83,8 +99,8 @@ impl AddedFlags {
         Some(EtcdAddresses { advertise: self.advertise_etcd.clone().unwrap_or_else(derived), listen })
     }
 
-    /// Returns where browsers reach the admin port. Returns `None` if it is only local while the cluster is not: a link to it would lead to
-    /// the browser's own machine.
+    /// Returns where browsers reach the admin port. Returns `None` if it is only local while the cluster is not: a link
+    /// to it would lead to the browser's own machine.
     pub(super) fn admin_address(&self, config: &Config) -> Option<String> {
         if self.advertise_admin.is_some() {
             return self.advertise_admin.clone();
@@ -111,7 +127,9 @@ impl AddedFlags {
     pub(super) fn check(&self, flags: &Flags) -> Result<()> {
         if let Some(bytes) = self.history_bytes.filter(|bytes| *bytes < HISTORY_BYTES_MIN) {
             let remedy = "sizes may have a unit, for instance 64MiB";
-            return Err(Error::Config(format!("--history-bytes {bytes} is too small; use at least {HISTORY_BYTES_MIN}; {remedy}")));
+            return Err(Error::Config(format!(
+                "--history-bytes {bytes} is too small; use at least {HISTORY_BYTES_MIN}; {remedy}"
+            )));
         }
         let addresses = [
             ("--listen-etcd", &self.listen_etcd),
@@ -130,8 +148,9 @@ impl AddedFlags {
         }
         if self.redis_role == RedisRole::Master && flags.listen_sentinel.is_some() {
             return Err(Error::Config(
-                "--redis-role master cannot be combined with --listen-sentinel, whose clients find the leader by its role; remove one of \
-                 the two: with --redis-role master, clients can connect to any node and need no Sentinel"
+                "--redis-role master cannot be combined with --listen-sentinel, whose clients find the leader by its \
+                 role; remove one of the two: with --redis-role master, clients can connect to any node and need no \
+                 Sentinel"
                     .to_owned(),
             ));
         }
@@ -140,7 +159,10 @@ impl AddedFlags {
 }
 
 /// Returns all listen addresses with their flags. The first three are for peers, clients and admin HTTP.
-pub(crate) fn listen_addresses<'a>(config: &'a Config, etcd: Option<&'a EtcdAddresses>) -> Vec<(&'static str, &'a str)> {
+pub(crate) fn listen_addresses<'a>(
+    config: &'a Config,
+    etcd: Option<&'a EtcdAddresses>,
+) -> Vec<(&'static str, &'a str)> {
     let all = [
         ("--listen-peer", Some(&config.listen_peer)),
         ("--listen-client", Some(&config.listen_client)),

@@ -1,5 +1,5 @@
-//! The server's settings: the raw [`Flags`], and the [`Config`] that is validated before the server touches any file or socket. Host names
-//! are not resolved here.
+//! The server's settings: the raw [`Flags`], and the [`Config`] that is validated before the server touches any file or
+//! socket. Host names are not resolved here.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -48,15 +48,22 @@ pub const ROOT_SECRET: &str = "root.secret";
 pub struct Flags {
     /// This node's id and peer address [default: the entry of --peers that is this machine]
     ///
-    /// Other nodes connect to this address, and clients to the same host at port + 1000. Ids are compared as text, so spell them
-    /// identically on all nodes. If this flag is omitted, the id stored in --data-dir takes precedence over --peers.
+    /// Other nodes connect to this address, and clients to the same host at port + 1000. Ids are compared as text, so
+    /// spell them identically on all nodes. If this flag is omitted, the id stored in --data-dir takes precedence over
+    /// --peers.
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ID")]
     pub id: Option<String>,
     /// Nodes of the cluster, with or without this one; omit for a single-node cluster
     ///
-    /// Nodes that bootstrap a cluster together must list the same members. A node with an empty data directory contacts these nodes to find
-    /// their cluster. A node that is already a member knows the other members from its log.
-    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = input::address, env = "APEXKV_PEERS")]
+    /// Nodes that bootstrap a cluster together must list the same members. A node with an empty data directory contacts
+    /// these nodes to find their cluster. A node that is already a member knows the other members from its log.
+    #[arg(
+        long,
+        value_name = "HOST:PORT,...",
+        value_delimiter = ',',
+        value_parser = input::address,
+        env = "APEXKV_PEERS"
+    )]
     pub peers: Vec<String>,
     /// Directory for all data; created if missing, locked while the node runs [default: data/HOST-PORT]
     #[arg(long, value_name = "DIR", env = "APEXKV_DATA_DIR")]
@@ -90,8 +97,8 @@ pub struct Flags {
     pub advertise_peer: Option<String>,
     /// With an empty data directory, join the running cluster of --peers without waiting for `member add`
     ///
-    /// The node is promoted to voter once that improves fault tolerance; with --join=learner it stays a learner. Ignored while
-    /// bootstrapping a cluster.
+    /// The node is promoted to voter once that improves fault tolerance; with --join=learner it stays a learner.
+    /// Ignored while bootstrapping a cluster.
     #[arg(
         long,
         value_name = "AS",
@@ -102,11 +109,12 @@ pub struct Flags {
         env = "APEXKV_JOIN"
     )]
     pub join: Option<JoinAs>,
-    /// Let an empty node replace the member with the same id after this much silence; 0 for never [default: 30s with TLS]
+    /// Let an empty node replace the member with the same id after this much silence; 0 for never [default: 30s with
+    /// TLS]
     ///
-    /// The leader's setting applies. The default is 30s with --tls-dir (unless --tls-mode is allow), or if only this machine can reach the
-    /// node. Otherwise it is 0, because any process on the network could pose as the replacement. `apexkv-client member replace` always
-    /// works.
+    /// The leader's setting applies. The default is 30s with --tls-dir (unless --tls-mode is allow), or if only this
+    /// machine can reach the node. Otherwise it is 0, because any process on the network could pose as the replacement.
+    /// `apexkv-client member replace` always works.
     #[arg(long, value_name = "DURATION", value_parser = parse_optional_duration, env = "APEXKV_REPLACE_AFTER")]
     pub replace_after: Option<Duration>,
     /// Connect to the peer ID at another address (proxy, NAT); may be repeated
@@ -117,7 +125,8 @@ pub struct Flags {
     /// `apexkv certs` creates them. The names ca.crt, tls.crt and tls.key are also accepted.
     #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// Whether plaintext connections are accepted; allow lets a running cluster move to TLS node by node [default: require]
+    /// Whether plaintext connections are accepted; allow lets a running cluster move to TLS node by node [default:
+    /// require]
     #[arg(long, value_name = "MODE", value_enum, env = "APEXKV_TLS_MODE")]
     pub tls_mode: Option<Mode>,
     /// File with the secret of the root user, who has all permissions [default: root.secret in --tls-dir, if it exists]
@@ -127,27 +136,59 @@ pub struct Flags {
     pub root_secret_file: Option<PathBuf>,
     /// Start without TLS or without users, even though other machines can reach this node
     ///
-    /// Use this only on a trusted network. Anyone on it can read and change all data, intercept secrets, and impersonate a node.
+    /// Use this only on a trusted network. Anyone on it can read and change all data, intercept secrets, and
+    /// impersonate a node.
     #[arg(long, env = "APEXKV_INSECURE", value_parser = clap::builder::FalseyValueParser::new())]
     pub insecure: bool,
     /// Maximum time between the leader's heartbeats
-    #[arg(long, value_name = "DURATION", default_value = "50ms", value_parser = parse_duration, env = "APEXKV_HEARTBEAT_INTERVAL")]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "50ms",
+        value_parser = parse_duration,
+        env = "APEXKV_HEARTBEAT_INTERVAL"
+    )]
     pub heartbeat_interval: Duration,
     /// Time without a leader before a node starts an election; randomized, up to twice this value
     ///
     /// Must be at least twice --heartbeat-interval. Use a higher value if the network's round-trip time exceeds 20 ms.
-    #[arg(long, value_name = "DURATION", default_value = "150ms", value_parser = parse_duration, env = "APEXKV_ELECTION_TIMEOUT")]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "150ms",
+        value_parser = parse_duration,
+        env = "APEXKV_ELECTION_TIMEOUT"
+    )]
     pub election_timeout: Duration,
     /// A leader that cannot commit for this long transfers leadership
-    #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = parse_duration, env = "APEXKV_DISK_STALL_HANDOVER")]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "3s",
+        value_parser = parse_duration,
+        env = "APEXKV_DISK_STALL_HANDOVER"
+    )]
     pub disk_stall_handover: Duration,
     /// Request timeout; the response is then BUSY (no effect) or UNKNOWN (may have taken effect)
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, env = "APEXKV_REQUEST_TIMEOUT")]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "5s",
+        value_parser = parse_duration,
+        env = "APEXKV_REQUEST_TIMEOUT"
+    )]
     pub request_timeout: Duration,
     /// Timeout for Redis commands, including the wait for a leader
     ///
-    /// Keep it below the client's timeout. Some libraries give up after a second and resend a write, which then takes effect twice.
-    #[arg(long, value_name = "DURATION", default_value = "900ms", value_parser = parse_duration, env = "APEXKV_REDIS_TIMEOUT")]
+    /// Keep it below the client's timeout. Some libraries give up after a second and resend a write, which then takes
+    /// effect twice.
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "900ms",
+        value_parser = parse_duration,
+        env = "APEXKV_REDIS_TIMEOUT"
+    )]
     pub redis_timeout: Duration,
     /// Size of a log segment, 1MiB to 1GiB [default: 64MiB, less on a small disk]
     ///
@@ -156,22 +197,30 @@ pub struct Flags {
     pub segment_bytes: Option<u64>,
     /// Amount of log retained for lagging nodes [default: 4 segments, at most 256MiB]
     ///
-    /// Older entries are removed from the log, and their values are merged into data files. A node that lags further gets a snapshot.
+    /// Older entries are removed from the log, and their values are merged into data files. A node that lags further
+    /// gets a snapshot.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RETAIN_LOG_BYTES")]
     pub retain_log_bytes: Option<u64>,
     /// Disk space reserved for work that frees space; 0 for none [default: 2 segments]
     ///
-    /// The reserve is a file in the data directory. If there is no space for it, the log gets no new segment, and only deletions are
-    /// accepted.
+    /// The reserve is a file in the data directory. If there is no space for it, the log gets no new segment, and only
+    /// deletions are accepted.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RESERVE_BYTES")]
     pub reserve_bytes: Option<u64>,
     /// Maximum key size, up to 1MiB
     ///
-    /// Existing keys above the limit, including restored ones, cannot be read or deleted until the limit is raised again.
+    /// Existing keys above the limit, including restored ones, cannot be read or deleted until the limit is raised
+    /// again.
     #[arg(long, value_name = "SIZE", default_value = "64KiB", value_parser = parse_size, env = "APEXKV_MAX_KEY_BYTES")]
     pub max_key_bytes: u64,
     /// Maximum value size, up to 64MiB
-    #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = parse_size, env = "APEXKV_MAX_VALUE_BYTES")]
+    #[arg(
+        long,
+        value_name = "SIZE",
+        default_value = "16MiB",
+        value_parser = parse_size,
+        env = "APEXKV_MAX_VALUE_BYTES"
+    )]
     pub max_value_bytes: u64,
     /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
     ///
@@ -182,22 +231,37 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = 10_000, env = "APEXKV_MAX_CONNECTIONS")]
     pub max_connections: usize,
     /// Minimum severity of log messages
-    #[arg(long, value_name = "LEVEL", default_value = "info", value_parser = levels(), ignore_case = true, env = "APEXKV_LOG_LEVEL")]
+    #[arg(
+        long,
+        value_name = "LEVEL",
+        default_value = "info",
+        value_parser = levels(),
+        ignore_case = true,
+        env = "APEXKV_LOG_LEVEL"
+    )]
     pub log_level: log::LevelFilter,
     /// Format of log messages
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
     pub log_format: log_output::Format,
     /// Log requests that take longer than this, at most one per second; 0 to disable
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_optional_duration, env = "APEXKV_SLOW")]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "1s",
+        value_parser = parse_optional_duration,
+        env = "APEXKV_SLOW"
+    )]
     pub slow: Duration,
     /// Config file in TOML; its keys are the names of these flags without the leading dashes
     ///
-    /// For example: peers = ["n1:8001", "n2:8001", "n3:8001"]. Flags and environment variables take precedence. SIGHUP reloads the file.
+    /// For example: peers = ["n1:8001", "n2:8001", "n3:8001"]. Flags and environment variables take precedence. SIGHUP
+    /// reloads the file.
     #[arg(long, value_name = "FILE", env = "APEXKV_CONFIG")]
     pub config: Option<PathBuf>,
     /// Print each setting with its value and source, run the startup checks, and exit
     ///
-    /// Changes nothing, and works while the node is running: it needs no free ports and does not read the data files (see apexkv check).
+    /// Changes nothing, and works while the node is running: it needs no free ports and does not read the data files
+    /// (see apexkv check).
     #[arg(long)]
     pub check_config: bool,
 }
@@ -212,8 +276,8 @@ impl Flags {
         usual.exists().then_some(usual)
     }
 
-    /// Removes the empty entries left by a trailing comma. A peer list without any address is kept so that validation rejects it. Otherwise
-    /// the node would bootstrap a single-node cluster.
+    /// Removes the empty entries left by a trailing comma. A peer list without any address is kept so that validation
+    /// rejects it. Otherwise the node would bootstrap a single-node cluster.
     fn without_empty_entries(mut self) -> Flags {
         if self.peers.iter().any(|peer| !peer.is_empty()) {
             self.peers.retain(|peer| !peer.is_empty());
@@ -236,12 +300,14 @@ pub enum JoinAs {
 const REPLACE_AFTER: Duration = Duration::from_secs(30);
 
 fn levels() -> impl TypedValueParser<Value = log::LevelFilter> {
-    PossibleValuesParser::new(["off", "error", "warn", "info", "debug", "trace"]).try_map(|level| level.parse::<log::LevelFilter>())
+    PossibleValuesParser::new(["off", "error", "warn", "info", "debug", "trace"])
+        .try_map(|level| level.parse::<log::LevelFilter>())
 }
 
 const LONG_ABOUT: &str = "A replicated, linearizable, fsync-durable key-value store whose Raft log is the database.\n\n\
-    Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. Flags win over the environment, and both over \
-    the file. Durations need a unit (250ms, 5s); sizes may have one (64MiB; 64M and 64MB mean the same).";
+                          Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. Flags \
+                          win over the environment, and both over the file. Durations need a unit (250ms, 5s); sizes \
+                          may have one (64MiB; 64M and 64MB mean the same).";
 
 const EXAMPLES: &str = "Three nodes on one machine, one per terminal:\n  \
     apexkv --id localhost:8001 --peers localhost:8002,localhost:8003\n  \
@@ -302,9 +368,12 @@ impl Config {
         let Some(id) = flags.id.clone() else { return Err(Error::Config(NO_ID.to_owned())) };
         let (host, port) = split_address(if flags.peers.contains(&id) { "--peers" } else { "--id" }, &id)?;
         let data_dir = flags.data_dir.clone().unwrap_or_else(|| default_data_dir(&id));
-        // A data directory opens only under its own id, and some directories from before 0.1.0 have a wildcard address as their id.
+        // A data directory opens only under its own id, and some directories from before 0.1.0 have a wildcard address
+        // as their id.
         if is_wildcard(host) && !data_dir::owns(&id, &data_dir) {
-            return Err(Error::Config(format!("--id {id}: other nodes cannot dial {host}; write --id NAME:{port} --listen {host}")));
+            return Err(Error::Config(format!(
+                "--id {id}: other nodes cannot dial {host}; write --id NAME:{port} --listen {host}"
+            )));
         }
         let client = offset_port(&id, port, CLIENT_PORT_OFFSET)?;
         let admin = offset_port(&id, port, ADMIN_PORT_OFFSET)?;
@@ -315,8 +384,13 @@ impl Config {
         let listen_peer = address("--listen-peer", flags.listen_peer.as_deref(), &listen_host, port)?;
         let listen_client = address("--listen-client", flags.listen_client.as_deref(), &listen_host, client)?;
         let listen_admin = address("--listen-admin", flags.listen_admin.as_deref(), &listen_host, admin)?;
-        let mut listeners = vec![("--listen-peer", &*listen_peer), ("--listen-client", &listen_client), ("--listen-admin", &listen_admin)];
-        for (flag, address) in [("--listen-redis", &flags.listen_redis), ("--listen-sentinel", &flags.listen_sentinel)] {
+        let mut listeners = vec![
+            ("--listen-peer", &*listen_peer),
+            ("--listen-client", &listen_client),
+            ("--listen-admin", &listen_admin),
+        ];
+        for (flag, address) in [("--listen-redis", &flags.listen_redis), ("--listen-sentinel", &flags.listen_sentinel)]
+        {
             if let Some(address) = address {
                 split_address(flag, address)?;
                 listeners.push((flag, address));
@@ -358,7 +432,8 @@ impl Config {
         Some((port.parse().ok()?, self.flags.sentinel_name.clone()))
     }
 
-    /// Returns the storage sizes. `default_segment_bytes` is the segment size chosen when the data directory was created.
+    /// Returns the storage sizes. `default_segment_bytes` is the segment size chosen when the data directory was
+    /// created.
     pub fn sizes(&self, default_segment_bytes: u64) -> Sizes {
         let segment_bytes = self.flags.segment_bytes.unwrap_or(default_segment_bytes);
         Sizes {
@@ -380,11 +455,11 @@ pub struct Sizes {
     pub reserve_bytes: u64,
 }
 
-pub(crate) const NO_ID: &str = "this node needs an id: --id HOST:PORT, for instance --id localhost:8001; or list all nodes with --peers, \
-    this one among them";
+pub(crate) const NO_ID: &str = "this node needs an id: --id HOST:PORT, for instance --id localhost:8001; or list all \
+                                nodes with --peers, this one among them";
 
-/// Returns `id` and `peers` (which may include `id`), sorted as text. Fails on duplicates, on nodes whose ports would overlap, and on more
-/// than `max_members` nodes.
+/// Returns `id` and `peers` (which may include `id`), sorted as text. Fails on duplicates, on nodes whose ports would
+/// overlap, and on more than `max_members` nodes.
 pub fn members(id: &str, peers: &[String], max_members: usize) -> Result<Vec<String>> {
     let mut members = BTreeSet::new();
     for peer in peers {
@@ -406,14 +481,17 @@ pub fn members(id: &str, peers: &[String], max_members: usize) -> Result<Vec<Str
             let overlaps = |second: &&u16| [CLIENT_PORT_OFFSET, ADMIN_PORT_OFFSET].contains(&first.abs_diff(**second));
             if let Some(second) = ports[at + 1..].iter().find(overlaps) {
                 return Err(Error::Config(format!(
-                    "{host}:{first} and {host}:{second} overlap: each node also uses its port + {CLIENT_PORT_OFFSET} (clients) and + \
-                     {ADMIN_PORT_OFFSET} (admin); choose ports closer together"
+                    "{host}:{first} and {host}:{second} overlap: each node also uses its port + {CLIENT_PORT_OFFSET} \
+                     (clients) and + {ADMIN_PORT_OFFSET} (admin); choose ports closer together"
                 )));
             }
         }
     }
     if members.len() > max_members {
-        return Err(Error::Config(format!("--id and --peers name {} nodes; name at most {max_members}, usually 3 or 5", members.len())));
+        return Err(Error::Config(format!(
+            "--id and --peers name {} nodes; name at most {max_members}, usually 3 or 5",
+            members.len()
+        )));
     }
     Ok(members.into_iter().map(str::to_owned).collect())
 }
@@ -422,7 +500,9 @@ fn dial_overrides(flags: &Flags) -> Result<BTreeMap<String, String>> {
     let mut overrides = BTreeMap::new();
     for entry in &flags.dial {
         let Some((id, address)) = entry.split_once('=') else {
-            return Err(Error::Config(format!("--dial {entry}: expected ID=HOST:PORT, for instance node2:8001=proxy:9001")));
+            return Err(Error::Config(format!(
+                "--dial {entry}: expected ID=HOST:PORT, for instance node2:8001=proxy:9001"
+            )));
         };
         let clean = |text| input::address(text).map_err(|reason| Error::Config(format!("--dial {entry}: {reason}")));
         let id = clean(id)?;
@@ -448,7 +528,8 @@ fn check_durations(flags: &Flags) -> Result<()> {
     }
     if flags.election_timeout < flags.heartbeat_interval * 2 {
         return Err(Error::Config(format!(
-            "--election-timeout {:?} must be at least twice --heartbeat-interval {:?}, or followers would depose healthy leaders",
+            "--election-timeout {:?} must be at least twice --heartbeat-interval {:?}, or followers would depose \
+             healthy leaders",
             flags.election_timeout, flags.heartbeat_interval
         )));
     }
@@ -491,7 +572,8 @@ fn listen_host(address: &str) -> Result<String> {
     if split_address("--listen", &format!("{address}:1")).is_ok() {
         return Ok(address.to_owned());
     }
-    let remedy = "expected an address of this machine without a port, for instance 0.0.0.0; flags like --listen-client take a port";
+    let remedy = "expected an address of this machine without a port, for instance 0.0.0.0; flags like --listen-client \
+                  take a port";
     Err(Error::Config(format!("--listen {address}: {remedy}")))
 }
 
@@ -523,14 +605,18 @@ fn distinct_ports(addresses: &[(&str, &str)]) -> Result<()> {
 
 fn offset_port(id: &str, port: u16, offset: u16) -> Result<u16> {
     port.checked_add(offset).ok_or_else(|| {
-        Error::Config(format!("{id}: port + {offset} exceeds 65535; use a peer port of at most {}", u16::MAX - ADMIN_PORT_OFFSET))
+        Error::Config(format!(
+            "{id}: port + {offset} exceeds 65535; use a peer port of at most {}",
+            u16::MAX - ADMIN_PORT_OFFSET
+        ))
     })
 }
 
 /// Splits `host:port`; the host may be a bracketed IPv6 address.
 fn split_address<'a>(flag: &str, address: &'a str) -> Result<(&'a str, u16)> {
     let shown = if address.is_empty() { "\"\"" } else { address };
-    let invalid = |why: &str| Error::Config(format!("{flag} {shown}: {why}; expected HOST:PORT, for instance localhost:8001"));
+    let invalid =
+        |why: &str| Error::Config(format!("{flag} {shown}: {why}; expected HOST:PORT, for instance localhost:8001"));
     let (host, port) = address.rsplit_once(':').ok_or_else(|| invalid("no port"))?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     if address.len() > ADDRESS_MAX {
@@ -567,7 +653,10 @@ fn parse_size(text: &str) -> std::result::Result<u64, String> {
     if text.len() >= 20 {
         return Err(format!("'{text}' is too long for a size"));
     }
-    parse_size::Config::new().with_binary().parse_size(text).map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
+    parse_size::Config::new()
+        .with_binary()
+        .parse_size(text)
+        .map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Runs the startup checks without starting. They change no file, lock no directory and need no free ports, so they work while the node is
-//! running. They call the same functions as startup, except where those have side effects.
+//! Runs the startup checks without starting. They change no file, lock no directory and need no free ports, so they
+//! work while the node is running. They call the same functions as startup, except where those have side effects.
 
 use crate::config::added_flags::{EtcdAddresses, listen_addresses};
 use crate::config::sources::Settings;
@@ -58,8 +58,10 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
         warnings.extend(local_address(flag, name, has_run)?);
     }
     if !has_run && config.members.len() > VOTERS_MAX {
-        warnings
-            .push(format!("--peers names more than {VOTERS_MAX} nodes: this node can join their cluster, but they cannot bootstrap one"));
+        warnings.push(format!(
+            "--peers names more than {VOTERS_MAX} nodes: this node can join their cluster, but they cannot bootstrap \
+             one"
+        ));
     }
     Ok(warnings)
 }
@@ -67,7 +69,9 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
 /// Reads the root secret, if the node has one.
 pub(crate) fn root_secret(config: &Config) -> Result<Option<Vec<u8>>> {
     let read = config.root_secret_file.as_deref().map(read_secret).transpose();
-    read.map_err(|reason| Error::Config(format!("--root-secret-file {reason}; `apexkv certs nodes` creates such a file")))
+    read.map_err(|reason| {
+        Error::Config(format!("--root-secret-file {reason}; `apexkv certs nodes` creates such a file"))
+    })
 }
 
 /// Returns the error message if the data directory belongs to another node.
@@ -75,25 +79,34 @@ pub(crate) fn other_owner(config: &Config) -> Option<String> {
     let owner = super::data_dir::owner(&config.data_dir).ok()?.filter(|owner| *owner != config.id)?;
     let path = config.data_dir.display();
     let id = &config.id;
-    Some(format!("data directory {path} belongs to {owner}, not to {id}: start with --id {owner}, or give another --data-dir"))
+    Some(format!(
+        "data directory {path} belongs to {owner}, not to {id}: start with --id {owner}, or give another --data-dir"
+    ))
 }
 
 /// Checks that the current user can use or create the data directory. May return a warning.
 fn data_directory(path: &Path) -> Result<Option<String>> {
     let found = path.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(Path::new("."));
     let Some(metadata) = found.metadata().ok().filter(|metadata| metadata.is_dir()) else {
-        return Err(Error::Directory(format!("{} is not a directory: name another one with --data-dir", found.display())));
+        return Err(Error::Directory(format!(
+            "{} is not a directory: name another one with --data-dir",
+            found.display()
+        )));
     };
     if found != path {
         let Err(error) = access(found, Access::WRITE_OK | Access::EXEC_OK) else { return Ok(None) };
         let remedy = write_remedy(&error.into(), "name another one with --data-dir");
-        return Err(Error::io(format!("create data directory {} in {} ({remedy})", path.display(), found.display()))(error.into()));
+        return Err(Error::io(format!("create data directory {} in {} ({remedy})", path.display(), found.display()))(
+            error.into(),
+        ));
     }
     // Root often checks the settings of a service that runs as another user.
     if rustix::process::geteuid().is_root() && metadata.uid() != 0 {
         let path = path.display();
         let owner = metadata.uid();
-        return Ok(Some(format!("only user {owner} can run a node on {path}: test its permissions with sudo -u '#{owner}' apexkv …")));
+        return Ok(Some(format!(
+            "only user {owner} can run a node on {path}: test its permissions with sudo -u '#{owner}' apexkv …"
+        )));
     }
     open_directory(path).map(|(_, warning)| warning)
 }
@@ -120,8 +133,8 @@ pub(crate) fn distinct_sockets(config: &Config, etcd: Option<&EtcdAddresses>) ->
     Ok(())
 }
 
-/// Checks that the node could listen on `name` if the port were free. If the node `has_run`, a missing address is only a warning, because
-/// startup would wait for it.
+/// Checks that the node could listen on `name` if the port were free. If the node `has_run`, a missing address is only
+/// a warning, because startup would wait for it.
 fn local_address(flag: &str, name: &str, has_run: bool) -> Result<Option<String>> {
     let sockets = sockets(name);
     let mut is_local = false;

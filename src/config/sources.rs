@@ -1,7 +1,9 @@
-//! Merges settings from the command line, the environment, a TOML file and the defaults, in this order of precedence. A value from the file
-//! becomes the default of its flag, so clap validates all sources and applies the precedence.
+//! Merges settings from the command line, the environment, a TOML file and the defaults, in this order of precedence. A
+//! value from the file becomes the default of its flag, so clap validates all sources and applies the precedence.
 
-use crate::config::added_flags::{AddedFlags, EtcdAddresses, RedisRole, listen_addresses, server_command, with_added_flags};
+use crate::config::added_flags::{
+    AddedFlags, EtcdAddresses, RedisRole, listen_addresses, server_command, with_added_flags,
+};
 use crate::config::{Config, Flags, distinct_ports, own_id};
 use crate::error::{Error, Result};
 use apexkv_client::input;
@@ -19,7 +21,8 @@ use toml::de::{DeTable, DeValue};
 /// The column at which [`Settings::list`] prints each setting's source.
 const SOURCE_COLUMN: usize = 60;
 
-const EXAMPLE: &str = "a setting looks like this: data-dir = \"/var/lib/apexkv\", a list like this: peers = [\"n1:8001\", \"n2:8001\"]";
+const EXAMPLE: &str =
+    "a setting looks like this: data-dir = \"/var/lib/apexkv\", a list like this: peers = [\"n1:8001\", \"n2:8001\"]";
 
 /// The server's settings, with the source of each.
 #[derive(Clone, Debug)]
@@ -67,7 +70,8 @@ impl SettingSource {
 }
 
 impl Settings {
-    /// Reads all sources. Exits the process on invalid arguments or environment variables, and on `--help` and `--version`.
+    /// Reads all sources. Exits the process on invalid arguments or environment variables, and on `--help` and
+    /// `--version`.
     pub fn read(arguments: Vec<OsString>) -> Result<Settings> {
         Settings::read_with(&server_command(), arguments)
     }
@@ -77,7 +81,9 @@ impl Settings {
         let command = &with_added_flags(command.clone());
         let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
         let (matches, warnings) = parse(command);
-        let Some(path) = matches.get_one::<PathBuf>("config") else { return Ok(Settings { arguments, matches, file: None, warnings }) };
+        let Some(path) = matches.get_one::<PathBuf>("config") else {
+            return Ok(Settings { arguments, matches, file: None, warnings });
+        };
         let text = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| input::decode(&bytes));
         let text = text.map_err(|error| {
             let remedy = "`apexkv deploy config` prints a sample file";
@@ -112,7 +118,9 @@ impl Settings {
 
     /// Returns the flags, not yet validated against each other.
     pub fn flags(&self) -> Flags {
-        Flags::from_arg_matches(&self.matches).expect("the command line was parsed by the same definition").without_empty_entries()
+        Flags::from_arg_matches(&self.matches)
+            .expect("the command line was parsed by the same definition")
+            .without_empty_entries()
     }
 
     fn added_flags(&self) -> AddedFlags {
@@ -151,7 +159,8 @@ impl Settings {
     /// Returns the validated settings for the node `id`.
     pub fn of(&self, id: &str) -> Result<Config> {
         self.check_added_flags()?;
-        let config = Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))?;
+        let config =
+            Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))?;
         distinct_ports(&listen_addresses(&config, self.etcd(&config).as_ref())).map_err(|error| self.locate(error))?;
         Ok(config)
     }
@@ -237,8 +246,8 @@ impl Settings {
         }
     }
 
-    /// Prefixes a configuration error with the file and line, or the environment variable, that the setting came from. Relies on the error
-    /// text starting with the flag's name, because [`Error::Config`] has no other field.
+    /// Prefixes a configuration error with the file and line, or the environment variable, that the setting came from.
+    /// Relies on the error text starting with the flag's name, because [`Error::Config`] has no other field.
     pub fn locate(&self, error: Error) -> Error {
         let Error::Config(text) = error else { return error };
         let flag = text.strip_prefix("--").and_then(|rest| rest.split([' ', ':']).next());
@@ -271,11 +280,15 @@ impl ConfigFile {
             let is_typographic = |letter: &char| "\u{a0}\u{202f}\u{200b}\u{feff}‘’“”„".contains(*letter);
             if let Some(letter) = text.lines().nth(line - 1).and_then(|line| line.chars().find(is_typographic)) {
                 let code = u32::from(letter);
-                return Error::Config(format!("{location}: it has a typographic space or quote (U+{code:04X}); type a plain one"));
+                return Error::Config(format!(
+                    "{location}: it has a typographic space or quote (U+{code:04X}); type a plain one"
+                ));
             }
             // The parser's errors have no kinds. Drop the rest of the message, which lists its internal token names.
             Error::Config(match error.message().split(", expected ").next().unwrap_or_default() {
-                "duplicate key" => format!("{location}: this setting appears in the file twice; remove one of the two lines"),
+                "duplicate key" => {
+                    format!("{location}: this setting appears in the file twice; remove one of the two lines")
+                }
                 reason => format!("{location}: {reason}; {EXAMPLE}"),
             })
         })?;
@@ -301,12 +314,16 @@ fn check(command: &Command, name: &str, value: &DeValue<'_>) -> std::result::Res
     if value.is_table() {
         return Err(format!("the config file has no sections: remove [{name}]"));
     }
-    let Some(arg) = settings(command).find(|arg| arg.get_long() == Some(name)) else { return Err(unknown(command, name)) };
+    let Some(arg) = settings(command).find(|arg| arg.get_long() == Some(name)) else {
+        return Err(unknown(command, name));
+    };
     let values: Option<Vec<String>> = match value {
         DeValue::Array(list) if is_list(arg) => list.iter().map(|value| text(value.get_ref())).collect(),
         value => text(value).map(|value| vec![value]),
     };
-    let Some(values) = values else { return Err(format!("{name} takes a quoted string, not a value of type {}", value.type_str())) };
+    let Some(values) = values else {
+        return Err(format!("{name} takes a quoted string, not a value of type {}", value.type_str()));
+    };
     let alone = arg.clone().env(Resettable::Reset).default_values(values.clone());
     match input::parse(&Command::new("apexkv").arg(alone), &["apexkv".into()]) {
         Ok(_) => Ok(values),
@@ -346,7 +363,8 @@ pub fn name_variable(error: clap::Error, arguments: &[OsString]) -> clap::Error 
     input::name_variable(error, &server_command(), arguments)
 }
 
-/// Returns a warning for each ignored environment variable that looks like a misspelt setting, with the likely intended name.
+/// Returns a warning for each ignored environment variable that looks like a misspelt setting, with the likely intended
+/// name.
 pub fn misspelt_variables() -> Vec<String> {
     let command = server_command();
     let known: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect();

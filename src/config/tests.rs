@@ -75,7 +75,10 @@ fn every_wrong_flag_is_refused_with_its_name() {
         (&["--id", "a:8001", "--listen", "0.0.0.0:8001"], "without a port"),
         (&["--id", "a:8001", "--log-level", "loud"], "possible values: off, error"),
         (&["--id", "a:8001", "--peers", "b:1,b:1"], "twice"),
-        (&["--id", "a:8001", "--peers", "b:1,c:1,d:1,e:1,f:1,g:1,h:1,i:1,j:1,k:1,l:1,m:1,n:1,o:1,p:1,q:1"], "17 nodes; name at most 16"),
+        (
+            &["--id", "a:8001", "--peers", "b:1,c:1,d:1,e:1,f:1,g:1,h:1,i:1,j:1,k:1,l:1,m:1,n:1,o:1,p:1,q:1"],
+            "17 nodes; name at most 16",
+        ),
         (&["--id", "a:8001", "--peers", "a:9001"], "overlap"),
         (&["--id", "a:8001", "--peers", "a:8002,a:10002"], "overlap"),
         (&["--id", "a:8001", "--election-timeout", "150"], "unit"),
@@ -102,10 +105,13 @@ fn characters_that_do_not_belong_in_a_file_name_become_dashes() {
 
 #[test]
 fn addresses_may_be_urls_and_lists_may_have_blanks_and_a_trailing_comma() {
-    let typed = config(&["--id", "http://a:8001/", "--peers", " b:8001, tcp://c:8001,", "--dial", "b:8001 = d:1,"]).expect("valid");
+    let typed = config(&["--id", "http://a:8001/", "--peers", " b:8001, tcp://c:8001,", "--dial", "b:8001 = d:1,"])
+        .expect("valid");
     assert_eq!((&*typed.id, typed.members.join(",")), ("a:8001", "a:8001,b:8001,c:8001".to_owned()));
     assert_eq!(typed.dial, BTreeMap::from([("b:8001".to_owned(), "d:1".to_owned())]));
-    assert!(config(&["--id", "a:8001", "--peers", "https://b:8001"]).is_err_and(|reason| reason.contains("--tls-dir does")));
+    assert!(
+        config(&["--id", "a:8001", "--peers", "https://b:8001"]).is_err_and(|reason| reason.contains("--tls-dir does"))
+    );
 }
 
 #[test]

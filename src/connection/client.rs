@@ -30,15 +30,24 @@ const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
 const FORWARD_TIME_MIN: Duration = Duration::from_millis(50);
 
-const CONGESTED: &str = "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
+const CONGESTED: &str =
+    "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
 
 /// How a protocol's requests reach another node. A protocol whose clients follow redirects needs neither method.
 pub(crate) trait Forwarding {
-    /// Appends a request to a forwarded batch. If `with_scripts`, includes the source of the scripts that this node has.
+    /// Appends a request to a forwarded batch. If `with_scripts`, includes the source of the scripts that this node
+    /// has.
     fn encode(&self, _request: &Request<'_>, _with_scripts: bool, _out: &mut Vec<u8>) {}
 
-    /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were answered.
-    fn relay(&mut self, _: &mut Pipeline, _: &ClientSession, _: &[Request<'_>], _: &Arc<Principal>) -> Result<usize, Closed> {
+    /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were
+    /// answered.
+    fn relay(
+        &mut self,
+        _: &mut Pipeline,
+        _: &ClientSession,
+        _: &[Request<'_>],
+        _: &Arc<Principal>,
+    ) -> Result<usize, Closed> {
         Ok(0)
     }
 }
@@ -76,7 +85,8 @@ impl Host {
         }
     }
 
-    /// Whether the cluster requires a login although this node's own state requires none. `None` until it has caught up with a leader.
+    /// Whether the cluster requires a login although this node's own state requires none. `None` until it has caught up
+    /// with a leader.
     pub(crate) fn requires_login(&self) -> Option<bool> {
         let known = match self.route() {
             Route::Local(_) => Some(false),
@@ -116,7 +126,14 @@ pub(crate) struct ConnectedClient {
 impl ConnectedClient {
     pub(crate) fn new(host: Arc<Host>, session: ClientSession) -> ConnectedClient {
         let pipeline = Pipeline::new(Arc::clone(&host.node), Arc::clone(&session.replies), Scope::Redirected);
-        ConnectedClient { host, session, pipeline, forwarded: None, history: BatchHistory::default(), backoff: BACKOFF_MIN }
+        ConnectedClient {
+            host,
+            session,
+            pipeline,
+            forwarded: None,
+            history: BatchHistory::default(),
+            backoff: BACKOFF_MIN,
+        }
     }
 
     pub(crate) fn node(&self) -> &NodeContext {
@@ -128,15 +145,18 @@ impl ConnectedClient {
         self.pipeline.scope == Scope::Forwardable && self.node().serving() == 0
     }
 
-    /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the client sends nothing.
+    /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the
+    /// client sends nothing.
     pub(super) fn has_forwarded(&self) -> bool {
         self.forwarded.is_some()
     }
 
-    /// Returns the receive timeout while a batch is in flight, which may need to be resent. Changing the timeout and hitting it each cost a
-    /// system call, so it takes few distinct values, well above the usual latency.
+    /// Returns the receive timeout while a batch is in flight, which may need to be resent. Changing the timeout and
+    /// hitting it each cost a system call, so it takes few distinct values, well above the usual latency.
     pub(super) fn settle_after(&self) -> Duration {
-        Duration::from_millis((3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS).next_power_of_two())
+        Duration::from_millis(
+            (3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS).next_power_of_two(),
+        )
     }
 
     /// Returns the approximate bytes of unanswered requests, or 0 if they are few.
@@ -191,7 +211,12 @@ impl ConnectedClient {
     }
 
     /// Runs the first requests locally or on the leader, retrying until they time out. Returns their number.
-    fn step(&mut self, protocol: &mut dyn Forwarding, requests: &[Request<'_>], principal: &Arc<Principal>) -> Result<usize, Closed> {
+    fn step(
+        &mut self,
+        protocol: &mut dyn Forwarding,
+        requests: &[Request<'_>],
+        principal: &Arc<Principal>,
+    ) -> Result<usize, Closed> {
         let first = &requests[0];
         // With less time, a write would end as UNKNOWN.
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
@@ -217,8 +242,12 @@ impl ConnectedClient {
                     {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
                     }
-                    let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| protocol.encode(request, with_scripts, out);
-                    if let Some(batch) = ForwardedBatch::send(link, term, &mut self.pipeline, requests, principal, self.history, &encode) {
+                    let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| {
+                        protocol.encode(request, with_scripts, out)
+                    };
+                    if let Some(batch) =
+                        ForwardedBatch::send(link, term, &mut self.pipeline, requests, principal, self.history, &encode)
+                    {
                         let count = batch.len();
                         self.forwarded = Some((batch, Arc::clone(principal)));
                         return Ok(count);
@@ -233,7 +262,9 @@ impl ConnectedClient {
             self.back_off(first.timeout_ms);
         }
         let is_congested = self.history.is_congested && matches!(self.host.route(), Route::Link(..));
-        Ok(self.pipeline.answer(&requests[..1], if is_congested { Fault::overload(CONGESTED) } else { Fault::NO_LEADER }))
+        Ok(self
+            .pipeline
+            .answer(&requests[..1], if is_congested { Fault::overload(CONGESTED) } else { Fault::NO_LEADER }))
     }
 
     fn back_off(&mut self, timeout_ms: u32) {
@@ -295,8 +326,8 @@ impl ConnectedClient {
         }
     }
 
-    /// Waits until the leader knows all subscriptions of this node, and this node has the leader's users. From then on, a connection with
-    /// `subscriptions` misses no message silently. Returns false on timeout.
+    /// Waits until the leader knows all subscriptions of this node, and this node has the leader's users. From then on,
+    /// a connection with `subscriptions` misses no message silently. Returns false on timeout.
     pub(crate) fn sync_subscriptions(&mut self, subscriptions: Option<&Subscriptions>, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let sequence = self.node().shared.channels.sync();
@@ -305,7 +336,9 @@ impl ConnectedClient {
             match self.host.route() {
                 Route::Local(term) if confirm(Leader::this_node(term)) => return true,
                 // A link that ends after this check closes the subscriber.
-                Route::Link(link, term) if link.wait_until_synced(sequence, BACKOFF_MAX) && confirm(link.as_leader(term)) => {
+                Route::Link(link, term)
+                    if link.wait_until_synced(sequence, BACKOFF_MAX) && confirm(link.as_leader(term)) =>
+                {
                     return link.is_open();
                 }
                 _ => std::thread::sleep(BACKOFF_MIN),

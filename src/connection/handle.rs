@@ -25,8 +25,8 @@ const ENCRYPTED_BYTES: usize = 64 << 10;
 /// A client's socket as the sink of its replies.
 pub(crate) struct Transport {
     pub(crate) socket: ClientSocket,
-    /// Locked only under the lock of the reply queue, which the Raft thread merely tries, or by a connection's own thread if
-    /// that sends all its replies.
+    /// Locked only under the lock of the reply queue, which the Raft thread merely tries, or by a connection's own
+    /// thread if that sends all its replies.
     pub(super) tls: OnceLock<Mutex<TlsSession>>,
     pub(crate) caller: Arc<Caller>,
     metrics: Arc<Metrics>,
@@ -86,7 +86,8 @@ pub(crate) struct Connection {
     opened: Instant,
     /// `None` if the client is active, or has been idle only briefly.
     idle_since: Mutex<Option<Instant>>,
-    /// Wakes the connection's thread, if it must receive in order to send. That thread notices by itself that the node is stopping.
+    /// Wakes the connection's thread, if it must receive in order to send. That thread notices by itself that the node
+    /// is stopping.
     pub(crate) wake_to_stop: OnceLock<Waker>,
 }
 
@@ -95,16 +96,24 @@ impl Connection {
     pub(crate) fn new(id: u64, socket: ClientSocket, node: &NodeContext) -> Connection {
         let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.address()));
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
-        let replies = Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
-        Connection { transport, replies, opened: Instant::now(), idle_since: Mutex::new(None), wake_to_stop: OnceLock::new() }
+        let replies =
+            Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
+        Connection {
+            transport,
+            replies,
+            opened: Instant::now(),
+            idle_since: Mutex::new(None),
+            wake_to_stop: OnceLock::new(),
+        }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {
         &self.transport.socket
     }
 
-    /// Returns how long the client has been idle, if it is. Unauthenticated clients must not be able to keep users out, whatever they send.
-    /// So they always count as idle for at least `minimum`, and after [`LOGIN_TIME`] for longer than any user.
+    /// Returns how long the client has been idle, if it is. Unauthenticated clients must not be able to keep users out,
+    /// whatever they send. So they always count as idle for at least `minimum`, and after [`LOGIN_TIME`] for longer
+    /// than any user.
     pub(crate) fn idle(&self, minimum: Duration) -> Option<Duration> {
         if self.transport.caller.is_unauthenticated() {
             let age = self.opened.elapsed();
@@ -118,7 +127,8 @@ impl Connection {
         *self.idle_since.lock() = since;
     }
 
-    /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still answered.
+    /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still
+    /// answered.
     pub(crate) fn stop_receiving(&self) {
         if let Some(wake) = self.wake_to_stop.get()
             && self.idle_since.lock().is_none()

@@ -1,5 +1,6 @@
-//! The receive buffer of one connection. It grows only as bytes arrive, never by an announced length, and gives its memory back when the
-//! connection falls idle. Above [`FREE_BYTES`] it grows within the [`InputBudget`] of all connections.
+//! The receive buffer of one connection. It grows only as bytes arrive, never by an announced length, and gives its
+//! memory back when the connection falls idle. Above [`FREE_BYTES`] it grows within the [`InputBudget`] of all
+//! connections.
 
 use crate::connection::handle::Transport;
 use crate::connection::socket::ClientSocket;
@@ -61,7 +62,8 @@ impl ReceiveBuffer {
         }
     }
 
-    /// Receives once; see [`ClientSocket::receive`]. While a frame is incomplete, call [`ReceiveBuffer::reserve`] first.
+    /// Receives once; see [`ClientSocket::receive`]. While a frame is incomplete, call [`ReceiveBuffer::reserve`]
+    /// first.
     pub(crate) fn receive(&mut self) -> rustix::io::Result<usize> {
         if self.bytes().is_empty() {
             self.bytes.clear();
@@ -76,7 +78,8 @@ impl ReceiveBuffer {
 
     /// Whether the client's input has ended, for a thread that waits for something else. Never blocks.
     ///
-    /// Some TLS clients end the session, and keep the socket open until the server does the same. To see that, this reads ahead.
+    /// Some TLS clients end the session, and keep the socket open until the server does the same. To see that, this
+    /// reads ahead.
     pub(crate) fn has_hung_up(&mut self) -> bool {
         while self.may_read_ahead() && self.socket().has_input() {
             self.bytes.drain(..self.used);
@@ -98,10 +101,11 @@ impl ReceiveBuffer {
         self.decryptor.as_ref().is_some_and(|decryptor| decryptor.has_ended)
     }
 
-    /// Makes space for more of an incomplete frame, whose known size is `frame_bytes`. Returns false if there is no memory by `deadline`.
+    /// Makes space for more of an incomplete frame, whose known size is `frame_bytes`. Returns false if there is no
+    /// memory by `deadline`.
     ///
-    /// The frame moves to the front and stays there until it is complete, so each byte is moved a bounded number of times. A full buffer is
-    /// doubled, up to the size that pipelining or this frame can use.
+    /// The frame moves to the front and stays there until it is complete, so each byte is moved a bounded number of
+    /// times. A full buffer is doubled, up to the size that pipelining or this frame can use.
     pub(crate) fn reserve(&mut self, frame_bytes: usize, deadline: Instant) -> bool {
         let capacity = self.bytes.capacity();
         // If the last receive has filled the buffer, more bytes probably wait, and a larger batch costs no more syncs.

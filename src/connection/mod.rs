@@ -1,4 +1,5 @@
-//! One client connection: its thread receives bytes, has a protocol decode them, and dispatches or forwards the requests.
+//! One client connection: its thread receives bytes, has a protocol decode them, and dispatches or forwards the
+//! requests.
 //!
 //! | file | contents |
 //! |---|---|

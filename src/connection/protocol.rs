@@ -1,5 +1,6 @@
-//! The trait that a protocol implements. **A protocol only decodes and encodes**: it turns bytes into requests, each with the
-//! [`ReplyFormat`] of its reply, and keeps the state of its connection. It decides neither where a request runs nor when its reply is sent.
+//! The trait that a protocol implements. **A protocol only decodes and encodes**: it turns bytes into requests, each
+//! with the [`ReplyFormat`] of its reply, and keeps the state of its connection. It decides neither where a request
+//! runs nor when its reply is sent.
 
 use crate::connection::client::{ConnectedClient, Forwarding, Host};
 use crate::connection::input::ReceiveBuffer;
@@ -22,8 +23,8 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) enum Decoded<'a> {
     Request(Request<'a>, usize),
-    /// A *local request*: one that changes the connection, or waits on this node. [`Protocol::run_local`] is called after all earlier
-    /// requests are dispatched, and before any later one is decoded.
+    /// A *local request*: one that changes the connection, or waits on this node. [`Protocol::run_local`] is called
+    /// after all earlier requests are dispatched, and before any later one is decoded.
     Local(usize),
     /// These bytes mean nothing, and get no reply.
     Skip(usize),
@@ -65,7 +66,8 @@ pub(crate) enum Flow {
 }
 
 pub(crate) trait Protocol {
-    /// Decodes the first request in `input`. After [`Decoded::Incomplete`], the next call gets the same bytes followed by more.
+    /// Decodes the first request in `input`. After [`Decoded::Incomplete`], the next call gets the same bytes followed
+    /// by more.
     fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a>;
 
     /// Carries out the request for which `decode` has returned [`Decoded::Local`]. `input` has the bytes after it.
@@ -79,16 +81,22 @@ pub(crate) trait Protocol {
 
     fn forwarding(&mut self) -> &mut dyn Forwarding;
 
-    /// Returns how often [`Protocol::poll`] must be called, if at all. A connection that is polled never counts as idle.
+    /// Returns how often [`Protocol::poll`] must be called, if at all. A connection that is polled never counts as
+    /// idle.
     fn poll_interval(&self) -> Option<Duration> {
         None
     }
 
     fn poll(&mut self, _client: &ConnectedClient) {}
 
-    /// Called before each receive, which blocks for at most `timeout`. A protocol that sends messages unasked does so here, until `socket`
-    /// has input. Returns false if the timeout has passed first.
-    fn wait_for_input(&mut self, _: &ConnectedClient, _socket: &ClientSocket, _timeout: Option<Duration>) -> Result<bool, Closed> {
+    /// Called before each receive, which blocks for at most `timeout`. A protocol that sends messages unasked does so
+    /// here, until `socket` has input. Returns false if the timeout has passed first.
+    fn wait_for_input(
+        &mut self,
+        _: &ConnectedClient,
+        _socket: &ClientSocket,
+        _timeout: Option<Duration>,
+    ) -> Result<bool, Closed> {
         Ok(true)
     }
 

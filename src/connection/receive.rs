@@ -1,5 +1,5 @@
-//! The thread of one client connection. It owns the receive buffer, and sends only through the reply queue. Whenever it sleeps, some event
-//! is certain to wake it: input, a timeout, a reply, or the connection closing.
+//! The thread of one client connection. It owns the receive buffer, and sends only through the reply queue. Whenever it
+//! sleeps, some event is certain to wake it: input, a timeout, a reply, or the connection closing.
 
 use crate::connection::client::{ConnectedClient, Host};
 use crate::connection::handle::Connection;
@@ -24,16 +24,16 @@ use std::time::{Duration, Instant};
 
 /// The maximum number of requests that are decoded together. This bounds their bookkeeping, however small they are.
 const REQUESTS_MAX: usize = 1024;
-/// The maximum bytes of replies that a protocol may produce while decoding. Otherwise STATUS requests of 9 bytes each could turn into
-/// megabytes before the client reads anything.
+/// The maximum bytes of replies that a protocol may produce while decoding. Otherwise STATUS requests of 9 bytes each
+/// could turn into megabytes before the client reads anything.
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
 
 const OVERSIZED: &str = "the frame's lengths are over this server's limits; the connection is closed";
-const NO_MEMORY: &str =
-    "other clients' unfinished requests have used up the receive memory; the connection is closed; try again later, or with smaller values";
+const NO_MEMORY: &str = "other clients' unfinished requests have used up the receive memory; the connection is closed; \
+                         try again later, or with smaller values";
 
-/// Chooses the protocol from the first byte of a connection, which is `None` before any has arrived. Returns `None` to close the
-/// connection.
+/// Chooses the protocol from the first byte of a connection, which is `None` before any has arrived. Returns `None` to
+/// close the connection.
 pub(crate) type Choose<'a> = &'a dyn Fn(Option<u8>, &ClientSession) -> Option<Box<dyn Protocol>>;
 
 /// Serves a connection until it ends.
@@ -76,7 +76,11 @@ pub(crate) enum Pause {
 }
 
 /// Decodes the next requests. Returns them, the number of bytes consumed, and why decoding stopped.
-pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: &Context<'_>) -> (Vec<Request<'a>>, usize, Pause) {
+pub(crate) fn decode<'a>(
+    protocol: &mut dyn Protocol,
+    input: &'a [u8],
+    context: &Context<'_>,
+) -> (Vec<Request<'a>>, usize, Pause) {
     let mut requests = Vec::new();
     let mut used = 0;
     let mut answered = 0;
@@ -171,7 +175,9 @@ impl ReceiveLoop<'_> {
                     ReceiveResult::Bytes => {}
                     ReceiveResult::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
                     ReceiveResult::End | ReceiveResult::Late if is_oversized => return self.refuse(OVERSIZED.into()),
-                    ReceiveResult::Late if self.input.has_queued_for_memory() => return self.refuse(Fault::overload(NO_MEMORY)),
+                    ReceiveResult::Late if self.input.has_queued_for_memory() => {
+                        return self.refuse(Fault::overload(NO_MEMORY));
+                    }
                     ended => return self.finish(ended == ReceiveResult::Late),
                 },
             }
@@ -203,7 +209,9 @@ impl ReceiveLoop<'_> {
         let after_first = input.len().saturating_sub(first_bytes);
         // An EXEC is short, but carries the commands that were queued before it.
         let is_large = || used.max(requests.last().map_or(0, Request::memory)) >= BULK_REQUEST_BYTES;
-        if client.pipeline.scope == Scope::Forwardable && (after_first.max(client.backlog()) >= BULK_BYTES || is_large()) {
+        if client.pipeline.scope == Scope::Forwardable
+            && (after_first.max(client.backlog()) >= BULK_BYTES || is_large())
+        {
             let bulk_ms = timeout_ms(node.shared.limits.request_timeout);
             for request in &mut requests {
                 request.timeout_ms = request.timeout_ms.max(bulk_ms);
@@ -283,8 +291,9 @@ impl ReceiveLoop<'_> {
         }
     }
 
-    /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That time counts from its first
-    /// byte, so a client gains nothing by trickling bytes. Returns the reason if the request cannot be completed.
+    /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That time
+    /// counts from its first byte, so a client gains nothing by trickling bytes. Returns the reason if the request
+    /// cannot be completed.
     fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<ReceiveResult>, Closed> {
         self.client.settle(self.protocol.forwarding())?;
         let node = self.client.node();
@@ -303,7 +312,8 @@ impl ReceiveLoop<'_> {
         if left.is_zero() || !has_space {
             return Ok(Some(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
         }
-        // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change is a system call.
+        // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change
+        // is a system call.
         if self.timeout.is_none_or(|set| set > left + left / 8 || set < left / 2) {
             self.set_timeout(Some(left))?;
         }
@@ -316,8 +326,8 @@ impl ReceiveLoop<'_> {
         self.connection.socket().set_receive_timeout(self.timeout).map_err(|_| Closed)
     }
 
-    /// Frees the memory of a connection that has been idle for a while. Unless it has pending replies or is polled, the connection then
-    /// receives without a timeout, and may be evicted for another client.
+    /// Frees the memory of a connection that has been idle for a while. Unless it has pending replies or is polled, the
+    /// connection then receives without a timeout, and may be evicted for another client.
     fn enter_idle(&mut self) -> Result<(), Closed> {
         self.input.shrink();
         self.protocol.shrink();
@@ -333,13 +343,18 @@ impl ReceiveLoop<'_> {
         self.set_timeout(None)
     }
 
-    /// Waits until all requests are answered, after the client has stopped sending or its request has timed out (`is_late`).
+    /// Waits until all requests are answered, after the client has stopped sending or its request has timed out
+    /// (`is_late`).
     fn finish(&mut self, is_late: bool) -> Result<(), Closed> {
         if is_late {
             let node = self.client.node();
             let received = self.input.bytes().len();
             let allowed = node.shared.limits.frame_timeout(received);
-            log::info!(target: "client_cut", "{:?}: closed, only {received} bytes of a frame came in {allowed:?}", self.connection.replies);
+            log::info!(
+                target: "client_cut",
+                "{:?}: closed, only {received} bytes of a frame came in {allowed:?}",
+                self.connection.replies
+            );
             node.outlet.metrics.connections_cut.increment();
         }
         // An incomplete request must not hold memory while the client reads its replies.
@@ -362,8 +377,9 @@ impl ReceiveLoop<'_> {
         self.close_gracefully()
     }
 
-    /// Sends all replies, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would
-    /// reset the connection and destroy replies in transit, and most clients read an error only after they have sent the whole request.
+    /// Sends all replies, shuts down the sending side, and discards input for a bounded time. Closing a socket with
+    /// unread input would reset the connection and destroy replies in transit, and most clients read an error only
+    /// after they have sent the whole request.
     fn close_gracefully(&mut self) -> Result<(), Closed> {
         // The client may be slow, and the refused request must not hold memory meanwhile.
         self.input.consume(self.input.bytes().len());

@@ -22,7 +22,10 @@ pub(crate) struct ClientSocket {
 impl ClientSocket {
     /// Fails if the client has disconnected.
     pub(crate) fn new(stream: TcpStream) -> io::Result<ClientSocket> {
-        let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(3);
+        let keepalive = TcpKeepalive::new()
+            .with_time(Duration::from_secs(60))
+            .with_interval(Duration::from_secs(10))
+            .with_retries(3);
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         Ok(ClientSocket { address: stream.peer_addr()?.ip(), stream })
@@ -37,8 +40,8 @@ impl ClientSocket {
         Ok(SocketAddresses { client: self.stream.peer_addr()?, server: self.stream.local_addr()? })
     }
 
-    /// Appends received bytes to `buffer`, within its capacity, and returns their number; 0 means end of stream. Blocks until a byte
-    /// arrives, or fails with [`Errno::AGAIN`] at the receive timeout.
+    /// Appends received bytes to `buffer`, within its capacity, and returns their number; 0 means end of stream. Blocks
+    /// until a byte arrives, or fails with [`Errno::AGAIN`] at the receive timeout.
     pub(crate) fn receive(&self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         self.receive_with(buffer, RecvFlags::empty())
     }
@@ -66,7 +69,8 @@ impl ClientSocket {
 
     /// Whether bytes of the client wait to be received.
     pub(crate) fn has_input(&self) -> bool {
-        self.receive_with(&mut Vec::with_capacity(1), RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok_and(|bytes| bytes > 0)
+        self.receive_with(&mut Vec::with_capacity(1), RecvFlags::PEEK | RecvFlags::DONTWAIT)
+            .is_ok_and(|bytes| bytes > 0)
     }
 
     /// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.

@@ -1,5 +1,5 @@
-//! TLS on client connections: the handshake, and decryption of the input. The first byte of a connection tells whether the client uses TLS;
-//! the first decrypted byte then selects the protocol.
+//! TLS on client connections: the handshake, and decryption of the input. The first byte of a connection tells whether
+//! the client uses TLS; the first decrypted byte then selects the protocol.
 
 use crate::connection::handle::Connection;
 use crate::dispatch::node::NodeContext;
@@ -21,8 +21,8 @@ pub(crate) enum Opening {
     Closed,
 }
 
-/// Waits for the first byte, and performs the TLS handshake if that byte starts one. Until it arrives, the client counts as idle. The whole
-/// handshake has the same timeout as a request, however slowly its bytes arrive.
+/// Waits for the first byte, and performs the TLS handshake if that byte starts one. Until it arrives, the client
+/// counts as idle. The whole handshake has the same timeout as a request, however slowly its bytes arrive.
 pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn) -> Opening {
     let Some(tls) = &node.tls else { return Opening::Plain };
     let socket = connection.socket();
@@ -36,11 +36,18 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
     }
     // Get the address now: it is unavailable after the client resets the connection.
     let from = socket.stream().peer_addr();
-    let handshake = tls.shake_hands_with(Callers::Clients, alpn, &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time));
+    let handshake = tls.shake_hands_with(
+        Callers::Clients,
+        alpn,
+        &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time),
+    );
     match handshake.and_then(|session| socket.set_receive_timeout(None).map(|()| session)) {
         Ok(session) => {
             let certificate = session.certificate();
-            connection.transport.caller.encrypt(certificate.and_then(names::user_of), certificate.is_some_and(|shown| tls.is_node(shown)));
+            connection
+                .transport
+                .caller
+                .encrypt(certificate.and_then(names::user_of), certificate.is_some_and(|shown| tls.is_node(shown)));
             connection.replies.with(|_| {
                 connection.transport.tls.get_or_init(|| Mutex::new(session));
             });
@@ -63,9 +70,9 @@ pub(crate) struct Decryptor {
 }
 
 impl Decryptor {
-    /// Like [`ClientSocket::receive`](crate::connection::socket::ClientSocket::receive), but appends decrypted bytes. They may exceed the
-    /// capacity of `buffer` by one TLS record. [`Errno::INTR`] means that no plaintext is available yet, and the caller must check its
-    /// timeouts.
+    /// Like [`ClientSocket::receive`](crate::connection::socket::ClientSocket::receive), but appends decrypted bytes.
+    /// They may exceed the capacity of `buffer` by one TLS record. [`Errno::INTR`] means that no plaintext is available
+    /// yet, and the caller must check its timeouts.
     pub(super) fn receive(&mut self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         if self.has_ended {
             return Ok(0);
@@ -80,8 +87,8 @@ impl Decryptor {
         if count == 0 && !self.has_ended { Err(Errno::INTR) } else { Ok(count) }
     }
 
-    /// Appends the available plaintext, and returns its length. The first request may arrive together with the end of the handshake, so
-    /// this is also called once before the first receive.
+    /// Appends the available plaintext, and returns its length. The first request may arrive together with the end of
+    /// the handshake, so this is also called once before the first receive.
     pub(super) fn decrypt(&mut self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         let Connection { transport, replies, .. } = &*self.connection;
         let before = buffer.len();

@@ -1,5 +1,5 @@
-//! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a drain does not wait for them. Otherwise a
-//! request for a leadership transfer would wait for itself.
+//! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a drain does not wait for
+//! them. Otherwise a request for a leadership transfer would wait for itself.
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::Pipeline;
@@ -28,9 +28,11 @@ pub(crate) enum MemberAction {
     ReadLeases(ReadLeaseCommand),
 }
 
-/// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out can be repeated.
+/// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out
+/// can be repeated.
 pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction) -> Result<CommandVerdict, Fault> {
-    let attached = node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
+    let attached =
+        node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
     let (reply_to, replies) = bounded(1);
     let event = match action {
         MemberAction::Change(order) => Event::Order(MembershipRequest { order, answer: reply_to }),
@@ -45,8 +47,9 @@ pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction
     };
     // Ignore errors: the process is stopping, and no answer comes.
     let _ = attached.raft.events.send(event);
-    let verdict =
-        replies.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
+    let verdict = replies
+        .recv_timeout(ORDER_TIMEOUT)
+        .map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
     verdict.map_err(|leader| fault(&Outcome::NotLeader { leader }, false, node.outlet.cluster.as_ref()))
 }
 

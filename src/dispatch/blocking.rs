@@ -1,5 +1,5 @@
-//! Requests on the system's own keys, in steps for which the client's thread waits: a write, or a confirmation by ReadIndex. They take the
-//! direct path, because in the executor a long script would delay them.
+//! Requests on the system's own keys, in steps for which the client's thread waits: a write, or a confirmation by
+//! ReadIndex. They take the direct path, because in the executor a long script would delay them.
 
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Ticket};
@@ -53,7 +53,8 @@ pub(crate) struct Blocking<'a> {
 }
 
 impl<'a> Blocking<'a> {
-    /// Waits for the client's earlier requests. Fails unless the client is logged in and the cluster has feature level 2.
+    /// Waits for the client's earlier requests. Fails unless the client is logged in and the cluster has feature
+    /// level 2.
     pub(crate) fn begin(
         pipeline: &'a mut Pipeline,
         node: &'a NodeContext,
@@ -68,14 +69,21 @@ impl<'a> Blocking<'a> {
         Ok(request)
     }
 
-    /// Runs a check against this node's state, and returns its result with the client's permissions. The state may be stale, so a failure
-    /// counts only if it happens again after ReadIndex. A success is not confirmed: it must be followed by a conditional write.
-    pub(super) fn check<T>(&mut self, check: impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Failure> {
+    /// Runs a check against this node's state, and returns its result with the client's permissions. The state may be
+    /// stale, so a failure counts only if it happens again after ReadIndex. A success is not confirmed: it must be
+    /// followed by a conditional write.
+    pub(super) fn check<T>(
+        &mut self,
+        check: impl Fn(&Self, &Permissions) -> Result<T, Fault>,
+    ) -> Result<(T, Permissions), Failure> {
         if let Ok(passed) = self.evaluate(&check) { Ok(passed) } else { self.read(check) }
     }
 
     /// Runs a linearizable read.
-    pub(super) fn read<T>(&mut self, read: impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Failure> {
+    pub(super) fn read<T>(
+        &mut self,
+        read: impl Fn(&Self, &Permissions) -> Result<T, Fault>,
+    ) -> Result<(T, Permissions), Failure> {
         match self.exchange(REQUEST_OVERHEAD, false, read::confirm)? {
             Outcome::Proceed => Ok(self.evaluate(&read)?),
             failed => Err(fault(&failed, false, self.node.outlet.cluster.as_ref()).into()),
@@ -103,7 +111,8 @@ impl<'a> Blocking<'a> {
         }
     }
 
-    /// Stores a key with a TTL if it has the version `expected`. Returns its new version, or `None` if it has another one.
+    /// Stores a key with a TTL if it has the version `expected`. Returns its new version, or `None` if it has another
+    /// one.
     pub(super) fn put(
         &mut self,
         key: &[u8],
@@ -113,11 +122,15 @@ impl<'a> Blocking<'a> {
         permissions: Permissions,
     ) -> Result<Option<u64>, Failure> {
         let now = self.node.shared.time.moment();
-        let operations = [Operation::Check { key, version: expected }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
+        let operations = [
+            Operation::Check { key, version: expected },
+            Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) },
+        ];
         self.commit(&operations, Some(now), permissions)
     }
 
-    /// Stores a key with a TTL if it has been absent ever since the entry `since`. Returns its version, or `None` if it may have existed.
+    /// Stores a key with a TTL if it has been absent ever since the entry `since`. Returns its version, or `None` if it
+    /// may have existed.
     pub(super) fn create(
         &mut self,
         key: &[u8],
@@ -127,14 +140,16 @@ impl<'a> Blocking<'a> {
         permissions: Permissions,
     ) -> Result<Option<u64>, Failure> {
         let now = self.node.shared.time.moment();
-        let operations = [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
+        let operations =
+            [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
         let mut records = Vec::new();
         encode_operations(&mut records, &operations);
         bind_index(&mut records, since);
         self.commit_record(records, Some(now), permissions)
     }
 
-    /// Commits an entry. Returns its index, or `None` if a condition failed. `now` is the time from which its TTLs were computed.
+    /// Commits an entry. Returns its index, or `None` if a condition failed. `now` is the time from which its TTLs were
+    /// computed.
     pub(super) fn commit(
         &mut self,
         operations: &[Operation<'_>],
@@ -146,7 +161,12 @@ impl<'a> Blocking<'a> {
         self.commit_record(records, now, rights)
     }
 
-    fn commit_record(&mut self, records: Vec<u8>, now: Option<LeaderTimeSample>, rights: Permissions) -> Result<Option<u64>, Failure> {
+    fn commit_record(
+        &mut self,
+        records: Vec<u8>,
+        now: Option<LeaderTimeSample>,
+        rights: Permissions,
+    ) -> Result<Option<u64>, Failure> {
         let cost = REQUEST_OVERHEAD + records.len();
         let submit = |pipeline: &Pipeline, attached: &Attached, slot, ticket: &Ticket| {
             attached.raft.submit(ClientBatch {
@@ -198,9 +218,14 @@ impl<'a> Blocking<'a> {
         self.deadline.checked_duration_since(Instant::now())
     }
 
-    /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to write some key. If the
-    /// cluster already has `maximum` of them, `full` makes the error.
-    pub(super) fn may_create(&self, permissions: &Permissions, maximum: usize, full: fn(String) -> Fault) -> Result<(), Fault> {
+    /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to
+    /// write some key. If the cluster already has `maximum` of them, `full` makes the error.
+    pub(super) fn may_create(
+        &self,
+        permissions: &Permissions,
+        maximum: usize,
+        full: fn(String) -> Fault,
+    ) -> Result<(), Fault> {
         let writes = |user: &User| user.admin || user.grants.iter().any(|grant| grant.write);
         if let Permissions::User(record) = permissions
             && !record.user.as_ref().is_some_and(writes)

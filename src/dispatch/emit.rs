@@ -54,7 +54,8 @@ impl<'a> Emitter<'a> {
         self.bytes = 0;
     }
 
-    /// Passes the complete slots and the current partial one to the queue, and waits until the client has read most of them.
+    /// Passes the complete slots and the current partial one to the queue, and waits until the client has read most of
+    /// them.
     fn flush(&mut self, slot: SlotId) -> Result<(), Closed> {
         self.finish();
         self.pipeline.replies.wait(Wait::Front(slot))?;
@@ -72,7 +73,10 @@ impl<'a> Emitter<'a> {
                 Ok(false) => return Ok(()),
                 Err(error) => {
                     let client = &self.pipeline.replies;
-                    log::error!(target: "client_cut", "{client:?}: closed, a stored value changed while it was being sent: {error}");
+                    log::error!(
+                        target: "client_cut",
+                        "{client:?}: closed, a stored value changed while it was being sent: {error}"
+                    );
                     (self.values.on_damage)(&error);
                     client.close();
                     return Err(Closed);

@@ -1,8 +1,10 @@
-//! The executor path. While a client has commands in the executor, its next commands *piggyback* on them, even reads and blind writes,
-//! because each change of path would cost a commit.
+//! The executor path. While a client has commands in the executor, its next commands *piggyback* on them, even reads
+//! and blind writes, because each change of path would cost a commit.
 
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done};
+use crate::dispatch::pipeline::{
+    EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done,
+};
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
@@ -24,7 +26,9 @@ fn needs_executor(request: &Request<'_>) -> bool {
 }
 
 fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes }: Piggybacked) -> bool {
-    let is_small = request.call().is_some_and(|call| call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= PIGGYBACK_SIZE_MAX);
+    let is_small = request
+        .call()
+        .is_some_and(|call| call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= PIGGYBACK_SIZE_MAX);
     is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX
 }
 
@@ -44,7 +48,8 @@ pub(super) fn run(
     requests: &[Request<'_>],
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
-    let mut piggybacked = if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { Piggybacked::default() };
+    let mut piggybacked =
+        if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { Piggybacked::default() };
     let arrived = Instant::now();
     let mut slots = Vec::new();
     let mut works = Vec::new();
@@ -70,7 +75,11 @@ pub(super) fn run(
             piggybacked = Piggybacked::default();
         }
         // Charge the bytes twice: for the command and for its entry.
-        let pending = PendingRequest { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyPrefix::of(request.subject()) };
+        let pending = PendingRequest {
+            cost: (REQUEST_OVERHEAD + 2 * bytes) as u32,
+            arrived,
+            key: KeyPrefix::of(request.subject()),
+        };
         cost += pending.cost as usize;
         if let Some(work) = request.work() {
             works.push((slots.len() as u64, work));
@@ -89,7 +98,8 @@ pub(super) fn run(
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };
     let term = if pipeline.scope == Scope::Redirected { 0 } else { ticket.term };
-    let origin = Arc::new(JobOrigin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
+    let origin =
+        Arc::new(JobOrigin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
     let first = pipeline.replies.next_slot();
     let job = |(slot, work)| ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work });
     let jobs = works.into_iter().map(job).collect();
@@ -101,7 +111,8 @@ pub(super) fn run(
         && let Message::Commands(Commands { jobs, .. }) = unsent.0
     {
         // The process is stopping.
-        let slots = jobs.iter().filter_map(|job| if let ExecutorJob::Client(job) = job { Some(job.slot) } else { None });
+        let slots =
+            jobs.iter().filter_map(|job| if let ExecutorJob::Client(job) = job { Some(job.slot) } else { None });
         pipeline.replies.executed(slots.map(|slot| (slot, Fault::NO_LEADER.into(), None)));
     }
     Ok(count)

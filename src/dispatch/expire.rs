@@ -1,7 +1,7 @@
-//! Expiry on access. A key is gone only once an entry has removed it, and the leader's background removals may lag when many keys expire.
-//! So while any key is overdue, incoming requests are checked for overdue keys. Their removals go to the log first, and the requests wait
-//! for them as for any earlier write of their client. **Absence is reported only once it is committed**; if a removal is refused, the key
-//! is still served.
+//! Expiry on access. A key is gone only once an entry has removed it, and the leader's background removals may lag when
+//! many keys expire. So while any key is overdue, incoming requests are checked for overdue keys. Their removals go to
+//! the log first, and the requests wait for them as for any earlier write of their client. **Absence is reported only
+//! once it is committed**; if a removal is refused, the key is still served.
 //!
 //! A leased key is never overdue, because a renewal may be in the log. Its expiry field is above every time.
 //!
@@ -26,8 +26,13 @@ use std::time::Instant;
 /// The client gets no reply for these writes.
 const UNANSWERED: ReplyFormat = ReplyFormat::new(|_, _, _| Status::Ok, 0);
 
-/// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is overdue.
-pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>]) -> Result<(), Interrupt> {
+/// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is
+/// overdue.
+pub(super) fn remove_overdue(
+    pipeline: &mut Pipeline,
+    attached: &Attached,
+    requests: &[Request<'_>],
+) -> Result<(), Interrupt> {
     let Some((term, time)) = attached.raft.read_index.overdue() else { return Ok(()) };
     if pipeline.has_checked_expiry {
         return Ok(());
@@ -56,7 +61,11 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
     for (key, version) in &overdue {
         let end = Operation::End { key, version: *version };
         encode_operation(&mut records, &end);
-        let pending = PendingRequest { cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32, arrived, key: KeyPrefix::of(key) };
+        let pending = PendingRequest {
+            cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32,
+            arrived,
+            key: KeyPrefix::of(key),
+        };
         cost += pending.cost as usize;
         slots.push(ReplySlot::Write(pending, UNANSWERED, |_| Reply::Silent, Guards::default()));
     }

@@ -1,7 +1,8 @@
 //! Granting, renewing, revoking and inspecting leases.
 //!
-//! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner. It exists, even if it is due,
-//! until an entry removes it. The leader then deletes its keys in a second entry (`replica/handlers/time.rs`).
+//! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner. It exists,
+//! even if it is due, until an entry removes it. The leader then deletes its keys in a second entry
+//! (`replica/handlers/time.rs`).
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::outcome::Cause;
@@ -47,7 +48,8 @@ pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Fail
     }
 }
 
-/// Grants a lease with this id. Returns false if the lease exists, or a key of an earlier one, which it would otherwise inherit.
+/// Grants a lease with this id. Returns false if the lease exists, or a key of an earlier one, which it would otherwise
+/// inherit.
 pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) -> Result<bool, Failure> {
     let key = lease_key(id);
     let store = &request.attached.values.store;
@@ -81,8 +83,8 @@ fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fa
 
 /// Restarts the TTL of a lease, and returns it.
 ///
-/// Concurrent renewals do not each need an entry. If the lease changes twice within this term, the second writer has seen the first change.
-/// So it has read the clock after this request arrived, and its TTL lasts long enough for both.
+/// Concurrent renewals do not each need an entry. If the lease changes twice within this term, the second writer has
+/// seen the first change. So it has read the clock after this request arrived, and its TTL lasts long enough for both.
 pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure> {
     let term = request.node.serving();
     let mut seen = None;
@@ -103,8 +105,8 @@ pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure>
     }
 }
 
-/// Removes a lease, and waits until its keys are gone. If the lease is already gone, it waits before it says so: an earlier attempt may
-/// have removed it.
+/// Removes a lease, and waits until its keys are gone. If the lease is already gone, it waits before it says so: an
+/// earlier attempt may have removed it.
 pub(crate) fn revoke(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
     let result = remove(request, id);
     if let Ok(()) | Err(Failure::Fault(Fault { kind: FaultKind::LeaseGone, .. })) = result {
@@ -168,8 +170,8 @@ pub(crate) fn times(request: &mut Blocking<'_>, id: u64) -> Result<LeaseTimes, F
     Ok(times)
 }
 
-/// Lists the keys of a lease in byte order, and charges them to `memory`. The client must be allowed to read each. It follows [`times`],
-/// which confirms the leader.
+/// Lists the keys of a lease in byte order, and charges them to `memory`. The client must be allowed to read each. It
+/// follows [`times`], which confirms the leader.
 pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation) -> Result<Vec<Vec<u8>>, Failure> {
     let mut keys = Vec::new();
     let mut cursor = Some(0);
@@ -202,7 +204,8 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
         }
         let index = request.attached.values.store.index();
         let first = index.rank(&from);
-        let page: Vec<u64> = index.range(first..first + PAGE_KEYS as u64).map_while(|entry| lease_of_key(entry.key())).collect();
+        let page: Vec<u64> =
+            index.range(first..first + PAGE_KEYS as u64).map_while(|entry| lease_of_key(entry.key())).collect();
         drop(index);
         let Some(last) = page.last() else { break };
         from = [&lease_key(*last)[..], &[0]].concat();
@@ -210,7 +213,8 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
             return Err(Fault::overload(NO_MEMORY).into());
         }
         for id in page {
-            let is_own = |(_, value): (u64, Vec<u8>)| split(&value).is_ok_and(|(_, owner)| owner == owner_name(request));
+            let is_own =
+                |(_, value): (u64, Vec<u8>)| split(&value).is_ok_and(|(_, owner)| owner == owner_name(request));
             if permissions.include(Need::Admin) || request.get(&lease_key(id))?.is_some_and(is_own) {
                 ids.push(id);
             }
@@ -220,8 +224,8 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
     Ok(ids)
 }
 
-/// Returns the name under which the client owns leases; empty for `default`. In a cluster without users it is the name that the client has
-/// logged in with, so that the lease has the right owner once there are users.
+/// Returns the name under which the client owns leases; empty for `default`. In a cluster without users it is the name
+/// that the client has logged in with, so that the lease has the right owner once there are users.
 fn owner_name<'a>(request: &Blocking<'a>) -> &'a [u8] {
     request.principal.identity.name().filter(|name| *name != DEFAULT).unwrap_or_default().as_bytes()
 }

@@ -1,5 +1,5 @@
-//! Single requests of a thread that serves many, and so must not wait. Where a pipeline would wait, these fail without effect, and their
-//! sender tries again.
+//! Single requests of a thread that serves many, and so must not wait. Where a pipeline would wait, these fail without
+//! effect, and their sender tries again.
 
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::ReplyTo;
@@ -15,7 +15,8 @@ use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Reserves `cost` bytes of the in-flight share for a request that may run only in `term`. The caller must release them.
+/// Reserves `cost` bytes of the in-flight share for a request that may run only in `term`. The caller must release
+/// them.
 pub(crate) fn admit(node: &NodeContext, term: u64, cost: usize, writes: bool) -> Result<(), Fault> {
     let admission = &node.outlet.memory.in_flight;
     admission.try_enter(cost, writes).map_err(|blocked| match blocked {
@@ -30,7 +31,8 @@ pub(crate) fn admit(node: &NodeContext, term: u64, cost: usize, writes: bool) ->
     Ok(())
 }
 
-/// Whether a read that has arrived needs no ReadIndex round, because this node holds a read lease in `term`. If so, the read is counted.
+/// Whether a read that has arrived needs no ReadIndex round, because this node holds a read lease in `term`. If so, the
+/// read is counted.
 pub(crate) fn confirm_by_lease(attached: &Attached, term: u64) -> bool {
     let queue = &attached.raft.read_index;
     let has_lease = queue.has_lease(term, machine_time);

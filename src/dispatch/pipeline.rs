@@ -1,4 +1,5 @@
-//! One client's requests in flight on this node: their admission, their timeouts, and the backpressure that stops the client.
+//! One client's requests in flight on this node: their admission, their timeouts, and the backpressure that stops the
+//! client.
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::Request;
@@ -34,7 +35,8 @@ pub(crate) enum Scope {
     Redirected,
     /// While this node serves. During a drain they wait, and may be forwarded afterwards.
     Forwardable,
-    /// Only in this term (in any term if it is 0). They come from another node, which will resend them, so they do not wait for a drain.
+    /// Only in this term (in any term if it is 0). They come from another node, which will resend them, so they do not
+    /// wait for a drain.
     Forwarded(u64),
 }
 
@@ -77,7 +79,8 @@ pub(super) struct Ticket {
     pub(super) timeout_ms: u32,
 }
 
-/// The path on which a client may have writes in flight. The two paths are not ordered with each other, so a client uses one at a time.
+/// The path on which a client may have writes in flight. The two paths are not ordered with each other, so a client
+/// uses one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WritePath {
     None,
@@ -97,8 +100,8 @@ pub(crate) struct Pipeline {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) replies: Arc<ReplyQueue>,
     pub(crate) scope: Scope,
-    /// The start of the current requests' timeouts: their arrival, moved forward by each earlier reply. `None` if each timeout starts when
-    /// its request is dispatched.
+    /// The start of the current requests' timeouts: their arrival, moved forward by each earlier reply. `None` if each
+    /// timeout starts when its request is dispatched.
     pub(super) since: Option<Instant>,
     pub(super) path: WritePath,
     pub(super) piggybacked: Piggybacked,
@@ -180,7 +183,8 @@ impl Pipeline {
         let uses_other_path = self.path != WritePath::None && self.path != next;
         if uses_other_path {
             self.replies.wait(Wait::Writes)?;
-            // A long pipeline has no overall timeout while it succeeds. An unresponsive leader costs one timeout, not one per command.
+            // A long pipeline has no overall timeout while it succeeds. An unresponsive leader costs one timeout, not
+            // one per command.
             if self.since.is_some() && !self.has_failed() {
                 self.note_answered();
             }
@@ -202,7 +206,12 @@ impl Pipeline {
     }
 
     /// Reserves `cost` bytes of the in-flight share, waiting if necessary. The inner error is the reply to the batch.
-    pub(super) fn admit(&mut self, cost: usize, writes: bool, timeout_ms: u32) -> Result<Result<Ticket, Fault>, Interrupt> {
+    pub(super) fn admit(
+        &mut self,
+        cost: usize,
+        writes: bool,
+        timeout_ms: u32,
+    ) -> Result<Result<Ticket, Fault>, Interrupt> {
         let node = Arc::clone(&self.node);
         let admission = &node.outlet.memory.in_flight;
         let metrics = &node.outlet.metrics;
@@ -220,7 +229,8 @@ impl Pipeline {
                 return Ok(Err(Fault::overload(if waiting_since.is_some() { CROWDED } else { LATE })));
             }
             let Err(blocked) = admission.try_enter(cost, writes) else {
-                // Read the term after admission: only then does it last until the batch is answered, unless the leader fails.
+                // Read the term after admission: only then does it last until the batch is answered, unless the leader
+                // fails.
                 let term = node.serving();
                 if !self.scope.allows(term) {
                     admission.release(cost);
@@ -237,7 +247,8 @@ impl Pipeline {
                 front = self.replies.with(|slots| slots.front());
             }
             admission.wait(blocked, writes, Instant::now() + left.min(5 * POLL_INTERVAL));
-            let new_front = self.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.front()) })?;
+            let new_front =
+                self.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.front()) })?;
             if new_front > front {
                 self.note_progress(Instant::now());
             }
@@ -245,7 +256,8 @@ impl Pipeline {
         }
     }
 
-    /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is the reply.
+    /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is
+    /// the reply.
     pub(crate) fn wait_for_memory(&mut self, timeout_ms: u32) -> Result<Result<(), Fault>, Closed> {
         let mut deadline = None;
         while self.node.outlet.memory.output.is_exhausted() {
@@ -262,8 +274,8 @@ impl Pipeline {
         Ok(Ok(()))
     }
 
-    /// Adds the slots of a batch. If another thread holds the queue's lock, that thread is sending replies, so a few batches may be added
-    /// without checking the limits.
+    /// Adds the slots of a batch. If another thread holds the queue's lock, that thread is sending replies, so a few
+    /// batches may be added without checking the limits.
     pub(super) fn push(&mut self, slots: impl IntoIterator<Item = ReplySlot>) {
         let capacity = self.capacity();
         let seen = self.replies.push(slots, |slots| {
@@ -299,8 +311,8 @@ impl Pipeline {
         Wait::Capacity { unsent: limits.unsent_bytes, slots: limits.unanswered_requests, cost }
     }
 
-    /// Answers requests with `reply` instead of running them, and returns their number. Requests that their protocol has answered keep that
-    /// reply.
+    /// Answers requests with `reply` instead of running them, and returns their number. Requests that their protocol
+    /// has answered keep that reply.
     pub(crate) fn answer(&mut self, requests: &[Request<'_>], reply: impl Into<Reply<'static>>) -> usize {
         let reply = reply.into();
         let mut encoded = Encoded::default();

@@ -1,12 +1,15 @@
-//! The read path. Reads run on the client's thread, against the applied state, after the client's earlier writes are answered.
+//! The read path. Reads run on the client's thread, against the applied state, after the client's earlier writes are
+//! answered.
 //!
-//! A reply may be sent once this node is known to have been leader after the read arrived. ReadIndex proves that, and so does the commit of
-//! a write that arrived together with the read. The lookup may happen before or after the confirmation. A few small reads are looked up
-//! first, so that the client's thread need not wait. All others wait for the confirmation, so that no large reply is held in memory.
+//! A reply may be sent once this node is known to have been leader after the read arrived. ReadIndex proves that, and
+//! so does the commit of a write that arrived together with the read. The lookup may happen before or after the
+//! confirmation. A few small reads are looked up first, so that the client's thread need not wait. All others wait for
+//! the confirmation, so that no large reply is held in memory.
 //!
 //! A read lease gives the same proof at once, so the client's thread answers all such reads itself.
 //!
-//! A read of collections takes several lookups. If a collection changes between them twice, or the read is large, it runs in the executor.
+//! A read of collections takes several lookups. If a collection changes between them twice, or the read is large, it
+//! runs in the executor.
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::{Attached, NodeContext};
@@ -51,12 +54,13 @@ pub(super) struct ReadContext<'a> {
 }
 
 impl ReadContext<'_> {
-    /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a read gets here only
-    /// to be denied. Returns `None` for a read of collections that must run in the executor.
+    /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a
+    /// read gets here only to be denied. Returns `None` for a read of collections that must run in the executor.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Option<Reply<'r>> {
         let permissions = &self.sender.permissions;
-        // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is checked first. Other
-        // reads are checked after the lookup, because the value may have been written after the client lost its permission.
+        // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is
+        // checked first. Other reads are checked after the lookup, because the value may have been written after the
+        // client lost its permission.
         let is_checked = supplied.is_some();
         let has_side_effect = request.has(PUBLISH);
         let have_changed = || !is_checked && !permissions.hold_in(&self.values.store);
@@ -72,9 +76,13 @@ impl ReadContext<'_> {
         }
         Some(match answer {
             Ok(reply) => reply,
-            Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. })) => self.sender.principal.denial_for(fault).into(),
+            Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. })) => {
+                self.sender.principal.denial_for(fault).into()
+            }
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
-            Err(stop) => Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into(),
+            Err(stop) => {
+                Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into()
+            }
         })
     }
 
@@ -98,8 +106,8 @@ impl ReadContext<'_> {
     }
 }
 
-/// Answers the first request and the following reads of the same kind. Returns their number, which is 0 if the first must run in the
-/// executor.
+/// Answers the first request and the following reads of the same kind. Returns their number, which is 0 if the first
+/// must run in the executor.
 pub(super) fn run(
     pipeline: &mut Pipeline,
     attached: &Attached,
@@ -107,12 +115,14 @@ pub(super) fn run(
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
     let first = &requests[0];
-    let is_alike = |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
+    let is_alike =
+        |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
     let count = if is_alike(&first) { requests.iter().take_while(is_alike).count() } else { 1 };
     let reads = &requests[..count];
     let node = Arc::clone(&pipeline.node);
     let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
-    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
+    let pending =
+        PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
     let follows_writes = pipeline.path != WritePath::None;
     pipeline.switch_to(WritePath::None)?;
     if let Err(fault) = pipeline.wait_for_memory(first.timeout_ms)? {
@@ -134,15 +144,18 @@ pub(super) fn run(
         return Ok(count);
     }
     let arrival = pipeline.arrival;
-    let has_committed = arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
+    let has_committed =
+        arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
     if has_committed && !first.has(PUBLISH) {
         let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, evaluate_all(reader, reads));
     }
     // An unresponsive majority costs a write and the reads after it only one timeout, even if each request has its own.
     let has_waited_in_vain = follows_writes && pipeline.since.is_none() && pipeline.has_failed();
-    let waited_ms = if has_waited_in_vain { u32::try_from(pending.arrived.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
-    // A drain must not complete before the messages are sent, so PUBLISH holds in-flight memory beyond the confirmation.
+    let waited_ms =
+        if has_waited_in_vain { u32::try_from(pending.arrived.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
+    // A drain must not complete before the messages are sent, so PUBLISH holds in-flight memory beyond the
+    // confirmation.
     let kept = if first.has(PUBLISH) { REQUEST_OVERHEAD } else { 0 };
     let ticket = match pipeline.admit(REQUEST_OVERHEAD + kept, false, first.timeout_ms.saturating_sub(waited_ms))? {
         Ok(ticket) => ticket,
@@ -196,7 +209,10 @@ fn answer_confirmed(
 }
 
 /// Runs reads up to the first that needs the executor.
-fn evaluate_all<'r>(reader: ReadContext<'_>, reads: &'r [Request<'r>]) -> impl Iterator<Item = (&'r Request<'r>, Reply<'r>)> {
+fn evaluate_all<'r>(
+    reader: ReadContext<'_>,
+    reads: &'r [Request<'r>],
+) -> impl Iterator<Item = (&'r Request<'r>, Reply<'r>)> {
     reads.iter().map_while(move |read| Some((read, reader.evaluate(read, None)?)))
 }
 
@@ -245,12 +261,18 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Uncon
 }
 
 /// Asks the Raft thread to answer a slot once ReadIndex has confirmed this node as leader.
-pub(super) fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { term, timeout_ms: deadline_ms }: &Ticket) {
+pub(super) fn confirm(
+    pipeline: &Pipeline,
+    attached: &Attached,
+    slot: SlotId,
+    &Ticket { term, timeout_ms: deadline_ms }: &Ticket,
+) {
     let client = pipeline.reply_to();
     if term > 0 {
         return attached.raft.confirm(EarlyRead { client, slot, term, deadline_ms });
     }
-    // The barrier also waits until a new leader has applied the entries of earlier terms. On a follower it names the leader.
+    // The barrier also waits until a new leader has applied the entries of earlier terms. On a follower it names the
+    // leader.
     attached.raft.submit(ClientBatch {
         client,
         requests: Vec::new(),

@@ -42,9 +42,10 @@ impl<'a> Request<'a> {
     /// Whether it may have an effect, so that it must not be sent twice.
     pub(crate) fn writes(&self) -> bool {
         match &self.action {
-            Action::Multi(multi) => {
-                multi.commands.iter().any(|queued| matches!(queued, QueuedCommand::Call(call) if call.command.has(flags::WRITE)))
-            }
+            Action::Multi(multi) => multi
+                .commands
+                .iter()
+                .any(|queued| matches!(queued, QueuedCommand::Call(call) if call.command.has(flags::WRITE))),
             _ => self.has(flags::WRITE),
         }
     }

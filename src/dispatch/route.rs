@@ -13,28 +13,40 @@ use crate::service::users::caller::Principal;
 use apexkv_client::user::Need;
 use std::sync::Arc;
 
-/// Runs or submits the first of `requests`, and as many of the next as can share its batch. Returns their number, at least 1.
-pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], principal: &Arc<Principal>) -> Result<usize, Interrupt> {
+/// Runs or submits the first of `requests`, and as many of the next as can share its batch. Returns their number, at
+/// least 1.
+pub(crate) fn dispatch(
+    pipeline: &mut Pipeline,
+    requests: &[Request<'_>],
+    principal: &Arc<Principal>,
+) -> Result<usize, Interrupt> {
     let first = &requests[0];
     let answered = requests.iter().take_while(|request| request.done().is_some()).count();
     if answered > 0 {
         return Ok(pipeline.answer(&requests[..answered], Reply::Silent));
     }
     // A batch has one timeout.
-    let alike = requests.iter().take_while(|request| request.timeout_ms == first.timeout_ms || request.done().is_some()).count();
+    let alike = requests
+        .iter()
+        .take_while(|request| request.timeout_ms == first.timeout_ms || request.done().is_some())
+        .count();
     let arrived = requests;
     let requests = &arrived[..alike];
     let node = Arc::clone(&pipeline.node);
     let sender = &Requester { principal, permissions: principal.permissions() };
     let is_user = sender.permissions.include(Need::User);
-    // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be stale here.
+    // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be
+    // stale here.
     if let Permissions::Stranger = sender.permissions {
         let fault = if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() };
         return Ok(pipeline.answer(&requests[..1], fault));
     }
     let Some(attached) = node.attached.get() else {
-        let fault =
-            if first.has(STALE) { Fault::overload("this node has no data yet; try again, or ask another node") } else { Fault::NO_LEADER };
+        let fault = if first.has(STALE) {
+            Fault::overload("this node has no data yet; try again, or ask another node")
+        } else {
+            Fault::NO_LEADER
+        };
         return Ok(pipeline.answer(&requests[..1], fault));
     };
     if !is_user {

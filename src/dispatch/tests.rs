@@ -30,14 +30,20 @@ use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMem
 use crate::storage::repair::OpenOutcome;
 use std::sync::Arc;
 
-static SET: Command =
-    Command::new("set", 2, KeySpec::First, BLIND, |txn, args| txn.write(&[Operation::Set { key: &args[1], value: b"" }], |_| Reply::OK));
+static SET: Command = Command::new("set", 2, KeySpec::First, BLIND, |txn, args| {
+    txn.write(&[Operation::Set { key: &args[1], value: b"" }], |_| Reply::OK)
+});
 static GET: Command = Command::new("get", 2, KeySpec::First, POINT, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
 /// A blind write that turns out to read.
-static SET_GET: Command = Command::new("set", 2, KeySpec::First, BLIND, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
+static SET_GET: Command =
+    Command::new("set", 2, KeySpec::First, BLIND, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
 
 fn request(command: &'static Command, key: &str, timeout_ms: u32) -> Request<'static> {
-    Request { action: Action::Call(Call { command, args: Args::from_parts(&[command.name, key]) }), format: FORMAT, timeout_ms }
+    Request {
+        action: Action::Call(Call { command, args: Args::from_parts(&[command.name, key]) }),
+        format: FORMAT,
+        timeout_ms,
+    }
 }
 
 /// A store that has applied this operation with index 1.
@@ -45,10 +51,13 @@ fn store_with(operation: &Operation<'_>) -> Arc<Store> {
     let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n1:1").expect("a healthy disk");
     let members = vec![InitialMember { id: "n1:1".to_owned(), uuid: directory.identity().uuid }];
     directory.found(&BootstrapRecord { cluster: 1, members }).expect("a healthy disk");
-    let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+    let opened =
+        directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
     let OpenedStorage { mut log, mut applier, mut workers, store, .. } = opened.expect("a healthy disk");
     let segment = workers.preparer.prepare(0).expect("space on the disk");
-    let Ok(Completion::Listed(segment)) = workers.writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
+    let Ok(Completion::Listed(segment)) = workers.writer.run(Job::List(segment)) else {
+        panic!("the segment is not listed")
+    };
     log.add_prepared(segment);
     let mut records = Vec::new();
     record::encode_operation(&mut records, operation);
@@ -59,8 +68,8 @@ fn store_with(operation: &Operation<'_>) -> Arc<Store> {
     store
 }
 
-/// A client of the leader of term 1, at leader time 1,000, with the inboxes of the Raft thread and the executor. The key `overdue` has
-/// expired.
+/// A client of the leader of term 1, at leader time 1,000, with the inboxes of the Raft thread and the executor. The
+/// key `overdue` has expired.
 fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let store = store_with(&Operation::SetWithLife { key: b"overdue", value: b"", life: 900 });
     let (events, raft_inbox) = unbounded();
@@ -71,7 +80,12 @@ fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));
     let attached = Attached { raft, executor, contested: Arc::default(), values, is_embedded: true }.into();
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
+    let outlet = Arc::new(Outlet {
+        metrics: Arc::default(),
+        cluster: Arc::new(NoCluster),
+        memory: ClientMemory::new(1 << 30),
+        flusher,
+    });
     let replies = Arc::new(ReplyQueue::new(1, Arc::new(Collected::default()), Arc::clone(&outlet)));
     let node = Arc::new(NodeContext {
         shared: Arc::default(),
@@ -141,5 +155,8 @@ fn a_read_lease_answers_no_read_that_was_forwarded_in_another_term() {
     pipeline.scope = Scope::Forwarded(1);
     assert!(is_answered_at_once(&mut pipeline, &raft));
     pipeline.scope = Scope::Forwarded(2);
-    assert_eq!(dispatch(&mut pipeline, &[request(&GET, "key", 5_000)], &Caller::default().principal()), Err(Interrupt::NotLeading));
+    assert_eq!(
+        dispatch(&mut pipeline, &[request(&GET, "key", 5_000)], &Caller::default().principal()),
+        Err(Interrupt::NotLeading)
+    );
 }

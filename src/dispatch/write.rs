@@ -1,6 +1,6 @@
-//! The direct write path, for writes that read nothing. The client's thread encodes their records and submits them to the Raft thread as
-//! one batch, without waiting. A point read between two writes stays in the batch: the Raft thread looks its key up at exactly that
-//! position in the log.
+//! The direct write path, for writes that read nothing. The client's thread encodes their records and submits them to
+//! the Raft thread as one batch, without waiting. A point read between two writes stays in the batch: the Raft thread
+//! looks its key up at exactly that position in the log.
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::Attached;
@@ -38,7 +38,8 @@ pub(crate) struct WriteBatch<'a> {
 }
 
 impl<'a> WriteBatch<'a> {
-    /// Builds a batch from as many requests as possible. Fails with the reason if not even the first write can be included.
+    /// Builds a batch from as many requests as possible. Fails with the reason if not even the first write can be
+    /// included.
     pub(crate) fn build(
         shared: &SharedState,
         level: u32,
@@ -88,7 +89,12 @@ impl<'a> WriteBatch<'a> {
         self.events.push(event::Request::Lookup { slot, key: key.into() });
     }
 
-    fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks, guards }: BlindProposal, record_bytes: usize) {
+    fn add_write(
+        &mut self,
+        request: &'a Request<'a>,
+        BlindProposal { reply, looks, guards }: BlindProposal,
+        record_bytes: usize,
+    ) {
         let slot = self.slots.len() as u64;
         let cost = REQUEST_OVERHEAD + record_bytes + looks.as_ref().map_or(0, |looks| looks.bytes());
         self.events.push(match looks {
@@ -96,7 +102,8 @@ impl<'a> WriteBatch<'a> {
             None => event::Request::Write { slot },
         });
         let Some(reply) = reply else { return self.add_awaited(request, cost) };
-        let pending = PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()) };
+        let pending =
+            PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()) };
         self.slots.push(ReplySlot::Write(pending, request.format, reply, guards));
         self.cost += cost;
     }
@@ -108,10 +115,16 @@ impl<'a> WriteBatch<'a> {
     }
 
     /// Submits the batch to the Raft thread, and returns the number of its requests.
-    pub(super) fn submit(self, pipeline: &mut Pipeline, attached: &Attached, sender: &Requester<'_>) -> Result<usize, Interrupt> {
+    pub(super) fn submit(
+        self,
+        pipeline: &mut Pipeline,
+        attached: &Attached,
+        sender: &Requester<'_>,
+    ) -> Result<usize, Interrupt> {
         let WriteBatch { requests, slots, mut events, awaited, mut records, timed, cost, arrived } = self;
         let admission = Arc::clone(&pipeline.node.outlet.memory.in_flight);
-        // Later batches could overtake one that waits for a segment of its own, so nothing else may be in flight with it.
+        // Later batches could overtake one that waits for a segment of its own, so nothing else may be in flight with
+        // it.
         let is_oversized = admission.is_oversized(records.len());
         if is_oversized {
             pipeline.switch_to(WritePath::None)?;
@@ -129,7 +142,10 @@ impl<'a> WriteBatch<'a> {
             bind_term(&mut records, ticket.term);
         }
         let first = pipeline.replies.next_slot();
-        for event::Request::Write { slot } | event::Request::Transaction { slot, .. } | event::Request::Lookup { slot, .. } in &mut events {
+        for event::Request::Write { slot }
+        | event::Request::Transaction { slot, .. }
+        | event::Request::Lookup { slot, .. } in &mut events
+        {
             *slot += first;
         }
         pipeline.push(slots);
@@ -154,7 +170,8 @@ impl<'a> WriteBatch<'a> {
 
 /// Returns the blind writes, with their positions, up to the first request that cannot share their batch.
 fn blind_writes<'a>(requests: &'a [Request<'a>]) -> impl Iterator<Item = (usize, &'a Call<'a>)> {
-    let batched = requests.iter().take_while(|request| request.has(BLIND) || request.has(POINT) || request.done().is_some());
+    let batched =
+        requests.iter().take_while(|request| request.has(BLIND) || request.has(POINT) || request.done().is_some());
     let calls = batched.enumerate().filter_map(|(at, request)| Some((at, request.call()?)));
     calls.filter(|(_, call)| call.command.has(BLIND))
 }

@@ -1,5 +1,5 @@
-//! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor commands keep
-//! conflicting on it, or on a range that contains it.
+//! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor
+//! commands keep conflicting on it, or on a range that contains it.
 
 use crate::storage::files::record::{operations, view};
 use crate::storage::index::history_range::KeyRange;
@@ -45,8 +45,8 @@ impl Contested {
         }
     }
 
-    /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or `None` if it has run
-    /// out; the writes must not be submitted then.
+    /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or
+    /// `None` if it has run out; the writes must not be submitted then.
     pub(crate) fn wait(&self, records: &[u8], timeout_ms: u32) -> Option<u32> {
         if self.count.load(Relaxed) == 0 {
             return Some(timeout_ms);

@@ -5,7 +5,9 @@ use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
-use crate::storage::files::record::{MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid};
+use crate::storage::files::record::{
+    MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid,
+};
 use crate::storage::files::reserved::NEVER;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +23,8 @@ pub(crate) struct BatchEntries {
     pub(crate) timed: u64,
     /// Milliseconds until the last deadline of a command.
     pub(crate) timeout_ms: u32,
-    /// `Open` if a command relies on there being no users, otherwise `Root`. Permissions of users are checked by conditions in the entries.
+    /// `Open` if a command relies on there being no users, otherwise `Root`. Permissions of users are checked by
+    /// conditions in the entries.
     pub(crate) permissions: Permissions,
 }
 
@@ -42,7 +45,8 @@ impl Footprint<'_> {
     /// Records that a command of the group ran with these permissions.
     pub(super) fn rely_on(&mut self, permissions: &Permissions) {
         match permissions {
-            // Keep the oldest version: if the record has changed since, the first commands ran with outdated permissions.
+            // Keep the oldest version: if the record has changed since, the first commands ran with outdated
+            // permissions.
             Permissions::User(record) if !self.users.contains_key(&record.key) => {
                 self.users.insert(record.key.clone(), record.version);
             }
@@ -75,20 +79,26 @@ impl Footprint<'_> {
 
     /// Appends the group's record. Returns false if the record format cannot hold it.
     ///
-    /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at version 0, so if such a
-    /// key is watched, the replica also checks for removals after that index.
+    /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at
+    /// version 0, so if such a key is watched, the replica also checks for removals after that index.
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
         if let Some(solo) = self.solo {
             records.extend_from_slice(&solo.record);
             return true;
         }
         let states = || self.cells.iter().map(|cell| &cell.state);
-        let shrinks = has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
+        let shrinks =
+            has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
         let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });
         // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
-        let sets_string = states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
+        let sets_string =
+            states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
         let has_several_keys = self.cells.len() > 1 || !self.deltas.is_empty();
-        if has_bulk_records && sets_string && has_several_keys && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
+        if has_bulk_records
+            && sets_string
+            && has_several_keys
+            && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX
+        {
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
         if ops.is_empty() {
@@ -114,7 +124,12 @@ impl Footprint<'_> {
         for (id, delta) in &self.deltas {
             // The values of a collection that has lost its head would only be garbage.
             let has_head = ids.contains(id);
-            ops.extend(delta.iter().filter(|change| has_head || change.value.is_none()).map(|change| change.op(encoding.shrinks)));
+            ops.extend(
+                delta
+                    .iter()
+                    .filter(|change| has_head || change.value.is_none())
+                    .map(|change| change.op(encoding.shrinks)),
+            );
         }
         ops
     }

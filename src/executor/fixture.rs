@@ -96,7 +96,9 @@ impl Node {
             let outcome = match request {
                 Request::Write { .. } => self.apply(records.next().expect("each write has a record")),
                 Request::Lookup { key, .. } => self.values.store.lookup(key).map_or(Outcome::NotFound, Outcome::Found),
-                Request::Transaction { looks, .. } => self.transact(records.next().expect("each write has a record"), looks),
+                Request::Transaction { looks, .. } => {
+                    self.transact(records.next().expect("each write has a record"), looks)
+                }
             };
             outcomes.push((request.slot(), outcome));
         }
@@ -116,7 +118,9 @@ impl Node {
         let look_up = |keys: &[Box<[u8]>]| keys.iter().map(|key| store.lookup(key)).collect::<Vec<_>>();
         let before = look_up(&reads.before);
         let transacted = match self.apply(record) {
-            Outcome::Refused { operation, current } => Transacted { result: Err((operation, current)), found: look_up(&reads.otherwise) },
+            Outcome::Refused { operation, current } => {
+                Transacted { result: Err((operation, current)), found: look_up(&reads.otherwise) }
+            }
             _ => Transacted { result: Ok(self.applied()), found: [before, look_up(&reads.after)].concat() },
         };
         Outcome::Transacted(Box::new(transacted))

@@ -1,11 +1,11 @@
-//! Runs read-modify-write commands, with optimistic concurrency and group commit. Applying an entry only compares versions and computes
-//! nothing. So the leader runs such commands before they reach the log, and writes their results on the condition that what they read is
-//! unchanged.
+//! Runs read-modify-write commands, with optimistic concurrency and group commit. Applying an entry only compares
+//! versions and computes nothing. So the leader runs such commands before they reach the log, and writes their results
+//! on the condition that what they read is unchanged.
 //!
-//! The commands that run together are a *batch*. Those that share a key or a client form a *group*, and each group becomes one entry. Until
-//! that entry is applied, further commands on its keys or from its clients wait; all others proceed. If a condition fails, the group's
-//! commands run again. The throughput of a hot counter is therefore not limited by the commit latency, and a client's commands keep their
-//! order.
+//! The commands that run together are a *batch*. Those that share a key or a client form a *group*, and each group
+//! becomes one entry. Until that entry is applied, further commands on its keys or from its clients wait; all others
+//! proceed. If a condition fails, the group's commands run again. The throughput of a hot counter is therefore not
+//! limited by the commit latency, and a client's commands keep their order.
 //!
 //! | file | contents |
 //! |---|---|

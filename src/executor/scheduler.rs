@@ -1,4 +1,5 @@
-//! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets or clocks.
+//! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
+//! or clocks.
 
 use crate::executor::contested::ContestedRanges;
 use crate::executor::entries::{BatchEntries, Footprint};
@@ -24,8 +25,9 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// A command that has waited for more than this many different keys in a row is starved. So is one that has run until the end of its
-/// batch before it met a busy key, and one that depends on a range and has conflicted twice. It runs first, once no group is in flight.
+/// A command that has waited for more than this many different keys in a row is starved. So is one that has run until
+/// the end of its batch before it met a busy key, and one that depends on a range and has conflicted twice. It runs
+/// first, once no group is in flight.
 const WAITS_MAX: u32 = 8;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
@@ -38,15 +40,16 @@ pub(crate) trait BatchSource: KeySource {
     /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
 
-    /// Checks, against one state, that these keys have these versions, that no absent key was removed after `absent_since`, and, if
-    /// `is_open`, that no user exists.
+    /// Checks, against one state, that these keys have these versions, that no absent key was removed after
+    /// `absent_since`, and, if `is_open`, that no user exists.
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool;
 }
 
 /// The node's state before the first lookup of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BatchStart {
-    /// The term in which this node serves. With 0 there is no ReadIndex, so a group without writes needs an entry of conditions only.
+    /// The term in which this node serves. With 0 there is no ReadIndex, so a group without writes needs an entry of
+    /// conditions only.
     pub(crate) term: u64,
     pub(crate) applied: u64,
     pub(crate) time: LeaderTimeSample,
@@ -186,7 +189,8 @@ impl<J: Job> Scheduler<J> {
         (self.last_slot, answered)
     }
 
-    /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`] periodically.
+    /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`]
+    /// periodically.
     pub(crate) fn has_parked(&self) -> bool {
         !self.parked.is_empty()
     }
@@ -292,7 +296,8 @@ impl<J: Job> Scheduler<J> {
                 Some(key) => Err(key),
                 None => {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
-                    let mut base = Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
+                    let mut base =
+                        Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group);
                     let result = task.job.run(&mut Txn::new(&mut overlay, &permissions, shared), start.term);
                     batch.has_run = true;
@@ -356,7 +361,13 @@ impl<J: Job> Scheduler<J> {
     }
 
     /// Turns each group into an entry or a ReadIndex confirmation.
-    fn commit(&mut self, batch: BatchState<J>, node: &dyn BatchSource, start: BatchStart, finished: &mut Finished<J>) -> BatchEntries {
+    fn commit(
+        &mut self,
+        batch: BatchState<J>,
+        node: &dyn BatchSource,
+        start: BatchStart,
+        finished: &mut Finished<J>,
+    ) -> BatchEntries {
         let BatchState { cells, ran, blocked, .. } = batch;
         let is_alone = ran.len() == 1;
         let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
@@ -397,11 +408,13 @@ impl<J: Job> Scheduler<J> {
                     self.busy.insert(Arc::clone(key), Vec::new());
                 }
             }
-            let replies: usize = commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
+            let replies: usize =
+                commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
             let ranges = footprint.solo.map_or(Vec::new(), |solo| solo.ranges.clone());
-            self.open.insert(slot, CommandGroup { commands, keys, ranges, has_entry, is_alone, term: start.term, bytes });
+            self.open
+                .insert(slot, CommandGroup { commands, keys, ranges, has_entry, is_alone, term: start.term, bytes });
         }
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
@@ -434,7 +447,10 @@ impl<J: Job> Scheduler<J> {
 
     /// Handles the Raft thread's outcome for the entry or confirmation of a group.
     pub(crate) fn answered(&mut self, slot: Slot, outcome: &Outcome, finished: &mut Finished<J>) {
-        let group = self.open.remove(&slot).unwrap_or_else(|| panic!("group {slot} is answered with {outcome:?} and is not in flight"));
+        let group = self
+            .open
+            .remove(&slot)
+            .unwrap_or_else(|| panic!("group {slot} is answered with {outcome:?} and is not in flight"));
         self.bytes -= group.bytes;
         if group.has_entry {
             for key in group.keys.iter() {
@@ -446,7 +462,10 @@ impl<J: Job> Scheduler<J> {
         }
         let is_conflict = matches!(outcome, Outcome::Refused { .. });
         let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
-        let is_full = matches!(outcome, Outcome::Busy(busy) if matches!(busy.cause, Cause::Disk | Cause::Index | Cause::Majority));
+        let is_full = matches!(
+            outcome,
+            Outcome::Busy(busy) if matches!(busy.cause, Cause::Disk | Cause::Index | Cause::Majority)
+        );
         let clients: BTreeSet<u64> = group.commands.iter().map(|command| command.client).collect();
         let mut again = Vec::new();
         for mut command in group.commands {
@@ -454,7 +473,11 @@ impl<J: Job> Scheduler<J> {
                 if command.owes_messages() {
                     self.abandoned -= 1;
                     if matches!(outcome, Outcome::Written { .. }) {
-                        let late = LateMessages { position: finished.len(), term: group.term, messages: command.effects.messages };
+                        let late = LateMessages {
+                            position: finished.len(),
+                            term: group.term,
+                            messages: command.effects.messages,
+                        };
                         self.late_messages.push(late);
                     }
                 }
@@ -572,7 +595,8 @@ fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) ->
     let mut groups = BTreeMap::new();
     for (command, permissions) in ran {
         let root = cells.group(command.effects.cell.expect("only commands with a cell wait"));
-        let group = groups.entry(root).or_insert_with(|| GroupDraft { commands: Vec::new(), footprint: Footprint::default() });
+        let group =
+            groups.entry(root).or_insert_with(|| GroupDraft { commands: Vec::new(), footprint: Footprint::default() });
         group.footprint.rely_on(&permissions);
         group.commands.push(command);
     }

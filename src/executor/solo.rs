@@ -1,5 +1,5 @@
-//! Solo jobs. One belongs to no pipeline, so it is ordered with no other job, and it shares its entry with none. Entries of one batch
-//! still share a commit.
+//! Solo jobs. One belongs to no pipeline, so it is ordered with no other job, and it shares its entry with none.
+//! Entries of one batch still share a commit.
 
 use crate::keyspace::txn::{Stop, Txn};
 use crate::service::fault::Fault;
@@ -10,13 +10,15 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The work of a solo job.
 pub(crate) trait SoloProcedure: Send + Sync {
-    /// Reads [`Txn::applied_state`], and may end with [`Txn::write_alone`]. It may run several times, and the last run counts.
+    /// Reads [`Txn::applied_state`], and may end with [`Txn::write_alone`]. It may run several times, and the last run
+    /// counts.
     fn run(&self, txn: &mut Txn<'_>) -> Result<(), Stop>;
 
     /// See [`Job::likely_key`](crate::executor::job::Job::likely_key).
     fn likely_key(&self) -> Option<&[u8]>;
 
-    /// Takes the outcome: the index of the entry, or 0 if the last run proposed none and was confirmed. It must not block.
+    /// Takes the outcome: the index of the entry, or 0 if the last run proposed none and was confirmed. It must not
+    /// block.
     fn finish(self: Box<Self>, outcome: Result<u64, Fault>);
 }
 

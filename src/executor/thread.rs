@@ -1,5 +1,5 @@
-//! The executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the clients. If a command's
-//! value must be read from disk, only this thread waits.
+//! The executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the
+//! clients. If a command's value must be read from disk, only this thread waits.
 
 use crate::executor::contested::Contested;
 use crate::executor::entries::BatchEntries;
@@ -112,12 +112,14 @@ impl Executor {
                 }
             }
             let (submitted, answered) = scheduler.progress();
-            gather = gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
+            gather =
+                gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
             self.answer(finished);
         }
     }
 
-    /// Runs one batch, and returns whether any command ran. Runs nothing while the output share is exhausted, since any reply may be large.
+    /// Runs one batch, and returns whether any command ran. Runs nothing while the output share is exhausted, since any
+    /// reply may be large.
     fn run_batch(&self, scheduler: &mut Scheduler<ExecutorJob>, finished: &mut Finished<ExecutorJob>) -> bool {
         if self.outlet.memory.output.is_exhausted() {
             return false;
@@ -130,14 +132,24 @@ impl Executor {
             Some((of_term, overdue)) if of_term == time.term => overdue,
             _ => 0,
         };
-        let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue), level: self.raft.read_index.level() };
+        let start =
+            BatchStart { term, applied, time, expired_at: time.time.max(overdue), level: self.raft.read_index.level() };
         let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
-        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } = entries;
+        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } =
+            entries;
         let client = || ReplyTo::Evaluator(self.answers.clone());
         if !requests.is_empty() {
             bind_term(&mut records, term);
-            self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights: permissions });
+            self.raft.submit(ClientBatch {
+                client: client(),
+                requests,
+                records,
+                barrier: None,
+                deadline_ms,
+                timed,
+                rights: permissions,
+            });
         }
         for slot in confirmations {
             self.raft.confirm(EarlyRead { client: client(), slot, term, deadline_ms });
@@ -190,7 +202,9 @@ impl Executor {
                     (job.slot, job.origin.principal.denial_for(fault).into(), None)
                 }
                 JobOutcome::Error(fault) => (job.slot, fault.into(), None),
-                JobOutcome::Failed(outcome) => (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None),
+                JobOutcome::Failed(outcome) => {
+                    (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None)
+                }
             }));
         }
     }

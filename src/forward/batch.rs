@@ -1,5 +1,5 @@
-//! A client's batch while it is forwarded to the leader. The link's reader thread passes the replies directly to the client, so the
-//! client's thread need not wake up. The client's thread deals with the requests that get no reply.
+//! A client's batch while it is forwarded to the leader. The link's reader thread passes the replies directly to the
+//! client, so the client's thread need not wake up. The client's thread deals with the requests that get no reply.
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::Request;
@@ -21,13 +21,14 @@ use std::time::{Duration, Instant};
 
 /// A batch ends when its requests have this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
-/// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown outcome.
+/// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown
+/// outcome.
 const MARGIN: Duration = Duration::from_millis(100);
 /// How long the old leader may stay silent once another node leads.
 pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that, the connection must
-/// be closed, and many libraries then resend the write.
+/// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that,
+/// the connection must be closed, and many libraries then resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
@@ -63,7 +64,8 @@ pub(crate) struct ForwardedBatch {
 }
 
 impl ForwardedBatch {
-    /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if the link is closed.
+    /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if
+    /// the link is closed.
     pub(crate) fn send(
         link: Arc<Outbound>,
         term: u64,
@@ -123,8 +125,8 @@ impl ForwardedBatch {
         self.replies.requests.len()
     }
 
-    /// Waits until the batch has ended. Returns the requests that had no effect and got no reply, for the next attempt. `is_deposed` tells
-    /// whether a leader of a later term is known.
+    /// Waits until the batch has ended. Returns the requests that had no effect and got no reply, for the next attempt.
+    /// `is_deposed` tells whether a leader of a later term is known.
     pub(crate) fn finish(
         self,
         pipeline: &mut Pipeline,
@@ -153,11 +155,14 @@ impl ForwardedBatch {
             if self.bytes > CHUNK_BYTES && !history.is_resend && self.link.outbox.backlog(self.id) > 0 {
                 pipeline.note_progress(Instant::now());
             }
-            let deposed_since = if is_deposed(replies.term) { Some(*deposed_since.get_or_insert_with(Instant::now)) } else { None };
-            let is_abandoned = deposed_since.is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
+            let deposed_since =
+                if is_deposed(replies.term) { Some(*deposed_since.get_or_insert_with(Instant::now)) } else { None };
+            let is_abandoned = deposed_since
+                .is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
             let left = pipeline.time_left(self.timeout_ms);
             if left.is_zero() || is_abandoned && !state.is_streaming {
-                state.end = Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });
+                state.end =
+                    Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });
                 break state;
             }
             state.waiter = Some(std::thread::current());
@@ -240,16 +245,19 @@ impl ReplyProgress {
 }
 
 impl BatchReplies {
-    /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on may have run.
+    /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on
+    /// may have run.
     fn answer_until(&self, state: &mut ReplyProgress, end: usize, sent: usize, out: &mut Encoded) {
         for (at, request) in self.requests.iter().enumerate().take(end).skip(state.answered) {
-            let fault = if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
+            let fault =
+                if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
             request.answer(&Reply::Error(fault), out);
         }
         state.answered = state.answered.max(end);
     }
 
-    /// Consumes bytes of the current reply, and returns how many. `envelope.length` is the number of bytes still missing.
+    /// Consumes bytes of the current reply, and returns how many. `envelope.length` is the number of bytes still
+    /// missing.
     fn take(&self, state: &mut ReplyProgress, mut envelope: ReplyEnvelope, bytes: &[u8], out: &mut Encoded) -> usize {
         let part = &bytes[..bytes.len().min(envelope.length)];
         envelope.length -= part.len();
@@ -284,8 +292,8 @@ impl BatchReplies {
         part.len()
     }
 
-    /// Ends a batch whose remaining replies will not arrive. A write that may have run gets UNKNOWN. A read before it gets an error,
-    /// because it could see that write if it were resent.
+    /// Ends a batch whose remaining replies will not arrive. A write that may have run gets UNKNOWN. A read before it
+    /// gets an error, because it could see that write if it were resent.
     fn give_up(&self, state: &mut ReplyProgress) -> Result<(), Closed> {
         if state.is_streaming || state.end == Some(BatchEnd::Evicted) {
             self.queue.evict(format_args!("the leader did not send all of its replies"));

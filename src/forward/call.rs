@@ -1,7 +1,7 @@
 //! Single calls over the forwarding link, for a protocol whose threads serve many calls and never wait.
 //!
-//! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the bytes that it
-//! announces. The client's node collects them, and renews the credit once it has memory for all of them.
+//! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the
+//! bytes that it announces. The client's node collects them, and renews the credit once it has memory for all of them.
 
 use crate::forward::batch::{DEPOSED_TIMEOUT, leader_timeout_ms};
 use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 /// Calls are not ordered with each other, so they belong to no client.
 const NO_CLIENT: u64 = u64::MAX;
 
-/// Takes the calls that have arrived together, and leaves the list empty. It runs on a link's reader thread, and must not block.
+/// Takes the calls that have arrived together, and leaves the list empty. It runs on a link's reader thread, and must
+/// not block.
 pub(crate) type ServeCalls = Box<dyn Fn(&mut Vec<InboundCall>) + Send + Sync>;
 
 /// A call of another node's client.
@@ -89,7 +90,8 @@ pub(crate) struct ForwardedCall {
 }
 
 impl ForwardedCall {
-    /// Sends a call to the leader of `term`. Its reply is charged to `memory`. Returns `None`, with nothing sent, if the link is closed.
+    /// Sends a call to the leader of `term`. Its reply is charged to `memory`. Returns `None`, with nothing sent, if
+    /// the link is closed.
     pub(crate) fn send(
         link: Arc<Outbound>,
         term: u64,
@@ -100,7 +102,15 @@ impl ForwardedCall {
         wake: &Waker,
     ) -> Option<ForwardedCall> {
         let timeout_ms = leader_timeout_ms(time_left);
-        let header = BatchHeader { client: NO_CLIENT, term, timeout_ms, context, has_scripts: false, follows_gap: false, is_call: true };
+        let header = BatchHeader {
+            client: NO_CLIENT,
+            term,
+            timeout_ms,
+            context,
+            has_scripts: false,
+            follows_gap: false,
+            is_call: true,
+        };
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
         let reply = Arc::new(CallReply::new(term, memory, wake));
@@ -172,8 +182,8 @@ struct Collected {
 }
 
 impl Collected {
-    /// Returns the credit to grant. **There is none until the whole reply is reserved**: replies that each had a part of their memory would
-    /// wait for each other.
+    /// Returns the credit to grant. **There is none until the whole reply is reserved**: replies that each had a part
+    /// of their memory would wait for each other.
     fn credit(&mut self) -> usize {
         let (Some(envelope), Some(memory)) = (self.envelope, &mut self.memory) else { return 0 };
         if self.is_complete || self.consumed < CREDIT_BYTES / 2 {

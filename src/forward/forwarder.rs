@@ -25,7 +25,8 @@ pub(crate) enum Route {
     Local(u64),
     /// The leader of this term is at the end of this link.
     Link(Arc<Outbound>, u64),
-    /// Forwarding links are not available: the leader runs release 0.1.0, or this node is embedded in another application.
+    /// Forwarding links are not available: the leader runs release 0.1.0, or this node is embedded in another
+    /// application.
     Relay,
     /// No leader is known, or the link to it is not open.
     None,
@@ -70,8 +71,10 @@ impl Forwarder {
         if let Some(link) = self.links.read().get(&leader) {
             return Route::Link(Arc::clone(link), position.term);
         }
-        let is_old =
-            self.peers.upgrade().is_some_and(|peers| peers.own() != leader && peers.forward_link(leader) == LinkState::Unsupported);
+        let is_old = self
+            .peers
+            .upgrade()
+            .is_some_and(|peers| peers.own() != leader && peers.forward_link(leader) == LinkState::Unsupported);
         if is_old { Route::Relay } else { Route::None }
     }
 
@@ -85,7 +88,8 @@ impl Forwarder {
     pub(crate) fn end_term(&self, term: u64) {
         self.server.end_term(term);
         let channels = Arc::clone(&self.node.shared.channels);
-        // This needs its own thread, because it takes subscriber locks. If the thread cannot start, the subscribers are closed later.
+        // This needs its own thread, because it takes subscriber locks. If the thread cannot start, the subscribers are
+        // closed later.
         let _ = spawn("handover", move || channels.end_term(Leader::this_node(term)));
     }
 

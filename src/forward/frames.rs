@@ -1,7 +1,8 @@
 //! The wire format of a forwarding link. All integers are little-endian.
 //!
-//! A frame is sent in chunks of at most 64 KiB. Frames of one *lane* keep their order, and chunks of different lanes are interleaved. Each
-//! batch has its own lane, numbered with its id; lane 0 carries all pub/sub traffic, and the URLs.
+//! A frame is sent in chunks of at most 64 KiB. Frames of one *lane* keep their order, and chunks of different lanes
+//! are interleaved. Each batch has its own lane, numbered with its id; lane 0 carries all pub/sub traffic, and the
+//! URLs.
 //!
 //! ```text
 //! offset size field
@@ -48,10 +49,11 @@ pub(super) enum FrameKind {
     Rejected,
     /// From the leader: it has dropped replies because the client does not read them.
     Evicted,
-    /// From a voter: the sequence number, the term in which it serves or 0, the last entry that changed a user (u64 each), and
-    /// whether its clients must log in (u8).
+    /// From a voter: the sequence number, the term in which it serves or 0, the last entry that changed a user (u64
+    /// each), and whether its clients must log in (u8).
     Synced,
-    /// From the leader: its term, the last entry that changed a user (u64 each), the channel (u32 and bytes), the message.
+    /// From the leader: its term, the last entry that changed a user (u64 each), the channel (u32 and bytes), the
+    /// message.
     Message,
     /// From the leader: it has dropped a message.
     Lost,
@@ -88,7 +90,8 @@ impl ChunkHeader {
     /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<(ChunkHeader, &[u8])>, Malformed> {
         use FrameKind::{
-            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced,
+            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync,
+            Synced,
         };
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let frame_bytes = LE::read_u32(&header[9..]) as usize;
@@ -100,8 +103,12 @@ impl ChunkHeader {
         if crc(chunk) != LE::read_u32(&header[HEADER_BYTES - 4..]) {
             return Err(Malformed("the CRC of a chunk does not match its bytes".to_owned()));
         }
-        let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker, EtcdUrl];
-        let kind = *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;
+        let kinds = [
+            Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker,
+            EtcdUrl,
+        ];
+        let kind =
+            *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;
         Ok(Some((ChunkHeader { kind, lane: LE::read_u64(&header[1..]), frame_bytes }, &chunk[HEADER_BYTES..])))
     }
 }
@@ -122,7 +129,8 @@ pub(super) struct BatchHeader {
     pub(super) timeout_ms: u32,
     /// What the protocol needs to decode the requests and encode their replies.
     pub(super) context: u64,
-    /// The requests include the source of every script that the sending node has. Otherwise the leader stops at the first script it lacks.
+    /// The requests include the source of every script that the sending node has. Otherwise the leader stops at the
+    /// first script it lacks.
     pub(super) has_scripts: bool,
     /// The sending node has given up on an earlier batch of this client, which may still run.
     pub(super) follows_gap: bool,

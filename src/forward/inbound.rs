@@ -1,4 +1,5 @@
-//! The leader's side of forwarding: runs the batches of another node's clients, and sends that node the messages for its subscribers.
+//! The leader's side of forwarding: runs the batches of another node's clients, and sends that node the messages for
+//! its subscribers.
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
@@ -27,8 +28,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
-/// Messages are dropped while a link has this many bytes of them unsent, or any at all while memory is scarce. The other node then closes
-/// its subscribers.
+/// Messages are dropped while a link has this many bytes of them unsent, or any at all while memory is scarce. The
+/// other node then closes its subscribers.
 const MESSAGES_BACKLOG_MAX: usize = 32 << 20;
 /// The number of identities whose permissions a link caches.
 const PRINCIPALS_MAX: usize = 256;
@@ -81,10 +82,15 @@ impl ForwardServer {
     /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn serve(&self, id: u64, peer: NodeId, stream: &Arc<Stream>) -> io::Error {
         let outbox = Arc::new(Outbox::counted_in(self.node.outlet.memory.output.clone()));
-        outbox.send(FrameKind::EtcdUrl, SUBSCRIPTIONS_LANE, &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()]);
+        outbox.send(
+            FrameKind::EtcdUrl,
+            SUBSCRIPTIONS_LANE,
+            &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()],
+        );
         let link = Arc::new(Inbound { id, peer, node: Arc::clone(&self.node), outbox, last_batch: AtomicU64::new(0) });
         self.links.lock().insert(id, Arc::clone(&link));
-        let mut reader = InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new(), calls: Vec::new() };
+        let mut reader =
+            InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new(), calls: Vec::new() };
         let cause = link::run(stream, &link.outbox, &self.node.outlet.memory.input, &mut reader);
         self.links.lock().remove(&id);
         self.node.shared.channels.remove_remote(id);
@@ -102,11 +108,15 @@ impl ForwardServer {
         of_link.map(|(_, (replies, _))| Arc::clone(replies)).collect()
     }
 
-    /// Sends the end marker on all links. This node has drained and stepped down from `term`: all its messages are in the outboxes, and it
-    /// runs no further batch of that term.
+    /// Sends the end marker on all links. This node has drained and stepped down from `term`: all its messages are in
+    /// the outboxes, and it runs no further batch of that term.
     pub(super) fn end_term(&self, term: u64) {
         for link in self.links.lock().values() {
-            link.outbox.send(FrameKind::EndMarker, SUBSCRIPTIONS_LANE, &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()]);
+            link.outbox.send(
+                FrameKind::EndMarker,
+                SUBSCRIPTIONS_LANE,
+                &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()],
+            );
         }
     }
 
@@ -154,7 +164,8 @@ impl InboundReader<'_> {
             is_cancelled: AtomicBool::new(false),
             running: Arc::clone(running),
         });
-        let replies = Arc::new(ReplyQueue::new(header.client, Arc::clone(&sink) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
+        let replies =
+            Arc::new(ReplyQueue::new(header.client, Arc::clone(&sink) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
         let mut running = running.lock();
         let earlier = if header.follows_gap {
             let sinks = running.values().map(|(_, sink)| sink);
@@ -222,12 +233,22 @@ impl FrameHandler for InboundReader<'_> {
             FrameKind::Interest => {
                 let kind = if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel };
                 let count = fields.u32()?;
-                node.shared.channels.set_remote(link.id, Arc::clone(link) as Arc<dyn RemoteNode>, kind, fields.rest(), count as usize);
+                node.shared.channels.set_remote(
+                    link.id,
+                    Arc::clone(link) as Arc<dyn RemoteNode>,
+                    kind,
+                    fields.rest(),
+                    count as usize,
+                );
             }
             FrameKind::EtcdUrl => node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);
-                link.outbox.send(FrameKind::Synced, SUBSCRIPTIONS_LANE, &[numbers.as_flattened(), &[node.users.require_login().into()]]);
+                link.outbox.send(
+                    FrameKind::Synced,
+                    SUBSCRIPTIONS_LANE,
+                    &[numbers.as_flattened(), &[node.users.require_login().into()]],
+                );
             }
             other => return Err(Malformed(format!("a frame of kind {other:?} from the dialing node"))),
         }
@@ -292,7 +313,8 @@ struct BatchTask {
     _reserved: Option<Reserved>,
     principal: Arc<Principal>,
     pipeline: Pipeline,
-    /// Batches of the same client that its node has given up on. Their writes must not take effect after those of this batch.
+    /// Batches of the same client that its node has given up on. Their writes must not take effect after those of this
+    /// batch.
     earlier: Vec<Arc<BatchSink>>,
     arrived: Instant,
     decode: DecodeBatch,

@@ -1,5 +1,5 @@
-//! The two threads of a forwarding link: the calling thread reads, and a second thread writes. A link times out only if it makes no
-//! progress.
+//! The two threads of a forwarding link: the calling thread reads, and a second thread writes. A link times out only if
+//! it makes no progress.
 
 use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES};
 use crate::forward::outbox::Outbox;
@@ -47,7 +47,12 @@ pub(super) trait FrameHandler {
 }
 
 /// Runs a link until it closes, and returns the cause. Batches of several chunks are charged to `input`.
-pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Error {
+pub(super) fn run(
+    stream: &Arc<Stream>,
+    outbox: &Arc<Outbox>,
+    input: &Arc<InputBudget>,
+    handler: &mut dyn FrameHandler,
+) -> io::Error {
     let writing = Arc::clone(stream);
     let frames = Arc::clone(outbox);
     let writer = spawn("forward-writer", move || {
@@ -81,7 +86,10 @@ fn write(stream: &Stream, outbox: &Outbox) -> io::Result<()> {
             }
             let since = blocked_since.get_or_insert_with(Instant::now);
             if since.elapsed() > STALL_TIMEOUT {
-                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node read nothing for {STALL_TIMEOUT:?}")));
+                return Err(io::Error::new(
+                    ErrorKind::TimedOut,
+                    format!("the other node read nothing for {STALL_TIMEOUT:?}"),
+                ));
             }
             // Ignore errors: the next write reports them.
             let _ = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(&timespec(PING_EVERY)));
@@ -124,7 +132,10 @@ fn read(mut stream: &Stream, input: &Arc<InputBudget>, handler: &mut dyn FrameHa
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node sent nothing for {STALL_TIMEOUT:?}")));
+                return Err(io::Error::new(
+                    ErrorKind::TimedOut,
+                    format!("the other node sent nothing for {STALL_TIMEOUT:?}"),
+                ));
             }
             Err(error) => return Err(error),
         };
@@ -167,5 +178,10 @@ fn assemble<'a>(
         payload.extend_from_slice(chunk);
     }
     let complete = if partial.received == frame_bytes { partials.remove(&lane) } else { None };
-    Ok(complete.map(|Partial { payload, reserved, .. }| Frame { kind, lane, payload: payload.map(Cow::Owned), reserved }))
+    Ok(complete.map(|Partial { payload, reserved, .. }| Frame {
+        kind,
+        lane,
+        payload: payload.map(Cow::Owned),
+        reserved,
+    }))
 }

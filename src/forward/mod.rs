@@ -1,9 +1,11 @@
-//! Forwarding: a follower has the leader run the requests of clients that do not follow redirects. Each node keeps one multiplexed link to
-//! the peer port of every other voter, so forwarding works wherever Raft works, and the link to a new leader is already open.
+//! Forwarding: a follower has the leader run the requests of clients that do not follow redirects. Each node keeps one
+//! multiplexed link to the peer port of every other voter, so forwarding works wherever Raft works, and the link to a
+//! new leader is already open.
 //!
-//! * A **batch** carries requests of one client in that client's protocol, with its identity and the term. The leader runs it through the
-//!   same dispatcher as local requests, only in that term, and never forwards it again.
-//! * A client has at most one batch in flight, and switches between local and forwarded requests only with nothing in flight.
+//! * A **batch** carries requests of one client in that client's protocol, with its identity and the term. The leader
+//!   runs it through the same dispatcher as local requests, only in that term, and never forwards it again.
+//! * A client has at most one batch in flight, and switches between local and forwarded requests only with nothing in
+//!   flight.
 //! * The leader marks the requests that it did **not execute**, and these are resent until they time out.
 //! * **A write without a reply is never resent.** It gets UNKNOWN. Only the reads after the last such write are resent.
 //! * A **call** is a batch of one request that is not ordered with any other, and whose reply is handed over whole.

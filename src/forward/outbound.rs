@@ -1,4 +1,5 @@
-//! This node's link to a voter. It passes the replies of batches to their clients, and keeps the voter informed of the subscriptions.
+//! This node's link to a voter. It passes the replies of batches to their clients, and keeps the voter informed of the
+//! subscriptions.
 
 use crate::dispatch::node::NodeContext;
 use crate::forward::frames::{FrameKind, SUBSCRIPTIONS_LANE};
@@ -17,7 +18,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// How long a message waits for this node to apply the leader's last user change. The replies of all batches are delayed meanwhile.
+/// How long a message waits for this node to apply the leader's last user change. The replies of all batches are
+/// delayed meanwhile.
 const USERS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Why the rest of a batch's replies will not come.
@@ -35,7 +37,8 @@ pub(super) enum BatchEnd {
 
 /// A batch in flight, as the link's reader sees it. No method blocks.
 pub(super) trait Recipient: Send + Sync {
-    /// Handles the next bytes of replies. Returns whether all replies have arrived, and how much credit to grant the leader.
+    /// Handles the next bytes of replies. Returns whether all replies have arrived, and how much credit to grant the
+    /// leader.
     fn receive(&self, bytes: &[u8]) -> Result<(bool, usize), Malformed>;
 
     fn end(&self, end: BatchEnd);
@@ -93,19 +96,25 @@ impl Outbound {
     pub(super) fn run(self: &Arc<Self>, id: u64, stream: &Arc<Stream>) -> io::Error {
         let channels = &self.node.shared.channels;
         let mut reader = OutboundReader { link: self, marker: None };
-        self.outbox.send(FrameKind::EtcdUrl, SUBSCRIPTIONS_LANE, &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()]);
+        self.outbox.send(
+            FrameKind::EtcdUrl,
+            SUBSCRIPTIONS_LANE,
+            &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()],
+        );
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
         let cause = link::run(stream, &self.outbox, &self.node.outlet.memory.input, &mut reader);
         channels.remove_voter(id);
         channels.interrupt(self.peer);
         for (id, batch) in std::mem::take(&mut *self.batches.lock()) {
-            let was_not_read = reader.marker.is_some_and(|marker| batch.term() == marker.term && id > marker.last_batch);
+            let was_not_read =
+                reader.marker.is_some_and(|marker| batch.term() == marker.term && id > marker.last_batch);
             batch.end(if was_not_read { BatchEnd::NotExecuted } else { BatchEnd::Broken });
         }
         cause
     }
 
-    /// Sends a batch that consists of these parts, and returns its id. Returns `None`, with nothing sent, if the link is closed.
+    /// Sends a batch that consists of these parts, and returns its id. Returns `None`, with nothing sent, if the link
+    /// is closed.
     pub(super) fn send(&self, payload: &[&[u8]], recipient: Arc<dyn Recipient>) -> Option<u64> {
         let id = self.last_batch.fetch_add(1, Relaxed) + 1;
         self.batches.lock().insert(id, recipient);
@@ -133,7 +142,8 @@ impl Outbound {
         !self.outbox.is_closed()
     }
 
-    /// Whether the voter required authentication when it last acknowledged the subscriptions, which it first does when the link opens.
+    /// Whether the voter required authentication when it last acknowledged the subscriptions, which it first does when
+    /// the link opens.
     pub(crate) fn requires_login(&self) -> Option<bool> {
         self.synced.lock().demands_login
     }
@@ -149,8 +159,8 @@ impl Outbound {
         Leader { node: Some(self.peer), term, known_sequence }
     }
 
-    /// Waits up to `timeout` until the voter has acknowledged the subscriptions up to `sequence`. Returns true if it has, and this node has
-    /// also applied the voter's last user change.
+    /// Waits up to `timeout` until the voter has acknowledged the subscriptions up to `sequence`. Returns true if it
+    /// has, and this node has also applied the voter's last user change.
     pub(crate) fn wait_until_synced(&self, sequence: u64, timeout: Duration) -> bool {
         let deadline = Instant::now() + timeout;
         let mut synced = self.synced.lock();
@@ -179,8 +189,8 @@ struct OutboundReader<'a> {
 }
 
 impl OutboundReader<'_> {
-    /// Delivers a message. **Permissions are checked only after this node has applied the leader's last user change**; otherwise a revoked
-    /// user could receive the message.
+    /// Delivers a message. **Permissions are checked only after this node has applied the leader's last user change**;
+    /// otherwise a revoked user could receive the message.
     fn message(&self, mut fields: Fields<'_>) -> Result<(), Malformed> {
         let Outbound { node, peer, .. } = self.link;
         let leader = self.link.as_leader(fields.u64()?);

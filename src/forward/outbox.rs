@@ -1,5 +1,6 @@
-//! The send queue of a link. Senders never block. Everything that is queued during one write goes out with the next, so many clients share
-//! a system call. Large frames, and all frames while the link is congested, are sent round-robin by lane.
+//! The send queue of a link. Senders never block. Everything that is queued during one write goes out with the next, so
+//! many clients share a system call. Large frames, and all frames while the link is congested, are sent round-robin by
+//! lane.
 
 use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind};
 use crate::service::memory::Share;
@@ -51,8 +52,9 @@ impl OutboxState {
         self.ready.is_empty() && self.turns.is_empty()
     }
 
-    /// On a busy link, yields so that runnable threads can add their frames first. The OS scheduler favours the writer because it sleeps
-    /// often, so both ends would otherwise make one system call per frame. A single client is never delayed here.
+    /// On a busy link, yields so that runnable threads can add their frames first. The OS scheduler favours the writer
+    /// because it sleeps often, so both ends would otherwise make one system call per frame. A single client is never
+    /// delayed here.
     fn gather(state: &mut MutexGuard<'_, OutboxState>) {
         let yields = if state.busy_for > 0 { YIELDS_MAX } else { 0 };
         for _ in 0..yields {
@@ -103,7 +105,8 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly not sent.
+    /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly
+    /// not sent.
     pub(super) fn send(&self, kind: FrameKind, lane: u64, parts: &[&[u8]]) -> bool {
         let frame_bytes = parts.iter().map(|part| part.len()).sum();
         // A large frame is copied outside the lock.
@@ -113,7 +116,10 @@ impl Outbox {
             return false;
         }
         let must_wake = state.is_empty() && !state.is_writing;
-        if large.is_none() && state.ready.len() < WRITE_BYTES && (state.turns.is_empty() || !state.lanes.contains_key(&lane)) {
+        if large.is_none()
+            && state.ready.len() < WRITE_BYTES
+            && (state.turns.is_empty() || !state.lanes.contains_key(&lane))
+        {
             ChunkHeader { kind, lane, frame_bytes }.write(parts, &mut state.ready);
             state.frames += 1;
         } else {
@@ -136,8 +142,9 @@ impl Outbox {
         true
     }
 
-    /// Drops the batch of a lane unless its last chunk has been sent, and returns whether it did. This keeps later batches from overtaking
-    /// it. The other node discards the chunks that it has received at the next [`FrameKind::Cancel`].
+    /// Drops the batch of a lane unless its last chunk has been sent, and returns whether it did. This keeps later
+    /// batches from overtaking it. The other node discards the chunks that it has received at the next
+    /// [`FrameKind::Cancel`].
     pub(super) fn withdraw(&self, lane: u64) -> bool {
         let mut state = self.state.lock();
         let bytes = match state.lanes.get(&lane) {
@@ -156,7 +163,8 @@ impl Outbox {
         self.state.lock().lanes.get(&lane).map_or(0, |lane| lane.bytes)
     }
 
-    /// Replaces `out` with the next bytes to write, or with a ping after `idle`. Returns false if the link is closed. Only for the writer.
+    /// Replaces `out` with the next bytes to write, or with a ping after `idle`. Returns false if the link is closed.
+    /// Only for the writer.
     pub(super) fn take(&self, out: &mut Vec<u8>, idle: Duration) -> bool {
         let deadline = Instant::now() + idle;
         let mut state = self.state.lock();
@@ -183,7 +191,8 @@ impl Outbox {
     }
 
     pub(super) fn close(&self) {
-        let before = std::mem::replace(&mut *self.state.lock(), OutboxState { is_closed: true, ..OutboxState::default() });
+        let before =
+            std::mem::replace(&mut *self.state.lock(), OutboxState { is_closed: true, ..OutboxState::default() });
         self.count(before.bytes, 0);
         self.changed.notify_all();
     }

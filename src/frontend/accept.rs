@@ -26,14 +26,16 @@ pub(super) struct Port {
     pub(super) etcd: Arc<etcd::Services>,
     pub(super) protocols: Protocols,
     pub(super) members: Arc<Mutex<Vec<IpAddr>>>,
-    /// The file descriptors that clients may use. A connection with watches takes two, and so does one to the etcd port.
+    /// The file descriptors that clients may use. A connection with watches takes two, and so does one to the etcd
+    /// port.
     pub(super) descriptors: usize,
     pub(super) etcd_metrics: Arc<etcd::EtcdMetrics>,
     pub(super) connections: Arc<Connections<Connection>>,
 }
 
 impl Port {
-    /// Starts the thread of a client, or hands the client to the overflow thread. Fails if the system has no thread left.
+    /// Starts the thread of a client, or hands the client to the overflow thread. Fails if the system has no thread
+    /// left.
     pub(super) fn accept(
         self: &Arc<Self>,
         listener: Listener,
@@ -56,8 +58,12 @@ impl Port {
         let started = spawn_with_stack(CONNECTION_STACK, &thread_name, move || {
             set_batch_policy();
             match listener {
-                Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
-                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |caller| port.etcd.connect(caller)),
+                Listener::Client => {
+                    serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session))
+                }
+                Listener::Etcd => {
+                    etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |caller| port.etcd.connect(caller))
+                }
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
         });
@@ -68,13 +74,19 @@ impl Port {
         Ok(())
     }
 
-    /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
+    /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until
+    /// that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let limits = &self.host.node.shared.limits;
         let members = self.members.lock();
-        let wakes = self.host.watches().map_or(0, |watches| watches.descriptors()) + self.etcd_metrics.connections.get() as usize;
+        let wakes = self.host.watches().map_or(0, |watches| watches.descriptors())
+            + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
-        let rules = SlotPolicy { slots: limits.connections_max.min(descriptors), idle_min: limits.idle_time, members: &members };
+        let rules = SlotPolicy {
+            slots: limits.connections_max.min(descriptors),
+            idle_min: limits.idle_time,
+            members: &members,
+        };
         if rules.has_plenty(self.connections.count()) {
             return true;
         }

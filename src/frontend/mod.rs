@@ -101,7 +101,18 @@ impl Frontend {
     /// Starts to serve. Until [`Frontend::serve_member`] or [`Frontend::attach`], only requests that need no leader
     /// succeed.
     pub(crate) fn start(config: FrontendConfig) -> Result<Frontend> {
-        let FrontendConfig { listeners, etcd_listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
+        let FrontendConfig {
+            listeners,
+            etcd_listeners,
+            protocols,
+            tls,
+            users,
+            members,
+            shared,
+            memory,
+            metrics,
+            cluster,
+        } = config;
         metrics.connections_limit.set(shared.limits.connections_max as u64);
         let limits = shared.limits.clone();
         let outlet = Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? });
@@ -125,13 +136,16 @@ impl Frontend {
             connections: Connections::new(),
         });
         // From here on, an error drops the frontend, which stops the threads that have started.
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptors: Vec::new(), member_threads: None, threads: Vec::new() };
+        let mut frontend =
+            Frontend { port: Arc::clone(&port), acceptors: Vec::new(), member_threads: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
         let flush = move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted());
         frontend.threads.push(spawn("client-flusher", flush)?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);
-        for (name, listener, sockets) in [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)] {
+        for (name, listener, sockets) in
+            [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)]
+        {
             if sockets.is_empty() {
                 continue;
             }
@@ -189,11 +203,23 @@ impl Frontend {
         let (answers, commands, inbox) = two_lanes();
         let contested = Arc::default();
         node.users.attach(Arc::clone(&values.store));
-        let attached =
-            Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone(), is_embedded };
+        let attached = Attached {
+            raft: raft.clone(),
+            executor: commands,
+            contested: Arc::clone(&contested),
+            values: values.clone(),
+            is_embedded,
+        };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        let executor =
-            Executor { answers, inbox, raft, values, contested, shared: Arc::clone(&node.shared), outlet: Arc::clone(&node.outlet) };
+        let executor = Executor {
+            answers,
+            inbox,
+            raft,
+            values,
+            contested,
+            shared: Arc::clone(&node.shared),
+            outlet: Arc::clone(&node.outlet),
+        };
         self.threads.push(spawn("executor", move || executor.run())?);
         Ok(())
     }
@@ -203,8 +229,8 @@ impl Frontend {
         assert!(self.node().backups.maker.set(snapshots).is_ok(), "the client port serves backups already");
     }
 
-    /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for their threads. Calling
-    /// it again does nothing.
+    /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for
+    /// their threads. Calling it again does nothing.
     pub(crate) fn stop(&mut self) {
         let Port { host, connections, .. } = &*self.port;
         let node = &host.node;

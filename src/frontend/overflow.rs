@@ -1,5 +1,5 @@
-//! Connections over the limit. Each gets an error for its first request and is closed. One thread handles them all, a bounded number at a
-//! time and each only briefly, so that refused clients cannot tie up resources.
+//! Connections over the limit. Each gets an error for its first request and is closed. One thread handles them all, a
+//! bounded number at a time and each only briefly, so that refused clients cannot tie up resources.
 
 use crate::connection::socket::ClientSocket;
 use crate::frontend::protocols::{HEAD_BYTES, Listener, refusal};
@@ -39,7 +39,8 @@ pub(crate) fn run(arrivals: &Receiver<(Listener, ClientSocket)>, limits: &Limits
         {
             refused.push(RefusedClient::new(listener, socket, limits));
         }
-        let mut descriptors: Vec<_> = refused.iter().map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
+        let mut descriptors: Vec<_> =
+            refused.iter().map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
         // Ignore errors: receiving does not wait, so trying all sockets does no harm.
         let _ = poll(&mut descriptors, Some(&timespec(ROUND)));
         let now = Instant::now();
@@ -49,7 +50,14 @@ pub(crate) fn run(arrivals: &Receiver<(Listener, ClientSocket)>, limits: &Limits
 
 impl RefusedClient {
     fn new(listener: Listener, socket: ClientSocket, limits: &Limits) -> RefusedClient {
-        RefusedClient { listener, socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
+        RefusedClient {
+            listener,
+            socket,
+            head: Vec::new(),
+            answered: false,
+            discarded: 0,
+            deadline: Instant::now() + limits.linger_time,
+        }
     }
 
     /// Handles the bytes that have arrived. Returns false when the connection can be dropped.
@@ -70,7 +78,8 @@ impl RefusedClient {
         {
             self.answered = true;
             self.deadline = Instant::now() + limits.linger_time;
-            if reply.is_empty() || self.socket.send(&reply).is_err() || self.socket.shut_down(Shutdown::Write).is_err() {
+            if reply.is_empty() || self.socket.send(&reply).is_err() || self.socket.shut_down(Shutdown::Write).is_err()
+            {
                 return false;
             }
         }

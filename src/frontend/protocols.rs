@@ -1,5 +1,5 @@
-//! The list of protocols. On the client port, the first byte of a connection tells which one its client speaks. The etcd API has its own
-//! port, because the first byte of HTTP could also begin a Redis command.
+//! The list of protocols. On the client port, the first byte of a connection tells which one its client speaks. The
+//! etcd API has its own port, because the first byte of HTTP could also begin a Redis command.
 
 use crate::connection::protocol::Protocol;
 use crate::dispatch::node::NodeContext;
@@ -59,14 +59,16 @@ impl Redelivery {
     }
 }
 
-/// Returns the error for a client that gets no connection slot, or `None` while `head` is too short to tell its protocol. A TLS client gets
-/// nothing: plaintext would confuse it, and a handshake is too expensive for a refusal.
+/// Returns the error for a client that gets no connection slot, or `None` while `head` is too short to tell its
+/// protocol. A TLS client gets nothing: plaintext would confuse it, and a handshake is too expensive for a refusal.
 pub(super) fn refusal(listener: Listener, head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
     let first = *head.first()?;
     if first == HANDSHAKE_BYTE {
         Some(Vec::new())
     } else if listener == Listener::Etcd {
-        let text = format!("this node has its maximum of {connections_max} connections: use fewer, or raise --max-connections");
+        let text = format!(
+            "this node has its maximum of {connections_max} connections: use fewer, or raise --max-connections"
+        );
         etcd::refusal(head, &text)
     } else if resp::begins_redis(first) {
         Some(resp::NO_SLOT.to_vec())

@@ -62,7 +62,8 @@ impl<'a> Args<'a> {
         self.spans[at.min(self.len())..].iter().map(|span| self.slice(span))
     }
 
-    /// Returns the arguments without the first `count`, for a command that wraps another. They keep the wire bytes of the whole request.
+    /// Returns the arguments without the first `count`, for a command that wraps another. They keep the wire bytes of
+    /// the whole request.
     pub(crate) fn skip(&self, count: usize) -> Args<'_> {
         Args { database: self.database, ..Args::new(self.wire(), self.spans.iter().skip(count).cloned().collect()) }
     }
@@ -89,7 +90,12 @@ impl<'a> Args<'a> {
     }
 
     pub(crate) fn to_static(&self) -> Args<'static> {
-        Args { wire: self.wire.to_vec().into(), spans: self.spans.clone(), script: self.script.clone(), database: self.database }
+        Args {
+            wire: self.wire.to_vec().into(),
+            spans: self.spans.clone(),
+            script: self.script.clone(),
+            database: self.database,
+        }
     }
 
     fn slice(&self, span: &Range<u32>) -> &[u8] {

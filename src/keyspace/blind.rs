@@ -1,5 +1,5 @@
-//! The view for blind writes, which read nothing. It encodes the record on the client's thread; conditions are checked when the entry is
-//! applied.
+//! The view for blind writes, which read nothing. It encodes the record on the client's thread; conditions are checked
+//! when the entry is applied.
 
 use crate::keyspace::guards::encode_guarded;
 use crate::keyspace::session::SessionWrite;
@@ -76,7 +76,10 @@ impl KeyspaceView for BlindView<'_> {
         if feature.is_available_at(self.level) { Ok(self.level) } else { Err(Stop::NeedsExecutor) }
     }
 
-    fn write(&mut self, AtomicWrite { operations, session, counts, is_bulk, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn write(
+        &mut self,
+        AtomicWrite { operations, session, counts, is_bulk, reply }: AtomicWrite<'_>,
+    ) -> CommandResult<'static> {
         if is_bulk && check(operations).is_err() {
             return Err(Stop::NeedsExecutor);
         }
@@ -144,7 +147,11 @@ impl WriteSize {
     /// Checks a write that may share its entry with others. The size of its conditions is then limited too.
     pub(crate) fn check_in_group(&self) -> Result<(), Stop> {
         self.check()?;
-        if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
+        if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX {
+            Err(too_many_bytes(WRITE_BYTES_MAX))
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks a write of the executor at feature level 2.
@@ -159,8 +166,8 @@ impl WriteSize {
 
 pub(crate) fn too_many_operations() -> Stop {
     Stop::beyond_limit(format_args!(
-        "too many keys for one transaction: it may use {BULK_OPERATIONS_MAX} keys and elements, where a key that it reads and then sets \
-         counts twice; split it"
+        "too many keys for one transaction: it may use {BULK_OPERATIONS_MAX} keys and elements, where a key that it \
+         reads and then sets counts twice; split it"
     ))
 }
 
@@ -172,6 +179,7 @@ fn too_many_bytes(limit: usize) -> Stop {
 pub(crate) fn too_many_keys() -> Stop {
     let half = OPERATIONS_MAX / 2;
     Stop::beyond_limit(format_args!(
-        "too many keys for one transaction: it may use {OPERATIONS_MAX}, or {half} that it reads and then sets with a TTL; split it"
+        "too many keys for one transaction: it may use {OPERATIONS_MAX}, or {half} that it reads and then sets with a \
+         TTL; split it"
     ))
 }

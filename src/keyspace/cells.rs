@@ -1,5 +1,5 @@
-//! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that share a key or a
-//! client form a *group*, and each group becomes one log entry.
+//! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that
+//! share a key or a client form a *group*, and each group becomes one log entry.
 
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::solo_entry::SoloEntry;
@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 pub(crate) use crate::keyspace::entry::Key;
 
-/// Maximum size of a record with more than one command at feature level 1, where reading a value verifies the CRC of its whole record.
+/// Maximum size of a record with more than one command at feature level 1, where reading a value verifies the CRC of
+/// its whole record.
 pub(crate) const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
 /// The maximum at level 2. In a record that exceeds the other one, each value is a typed put with a CRC of its own.
 const GROUP_BYTES_MAX: usize = 256 << 10;
@@ -51,16 +52,19 @@ pub(crate) struct CellState {
     /// Whether a change has added data, and whether one has removed some; see [`Growth`](crate::keyspace::txn::Growth).
     pub(crate) has_grown: bool,
     pub(crate) has_shrunk: bool,
-    /// The key of the lease that the written value belongs to. It gets no cell, so renewals neither wait for the entry nor fail it.
+    /// The key of the lease that the written value belongs to. It gets no cell, so renewals neither wait for the entry
+    /// nor fail it.
     pub(crate) lease: Option<IdKey>,
     /// A WATCH relies on the key having been absent all the time.
     pub(crate) is_watched_absent: bool,
-    /// A result depends on the leader time or on which keys exist. No condition can check that, so the result is valid only in its term.
+    /// A result depends on the leader time or on which keys exist. No condition can check that, so the result is valid
+    /// only in its term.
     pub(crate) is_timed: bool,
 }
 
 impl Cell {
-    /// Whether the entry changes the key. An expired key may be reported as absent only after its removal has committed.
+    /// Whether the entry changes the key. An expired key may be reported as absent only after its removal has
+    /// committed.
     pub(crate) fn writes(&self) -> bool {
         self.state.is_changed || (self.is_expired && self.state.is_read)
     }
@@ -89,10 +93,13 @@ impl Cell {
                 }
             }
             // With version 0 this removes nothing, but tells watchers that the key was set and removed again.
-            None if state.is_changed || (self.is_expired && state.is_read) => ops.push(Operation::End { key, version }.into()),
+            None if state.is_changed || (self.is_expired && state.is_read) => {
+                ops.push(Operation::End { key, version }.into())
+            }
             _ => ops.extend(check),
         }
-        // If the lease is gone, the command runs again until the key is gone too. Otherwise a busy key could outlive its lease.
+        // If the lease is gone, the command runs again until the key is gone too. Otherwise a busy key could outlive
+        // its lease.
         if let Some(lease) = &state.lease {
             ops.push(Operation::Present { key: lease }.into());
         }
@@ -117,7 +124,8 @@ pub(crate) struct Encoding {
 /// A large collection that the batch has met.
 #[derive(Debug)]
 pub(crate) struct OpenCollection {
-    /// The cell of the head that first had the id. Its group writes the elements; RENAME brings the new head into that group.
+    /// The cell of the head that first had the id. Its group writes the elements; RENAME brings the new head into that
+    /// group.
     pub(crate) cell: usize,
     /// Whether the id came from the store.
     pub(crate) is_stored: bool,
@@ -190,7 +198,17 @@ impl Cells {
         if let Some(id @ 1..) = state.entry.as_ref().map(|entry| entry.kind.collection) {
             self.collections.insert(id, OpenCollection { cell: number, is_stored: true, delta: Delta::default() });
         }
-        self.all.push(Cell { key, version, is_expired, state, is_used: false, is_claimed: false, run: 0, group: number, group_bytes: 0 });
+        self.all.push(Cell {
+            key,
+            version,
+            is_expired,
+            state,
+            is_used: false,
+            is_claimed: false,
+            run: 0,
+            group: number,
+            group_bytes: 0,
+        });
         number
     }
 
@@ -207,9 +225,15 @@ impl Cells {
         self.all[self.group(cell)].group_bytes < self.group_bytes_max()
     }
 
-    /// Merges the groups of the cells that a command `touched` (given with their previous states) and the group of its client's `earlier`
-    /// commands. Fails with a shared cell if the record would become too long. A command of any size fits into a group of its own.
-    pub(crate) fn join(&mut self, touched: &[(usize, CellState)], elements: ElementsSize, earlier: Option<usize>) -> Result<(), usize> {
+    /// Merges the groups of the cells that a command `touched` (given with their previous states) and the group of its
+    /// client's `earlier` commands. Fails with a shared cell if the record would become too long. A command of any size
+    /// fits into a group of its own.
+    pub(crate) fn join(
+        &mut self,
+        touched: &[(usize, CellState)],
+        elements: ElementsSize,
+        earlier: Option<usize>,
+    ) -> Result<(), usize> {
         let cells = || touched.iter().map(|(cell, _)| *cell).chain(earlier);
         let mut groups: SmallVec<[usize; 4]> = cells().map(|cell| self.group(cell)).collect();
         groups.sort_unstable();

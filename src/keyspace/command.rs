@@ -12,12 +12,13 @@ use std::fmt;
 pub(crate) mod flags {
     /// The command changes nothing, and can run on the snapshot view.
     pub(crate) const READ: u16 = 1;
-    /// The command reads only its first key, with one `Txn::get`. The Raft thread can look that up in log order, so a pipeline need not
-    /// wait.
+    /// The command reads only its first key, with one `Txn::get`. The Raft thread can look that up in log order, so a
+    /// pipeline need not wait.
     pub(crate) const POINT: u16 = READ | 1 << 1;
     /// The command may have an effect, so it is never sent twice.
     pub(crate) const WRITE: u16 = 1 << 2;
-    /// A write that may end in `Txn::write` without reading. It then goes straight to the log, and does not wait for scripts.
+    /// A write that may end in `Txn::write` without reading. It then goes straight to the log, and does not wait for
+    /// scripts.
     pub(crate) const BLIND: u16 = WRITE | 1 << 3;
     /// The command never follows earlier commands of its pipeline to the executor; it waits for them instead.
     pub(crate) const DIRECT: u16 = 1 << 4;
@@ -91,12 +92,14 @@ impl Command {
         Command { metric, ..self }
     }
 
-    /// Declares that the first argument is one of these subcommands. They are validated like the arity, so before MULTI queues the command.
+    /// Declares that the first argument is one of these subcommands. They are validated like the arity, so before MULTI
+    /// queues the command.
     pub(crate) const fn with_subcommands(self, subcommands: Subcommands) -> Command {
         Command { subcommands, ..self }
     }
 
-    /// Returns the name and arity of the subcommand, or of the command if it has none. Returns `None` for an unknown subcommand.
+    /// Returns the name and arity of the subcommand, or of the command if it has none. Returns `None` for an unknown
+    /// subcommand.
     pub(crate) fn subcommand(&self, args: &Args<'_>) -> Option<(&'static str, isize)> {
         if self.subcommands.is_empty() {
             Some((self.name, self.arity))
@@ -114,7 +117,9 @@ impl Command {
         match self.subcommand(args) {
             Some((_, arity)) if has_arity(args.len(), arity) => Ok(()),
             Some((name, _)) => Err(wrong_arity(&format!("{}|{name}", self.name))),
-            None => Err(format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), self.name.to_uppercase()).into()),
+            None => {
+                Err(format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), self.name.to_uppercase()).into())
+            }
         }
     }
 
@@ -174,7 +179,12 @@ pub(crate) fn wrong_arity(name: &str) -> Fault {
 
 pub(crate) fn check_key(key: &[u8], limits: &Limits) -> Result<(), Fault> {
     if key.is_empty() || key.len() > limits.key_bytes_max as usize {
-        return Err(format!("a key has {} bytes; this server takes 1 to {} (--max-key-bytes)", key.len(), limits.key_bytes_max).into());
+        return Err(format!(
+            "a key has {} bytes; this server takes 1 to {} (--max-key-bytes)",
+            key.len(),
+            limits.key_bytes_max
+        )
+        .into());
     }
     if is_reserved(key) { Err(RESERVED.into()) } else { Ok(()) }
 }

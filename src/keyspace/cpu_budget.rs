@@ -3,8 +3,8 @@
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
 
-/// A budget of CPU time for the current thread. It measures CPU time because a wall-clock limit would abort harmless work on a busy
-/// machine. A wall-clock limit of ten times the budget stops work that mostly waits for the disk.
+/// A budget of CPU time for the current thread. It measures CPU time because a wall-clock limit would abort harmless
+/// work on a busy machine. A wall-clock limit of ten times the budget stops work that mostly waits for the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct CpuBudget {
     /// The budget cannot be used up before this instant, which is cheap to check.

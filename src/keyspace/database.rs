@@ -1,5 +1,5 @@
-//! The 16 Redis databases. A key of database 0 is stored under its name, so that every protocol sees it; the others get a reserved prefix.
-//! [`Txn`](crate::keyspace::txn::Txn) translates, so commands use names and views use stored keys.
+//! The 16 Redis databases. A key of database 0 is stored under its name, so that every protocol sees it; the others get
+//! a reserved prefix. [`Txn`](crate::keyspace::txn::Txn) translates, so commands use names and views use stored keys.
 
 use crate::keyspace::entry::Names;
 use crate::storage::files::record::Operation;
@@ -20,7 +20,8 @@ pub(super) fn with_key<'a>(mut operation: Operation<'a>, stored_key: &'a [u8]) -
     operation
 }
 
-/// Returns the first stored keys after `after` that start with `prefix`, which selects the database: at most `limit`, of about `bytes_max`.
+/// Returns the first stored keys after `after` that start with `prefix`, which selects the database: at most `limit`,
+/// of about `bytes_max`.
 pub(crate) fn stored_keys(store: &Store, prefix: &[u8], after: &[u8], limit: usize, bytes_max: usize) -> Names {
     if !is_reserved(prefix) {
         let page = store.scan(prefix, after, limit, bytes_max, true);

@@ -23,7 +23,8 @@ pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 pub(crate) struct KeyEntry {
     /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
     pub(crate) version: u64,
-    /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use `Txn::deadline`.
+    /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use
+    /// `Txn::deadline`.
     pub(crate) expires_at: u64,
     pub(crate) kind: ValueKind,
     /// The database in which it was found, to get from its name to its stored key.
@@ -79,7 +80,8 @@ impl KeyEntry {
         if self.kind.is_head() {
             return Reply::bytes("");
         }
-        let key = if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
+        let key =
+            if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
         match self.value {
             EntryValue::Stored(located) => Reply::Stored(StoredValue { key, located, range }),
             EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
@@ -87,7 +89,8 @@ impl KeyEntry {
     }
 }
 
-/// What a write does to the amount of stored data. A full disk accepts an entry that shrinks something and grows nothing.
+/// What a write does to the amount of stored data. A full disk accepts an entry that shrinks something and grows
+/// nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Growth {
     Shrinks,

@@ -1,5 +1,5 @@
-//! The operations that the server puts before those of a client: the check and update of its session, and a condition for each lease that
-//! it attaches a key to.
+//! The operations that the server puts before those of a client: the check and update of its session, and a condition
+//! for each lease that it attaches a key to.
 
 use crate::keyspace::session::SessionWrite;
 use crate::replica::time::LeaderTimeSample;
@@ -10,7 +10,9 @@ use smallvec::SmallVec;
 
 /// Returns the keys of the leases that the operations name, each once.
 fn leases(operations: &[Operation<'_>]) -> Vec<IdKey> {
-    let lease = |operation: &Operation<'_>| if let Operation::SetWithLife { life, .. } = operation { lease_in(*life) } else { None };
+    let lease = |operation: &Operation<'_>| {
+        if let Operation::SetWithLife { life, .. } = operation { lease_in(*life) } else { None }
+    };
     let mut keys: Vec<IdKey> = operations.iter().filter_map(lease).map(lease_key).collect();
     keys.sort_unstable();
     keys.dedup();
@@ -24,7 +26,8 @@ pub(crate) fn guards_of(operations: &[Operation<'_>], session: Option<SessionWri
 
 /// Appends the record of a client's operations with their guards.
 ///
-/// Every entry that stores a leased key requires the lease to exist. Otherwise a key that is written all the time could outlive its lease.
+/// Every entry that stores a leased key requires the lease to exist. Otherwise a key that is written all the time could
+/// outlive its lease.
 pub(crate) fn encode_guarded(
     out: &mut Vec<u8>,
     operations: &[Operation<'_>],
@@ -35,7 +38,8 @@ pub(crate) fn encode_guarded(
     let record = session.map(|session| (session, session_key(session.id), session.record(&[])));
     let mut all = SmallVec::<[Operation<'_>; 4]>::new();
     if let Some((session, key, value)) = &record {
-        // The session comes first, so that a duplicate is reported as such even if the original has made another condition false.
+        // The session comes first, so that a duplicate is reported as such even if the original has made another
+        // condition false.
         all.push(Operation::Check { key, version: session.sequence });
         all.push(Operation::SetWithLife { key, value, life: session.deadline(now) });
     }

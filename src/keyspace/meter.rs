@@ -2,7 +2,9 @@
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::Stop;
-use crate::service::limits::{CPU_TIME_MAX, DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX, ELEMENT_ACCESSES_MAX, WORKING_BYTES_MAX};
+use crate::service::limits::{
+    CPU_TIME_MAX, DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX, ELEMENT_ACCESSES_MAX, WORKING_BYTES_MAX,
+};
 
 /// The clock is read once for this many elements.
 const ELEMENTS_PER_CHECK: usize = 1_024;
@@ -21,10 +23,15 @@ impl Meter {
         self.bytes = self.bytes.saturating_add(bytes);
     }
 
-    /// Counts work on a client's thread. Large reads move to the executor, which runs one at a time and so bounds their memory.
+    /// Counts work on a client's thread. Large reads move to the executor, which runs one at a time and so bounds their
+    /// memory.
     pub(crate) fn charge_direct(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.add(elements, bytes);
-        if self.elements > DIRECT_READ_ELEMENTS_MAX || self.bytes > DIRECT_READ_BYTES_MAX { Err(Stop::NeedsExecutor) } else { Ok(()) }
+        if self.elements > DIRECT_READ_ELEMENTS_MAX || self.bytes > DIRECT_READ_BYTES_MAX {
+            Err(Stop::NeedsExecutor)
+        } else {
+            Ok(())
+        }
     }
 
     /// Counts work in the executor.

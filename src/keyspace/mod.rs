@@ -1,4 +1,5 @@
-//! Transactions over the keys. A command is one function over a [`Txn`](txn::Txn), and runs unchanged over one of three views:
+//! Transactions over the keys. A command is one function over a [`Txn`](txn::Txn), and runs unchanged over one of three
+//! views:
 //!
 //! | view | used for | runs on | the reply is sent after |
 //! |---|---|---|---|
@@ -6,10 +7,11 @@
 //! | `blind` | writes that read nothing | the client's thread, which encodes the record | its entry is applied |
 //! | `overlay` | all else, and everything in MULTI or a script | the executor | its group's entry; ReadIndex if the group wrote nothing |
 //!
-//! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction. `cells` holds the keys of
-//! an execution batch, and `cpu_budget` limits how long a transaction or script may run. `session` and `guards` add the conditions of
-//! sessions and leases to a write. `collection` is what hashes, lists, sets, sorted sets and streams are made of, `meter` bounds the work
-//! on them, and `database` maps the Redis databases to stored keys. `solo_entry` is the entry of a job that shares it with no other.
+//! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction.
+//! `cells` holds the keys of an execution batch, and `cpu_budget` limits how long a transaction or script may run.
+//! `session` and `guards` add the conditions of sessions and leases to a write. `collection` is what hashes, lists,
+//! sets, sorted sets and streams are made of, `meter` bounds the work on them, and `database` maps the Redis databases
+//! to stored keys. `solo_entry` is the entry of a job that shares it with no other.
 
 pub(crate) mod args;
 pub(crate) mod blind;

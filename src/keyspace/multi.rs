@@ -80,7 +80,9 @@ impl Multi {
         let txn = &mut txn.nested();
         for command in &self.commands {
             if budget.is_used_up() {
-                return Err(Stop::Abort(Fault::overload("the transaction takes too long; nothing was done, try again")));
+                return Err(Stop::Abort(Fault::overload(
+                    "the transaction takes too long; nothing was done, try again",
+                )));
             }
             let reply = match command {
                 QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),

@@ -1,5 +1,6 @@
-//! The executor's view: the store, overlaid with the changes that the commands of the batch have made so far. It uses optimistic
-//! concurrency: a group's entry takes effect only if every key that was read from the store still has the same version.
+//! The executor's view: the store, overlaid with the changes that the commands of the batch have made so far. It uses
+//! optimistic concurrency: a group's entry takes effect only if every key that was read from the store still has the
+//! same version.
 
 use crate::keyspace::blind::{WriteSize, too_many_keys, too_many_operations};
 use crate::keyspace::cells::{Cell, CellState, Cells, ElementsSize, Key, OpenCollection};
@@ -9,12 +10,14 @@ use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
-use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop};
+use crate::keyspace::txn::{
+    AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
+};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
 use crate::service::limits::{
-    BULK_OPERATIONS_MAX, DELIVERIES_MAX, KEYS_BYTES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX,
-    WORKING_BYTES_MAX, WRITE_BYTES_MAX,
+    BULK_OPERATIONS_MAX, DELIVERIES_MAX, KEYS_BYTES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX,
+    OPERATIONS_MAX, READ_KEYS_MAX, WORKING_BYTES_MAX, WRITE_BYTES_MAX,
 };
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
@@ -27,7 +30,8 @@ use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A page of names is longer by this many, for those that the batch has removed, so that a small limit does not make skipping them slow.
+/// A page of names is longer by this many, for those that the batch has removed, so that a small limit does not make
+/// skipping them slow.
 const SKIPPED_NAMES_PER_PAGE: usize = 1_024;
 
 /// The applied state, as one batch reads it.
@@ -36,7 +40,8 @@ pub(crate) trait KeySource {
 
     fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop>;
 
-    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
+    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any
+    /// exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
 
     /// Returns the store, for collections and databases. A source for feature level 1 needs none.
@@ -89,7 +94,8 @@ pub(crate) struct Overlay<'a, 'b> {
     earlier: Option<usize>,
     /// The cells that this run has used, with their states before it.
     touched: Vec<(usize, CellState)>,
-    /// Its changes of elements in order: the id of the collection, the stored key, and the change that the key had before.
+    /// Its changes of elements in order: the id of the collection, the stored key, and the change that the key had
+    /// before.
     replaced: Vec<(u64, Key, Option<ElementChange>)>,
     elements: ElementsSize,
     longest_element: usize,
@@ -125,8 +131,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
     }
 
-    /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with the key to wait for if
-    /// the command must run again later.
+    /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
+    /// the key to wait for if the command must run again later.
     pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
         let has_reply = matches!(result, Ok(_) | Err(Stop::Error(_)));
         if has_reply && let Err(too_large) = self.check_size() {
@@ -143,8 +149,12 @@ impl<'a, 'b> Overlay<'a, 'b> {
             }
             Err(stop) => {
                 self.undo();
-                // These errors depend on this node's state, which may be stale, so they need confirmation. An exceeded limit does not.
-                if matches!(stop, Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden { .. } | FaultKind::Failed)) {
+                // These errors depend on this node's state, which may be stale, so they need confirmation. An exceeded
+                // limit does not.
+                if matches!(
+                    stop,
+                    Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden { .. } | FaultKind::Failed)
+                ) {
                     self.anchor();
                 }
             }
@@ -159,8 +169,9 @@ impl<'a, 'b> Overlay<'a, 'b> {
         Ok((result, self.effects))
     }
 
-    /// Handles a read-only run that has read more keys than fit into an entry, but needs an entry to remove expired keys. Keeps only some
-    /// of these removals, and has the command run again after them. Returns false for any other run.
+    /// Handles a read-only run that has read more keys than fit into an entry, but needs an entry to remove expired
+    /// keys. Keeps only some of these removals, and has the command run again after them. Returns false for any other
+    /// run.
     fn remove_expired_first(&mut self) -> bool {
         if self.effects.changes {
             return false;
@@ -314,8 +325,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
         &mut self.cells.all[cell].state
     }
 
-    /// Returns the cells of a database in the groups that this run has joined so far, and whether each key exists now. Changes by other
-    /// groups are ignored, because their entries may still fail.
+    /// Returns the cells of a database in the groups that this run has joined so far, and whether each key exists now.
+    /// Changes by other groups are ignored, because their entries may still fail.
     fn presence(&self, database: u8) -> impl Iterator<Item = (&Cell, bool)> {
         let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
         let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
@@ -367,7 +378,9 @@ impl KeyspaceView for Overlay<'_, '_> {
     }
 
     fn create_elements(&mut self, key: &[u8], ids: &CollectionIds) -> Result<u64, Stop> {
-        let is_unused = |id: u64| id > 0 && !self.cells.collections.contains_key(&id) && stored_len(&self.applied().index(), id) == 0;
+        let is_unused = |id: u64| {
+            id > 0 && !self.cells.collections.contains_key(&id) && stored_len(&self.applied().index(), id) == 0
+        };
         let mut id = ids.next();
         while !is_unused(id) {
             id = ids.next();
@@ -443,15 +456,18 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.hold(replaced, added)
     }
 
-    fn write(&mut self, AtomicWrite { operations, session, counts, reply, .. }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn write(
+        &mut self,
+        AtomicWrite { operations, session, counts, reply, .. }: AtomicWrite<'_>,
+    ) -> CommandResult<'static> {
         assert!(session.is_none(), "blind writes in a session take the direct path");
         let mut existed = 0;
         for (number, operation) in operations.iter().enumerate() {
             let expected = match *operation {
                 Operation::Set { .. } | Operation::SetWithLife { .. } | Operation::Remove { .. } if !counts => continue,
-                Operation::CompareAndSet { expected: version, .. } | Operation::Check { version, .. } | Operation::End { version, .. } => {
-                    Some(version)
-                }
+                Operation::CompareAndSet { expected: version, .. }
+                | Operation::Check { version, .. }
+                | Operation::End { version, .. } => Some(version),
                 _ => None,
             };
             let current = self.read(operation.key())?.state.entry.as_ref().map_or(0, |entry| entry.version);
@@ -465,7 +481,9 @@ impl KeyspaceView for Overlay<'_, '_> {
         }
         for operation in operations {
             match operation.change() {
-                Some(Change::Stored { value, life }) => self.put(operation.key(), Some(NewValue::string(value.to_vec(), life)))?,
+                Some(Change::Stored { value, life }) => {
+                    self.put(operation.key(), Some(NewValue::string(value.to_vec(), life)))?
+                }
                 Some(Change::Removed) => self.put(operation.key(), None)?,
                 None => {}
             }
@@ -479,7 +497,8 @@ impl KeyspaceView for Overlay<'_, '_> {
         let mut names = BTreeSet::<Box<[u8]>>::new();
         let mut last = Box::from(after);
         let mut more = true;
-        let absent: BTreeSet<Key> = self.presence(database).filter(|(_, exists)| !exists).map(|(cell, _)| Arc::clone(&cell.key)).collect();
+        let absent: BTreeSet<Key> =
+            self.presence(database).filter(|(_, exists)| !exists).map(|(cell, _)| Arc::clone(&cell.key)).collect();
         let page_size = limit.saturating_add(1 + absent.len().min(SKIPPED_NAMES_PER_PAGE));
         while more && names.len() <= limit && names.iter().map(|name| name.len()).sum::<usize>() < NAMES_BYTES_MAX {
             let page = self.base.source.names(prefix, &last, page_size);
@@ -504,7 +523,11 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(stored.saturating_add_signed(added))
     }
 
-    fn publish(&mut self, ChannelMessage { channel, payload }: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {
+    fn publish(
+        &mut self,
+        ChannelMessage { channel, payload }: ChannelMessage<'_>,
+        shared: &SharedState,
+    ) -> Result<usize, Stop> {
         self.anchor();
         let receivers = shared.channels.receivers(channel);
         self.deliveries += receivers;
@@ -513,7 +536,9 @@ impl KeyspaceView for Overlay<'_, '_> {
         let count = self.effects.messages.len();
         let has_too_many_deliveries = count > 1 && self.deliveries > DELIVERIES_MAX;
         if count > MESSAGES_MAX || self.message_bytes > MESSAGES_BYTES_MAX || has_too_many_deliveries {
-            return Err(Stop::beyond_limit("too many messages or subscribers for one transaction; publish them outside it"));
+            return Err(Stop::beyond_limit(
+                "too many messages or subscribers for one transaction; publish them outside it",
+            ));
         }
         Ok(receivers)
     }

@@ -1,15 +1,17 @@
 //! Sessions, which make a write safe to repeat.
 //!
-//! A session is a reserved key with a TTL. Each of its writes requires the key to have the version of the previous write, and stores it
-//! again in the same entry. Once one attempt is applied the version has moved, so all other attempts are refused. The value is the request
-//! id of the last write, followed by its result if it computed one.
+//! A session is a reserved key with a TTL. Each of its writes requires the key to have the version of the previous
+//! write, and stores it again in the same entry. Once one attempt is applied the version has moved, so all other
+//! attempts are refused. The value is the request id of the last write, followed by its result if it computed one.
 
 use crate::replica::time::LeaderTimeSample;
 use smallvec::SmallVec;
 
-/// The low bits of a session's id are random. The bits above them are its TTL in seconds, so that a write need not read the session.
+/// The low bits of a session's id are random. The bits above them are its TTL in seconds, so that a write need not read
+/// the session.
 const RANDOM_BITS: u32 = 48;
-/// Deadlines are rounded up to a multiple of this, so that most writes of a busy session leave the index of deadlines as it is.
+/// Deadlines are rounded up to a multiple of this, so that most writes of a busy session leave the index of deadlines
+/// as it is.
 const DEADLINE_STEP_MS: u64 = 100;
 
 /// One write in a session.

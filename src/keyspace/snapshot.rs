@@ -1,5 +1,5 @@
-//! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and the encoder copies the
-//! values later.
+//! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and
+//! the encoder copies the values later.
 
 use crate::keyspace::cells::Key;
 use crate::keyspace::database::{key_count, stored_keys};
@@ -53,10 +53,14 @@ impl<'a> SnapshotView<'a> {
         self.opened.is_some()
     }
 
-    /// Whether the command has seen one state. If it has opened several keys, that holds only if none of them has changed since.
+    /// Whether the command has seen one state. If it has opened several keys, that holds only if none of them has
+    /// changed since.
     pub(crate) fn is_consistent(&self) -> bool {
-        let Some(Opened { heads, .. }) = self.opened.as_deref().filter(|opened| opened.heads.len() > 1) else { return true };
-        let versions: Vec<_> = heads.iter().map(|(key, head)| (&**key, head.as_ref().map_or(0, |head| head.version))).collect();
+        let Some(Opened { heads, .. }) = self.opened.as_deref().filter(|opened| opened.heads.len() > 1) else {
+            return true;
+        };
+        let versions: Vec<_> =
+            heads.iter().map(|(key, head)| (&**key, head.as_ref().map_or(0, |head| head.version))).collect();
         self.values.store.is_unchanged(&versions, None)
     }
 
@@ -104,7 +108,8 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn elements(&self, id: u64) -> Result<Elements<'_>, Stop> {
-        let (key, version, delta) = self.opened.as_ref().and_then(|opened| opened.large.get(&id)).expect("the id came from a head");
+        let (key, version, delta) =
+            self.opened.as_ref().and_then(|opened| opened.large.get(&id)).expect("the id came from a head");
         Ok(Elements { id, origin: Some(Origin { store: &self.values.store, key, version: *version }), delta })
     }
 
@@ -138,7 +143,12 @@ impl KeyspaceView for SnapshotView<'_> {
         load(self.values, stored)
     }
 
-    fn write_and_read(&mut self, _: &[Operation<'_>], _: Option<SessionWrite>, _: TransactionReads) -> Result<Transacted, Stop> {
+    fn write_and_read(
+        &mut self,
+        _: &[Operation<'_>],
+        _: Option<SessionWrite>,
+        _: TransactionReads,
+    ) -> Result<Transacted, Stop> {
         if let Some(Outcome::Transacted(done)) = self.supplied.take() { Ok(*done) } else { Err(Stop::NeedsExecutor) }
     }
 
@@ -177,7 +187,11 @@ pub(super) fn load_inline(
 pub(crate) fn load(values: &Values, StoredValue { key, located, range }: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
     let mut value = Vec::new();
     let is_head = located.kind().is_head();
-    let read = if is_head { values.read_head(key, located, &mut value) } else { values.read(key, located, range.clone(), &mut value) };
+    let read = if is_head {
+        values.read_head(key, located, &mut value)
+    } else {
+        values.read(key, located, range.clone(), &mut value)
+    };
     read.map_err(|error| Stop::Abort(unreadable(&error)))?;
     Ok(value)
 }

@@ -1,5 +1,5 @@
-//! The entry of a *solo job*: a job that reads the applied state itself, chooses its conditions, and shares its entry with no other. So
-//! each of its runs that takes effect has a revision of its own.
+//! The entry of a *solo job*: a job that reads the applied state itself, chooses its conditions, and shares its entry
+//! with no other. So each of its runs that takes effect has a revision of its own.
 
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::txn::Stop;
@@ -36,9 +36,11 @@ impl SoloEntry {
     }
 }
 
-/// Returns the keys that are busy while an entry with these operations is in flight. Conditions on reserved keys make none busy, so that
-/// the keys of one lease or user do not wait for each other.
+/// Returns the keys that are busy while an entry with these operations is in flight. Conditions on reserved keys make
+/// none busy, so that the keys of one lease or user do not wait for each other.
 pub(super) fn claimed_keys<'a>(ops: &[Op<'a>]) -> impl Iterator<Item = &'a [u8]> {
     let operations = ops.iter().map(Op::untyped);
-    operations.filter(|operation| !is_reserved(operation.key()) || operation.change().is_some()).map(|operation| operation.key())
+    operations
+        .filter(|operation| !is_reserved(operation.key()) || operation.change().is_some())
+        .map(|operation| operation.key())
 }

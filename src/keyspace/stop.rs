@@ -10,7 +10,8 @@ pub(crate) enum Stop {
     Error(Fault),
     /// An error reply for the whole transaction or script, which has no effect.
     Abort(Fault),
-    /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is answered.
+    /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is
+    /// answered.
     KeyBusy(Arc<[u8]>),
     /// Only the overlay view can do this.
     NeedsExecutor,

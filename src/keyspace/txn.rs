@@ -1,4 +1,5 @@
-//! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
+//! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does
+//! the work.
 
 use crate::keyspace::database::with_key;
 use crate::keyspace::elements::Elements;
@@ -26,8 +27,10 @@ pub(crate) use crate::keyspace::entry::{EntryValue, Growth, KeyEntry, Names, New
 pub(crate) use crate::keyspace::stop::Stop;
 
 /// The error for a reserved key.
-pub(crate) const RESERVED: &str = "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
-/// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of its user.
+pub(crate) const RESERVED: &str =
+    "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
+/// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of
+/// its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
 
 /// What a command returns.
@@ -47,8 +50,8 @@ pub(crate) struct AtomicWrite<'a> {
     pub(crate) reply: WriteReply,
 }
 
-/// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not implement sends the
-/// command to the executor. All keys are stored keys; see [`Txn::stored_key`].
+/// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not
+/// implement sends the command to the executor. All keys are stored keys; see [`Txn::stored_key`].
 pub(crate) trait KeyspaceView {
     fn now(&mut self) -> LeaderTimeSample;
     /// Returns the feature level by which `feature` is allowed or refused.
@@ -82,7 +85,8 @@ pub(crate) trait KeyspaceView {
     fn create_elements(&mut self, _key: &[u8], _ids: &CollectionIds) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    /// Sets or removes an element, and returns the length of its previous value. If that is a change, the caller must write the head.
+    /// Sets or removes an element, and returns the length of its previous value. If that is a change, the caller must
+    /// write the head.
     fn put_element(&mut self, _id: u64, _key: &[u8], _value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -141,14 +145,19 @@ pub(crate) struct Txn<'t> {
     pub(crate) session: Option<SessionWrite>,
     /// The database to which names refer.
     pub(crate) database: u8,
-    /// Whether the command only runs to see if it would write. Its first change then ends it with [`Stop::NeedsExecutor`].
+    /// Whether the command only runs to see if it would write. Its first change then ends it with
+    /// [`Stop::NeedsExecutor`].
     pub(crate) is_probe: bool,
     /// Whether the command's lookups count as hits and misses.
     pub(super) counts_lookups: bool,
 }
 
 impl<'t> Txn<'t> {
-    pub(crate) fn new(view: &'t mut dyn KeyspaceView, permissions: &'t Permissions, shared: &'t SharedState) -> Txn<'t> {
+    pub(crate) fn new(
+        view: &'t mut dyn KeyspaceView,
+        permissions: &'t Permissions,
+        shared: &'t SharedState,
+    ) -> Txn<'t> {
         Txn {
             view,
             permissions,
@@ -212,8 +221,9 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Counts work on collections against the limits of the command. A [`Collection`](crate::keyspace::collection::Collection) counts its
-    /// own accesses, so call this only for work or memory beyond them.
+    /// Counts work on collections against the limits of the command. A
+    /// [`Collection`](crate::keyspace::collection::Collection) counts its own accesses, so call this only for work or
+    /// memory beyond them.
     pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.view.charge(elements, bytes)
     }
@@ -259,17 +269,20 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Returns the type of a key that [`Txn::names`] has listed. Like the list, it is not a condition of the transaction.
+    /// Returns the type of a key that [`Txn::names`] has listed. Like the list, it is not a condition of the
+    /// transaction.
     pub(crate) fn listed_type(&mut self, key: &[u8]) -> Result<Option<ValueType>, Stop> {
         self.require(Need::Read(key))?;
         Ok(self.view.peek(&self.stored_key(key)?)?.map(|entry| entry.kind.value_type))
     }
 
-    /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half
-    /// of a write.
+    /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of
+    /// [`Txn::get`] could see half of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         if keys.len() > READ_KEYS_MAX {
-            return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
+            return Err(
+                format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into()
+            );
         }
         for key in keys {
             self.require(Need::Read(key))?;
@@ -289,15 +302,16 @@ impl<'t> Txn<'t> {
         Ok((index, entries))
     }
 
-    /// Returns the leader time at which a key expires, or 0 if it has no TTL. For a leased key, that is the expiry time of its lease.
+    /// Returns the leader time at which a key expires, or 0 if it has no TTL. For a leased key, that is the expiry time
+    /// of its lease.
     pub(crate) fn deadline(&mut self, entry: &KeyEntry) -> Result<u64, Stop> {
         let Some(lease) = lease_in(entry.expires_at) else { return Ok(entry.expires_at) };
         // Without its lease, the key is overdue.
         Ok(self.view.peek(&lease_key(lease))?.map_or(1, |lease| lease.expires_at))
     }
 
-    /// In the executor: fails if the command's session has moved on. The session is read like any key, so commands of many sessions can
-    /// share an entry, and all run again if one of the sessions changes first.
+    /// In the executor: fails if the command's session has moved on. The session is read like any key, so commands of
+    /// many sessions can share an entry, and all run again if one of the sessions changes first.
     pub(crate) fn check_session(&mut self) -> Result<(), Stop> {
         let Some(session) = self.session else { return Ok(()) };
         let key = session_key(session.id);
@@ -309,14 +323,16 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// In the executor, as the last step after [`Txn::check_session`]: records the command and its result in its session.
+    /// In the executor, as the last step after [`Txn::check_session`]: records the command and its result in its
+    /// session.
     pub(crate) fn advance_session(&mut self, result: &[u8]) -> Result<(), Stop> {
         let Some(session) = self.session else { return Ok(()) };
         let expires_at = session.deadline(self.now());
         self.view.put(&session_key(session.id), Some(NewValue::string(session.record(result).into_vec(), expires_at)))
     }
 
-    /// Whether a key exists. This needs write permission only: a client that may change a key may also know that it exists.
+    /// Whether a key exists. This needs write permission only: a client that may change a key may also know that it
+    /// exists.
     pub(crate) fn exists_to_change(&mut self, key: &[u8]) -> Result<bool, Stop> {
         self.require(Need::Write(key))?;
         Ok(self.view.get(&self.stored_key(key)?)?.is_some())
@@ -327,8 +343,8 @@ impl<'t> Txn<'t> {
         if entry.kind.is_head() { Ok(Vec::new()) } else { self.load(key, entry) }
     }
 
-    /// Returns a copy of a string's bytes in `range`, as far as it has them. They count against the limits of the command, so a read that
-    /// copies many moves to the executor, and must not have the flag `POINT`.
+    /// Returns a copy of a string's bytes in `range`, as far as it has them. They count against the limits of the
+    /// command, so a read that copies many moves to the executor, and must not have the flag `POINT`.
     pub(crate) fn value_part(&mut self, key: &[u8], entry: &KeyEntry, range: Range<usize>) -> Result<Vec<u8>, Stop> {
         let start = range.start.min(entry.len());
         let end = range.end.min(entry.len());
@@ -384,8 +400,8 @@ impl<'t> Txn<'t> {
         self.view.put(&self.stored_key(key)?, Some(value))
     }
 
-    /// Moves the value of `entry`, of any type, from the key `from` to the key `to` in the current database, and sets its expiry field. The
-    /// two keys may be the same. The elements of a large collection stay where they are.
+    /// Moves the value of `entry`, of any type, from the key `from` to the key `to` in the current database, and sets
+    /// its expiry field. The two keys may be the same. The elements of a large collection stay where they are.
     pub(crate) fn move_value(&mut self, from: &[u8], entry: &KeyEntry, to: &[u8], expires_at: u64) -> Result<(), Stop> {
         let value = NewValue { kind: entry.kind, ..NewValue::string(self.load(from, entry)?, expires_at) };
         if entry.database != self.database || from != to {
@@ -408,14 +424,20 @@ impl<'t> Txn<'t> {
         self.view.put(&self.stored_key(key)?, None)
     }
 
-    /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and its conditions are
-    /// checked when it is applied.
+    /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and
+    /// its conditions are checked when it is applied.
     pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.submit(AtomicWrite { operations, session: self.session, counts: false, is_bulk: false, reply })
     }
 
-    /// Like [`Txn::write`], with the higher limits of the executor. If `counts`, it tells `reply` how many of the keys existed.
-    pub(crate) fn write_bulk(&mut self, operations: &[Operation<'_>], counts: bool, reply: WriteReply) -> CommandResult<'static> {
+    /// Like [`Txn::write`], with the higher limits of the executor. If `counts`, it tells `reply` how many of the keys
+    /// existed.
+    pub(crate) fn write_bulk(
+        &mut self,
+        operations: &[Operation<'_>],
+        counts: bool,
+        reply: WriteReply,
+    ) -> CommandResult<'static> {
         self.submit(AtomicWrite { operations, session: None, counts, is_bulk: true, reply })
     }
 
@@ -424,14 +446,20 @@ impl<'t> Txn<'t> {
         if self.database == 0 {
             return self.view.write(write);
         }
-        let keys: Vec<_> = write.operations.iter().map(|operation| self.stored_key(operation.key())).collect::<Result<_, _>>()?;
-        let operations: Vec<_> = write.operations.iter().zip(&keys).map(|(operation, key)| with_key(*operation, key)).collect();
+        let keys: Vec<_> =
+            write.operations.iter().map(|operation| self.stored_key(operation.key())).collect::<Result<_, _>>()?;
+        let operations: Vec<_> =
+            write.operations.iter().zip(&keys).map(|(operation, key)| with_key(*operation, key)).collect();
         self.view.write(AtomicWrite { operations: &operations, ..write })
     }
 
-    /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The command runs twice:
-    /// the first run proposes the entry, and the second receives its outcome. Only for database 0.
-    pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
+    /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The
+    /// command runs twice: the first run proposes the entry, and the second receives its outcome. Only for database 0.
+    pub(crate) fn write_and_read(
+        &mut self,
+        operations: &[Operation<'_>],
+        looks: TransactionReads,
+    ) -> Result<Transacted, Stop> {
         self.require_operations(operations)?;
         let mut done = self.view.write_and_read(operations, self.session, looks)?;
         if let Err((operation, current)) = &mut done.result {
@@ -442,10 +470,14 @@ impl<'t> Txn<'t> {
 
     fn require_operations(&self, operations: &[Operation<'_>]) -> Result<(), Stop> {
         for operation in operations {
-            // A failed condition reveals the version, so it needs read permission. Learning that a deleted key existed does not.
+            // A failed condition reveals the version, so it needs read permission. Learning that a deleted key existed
+            // does not.
             let is_unconditional = matches!(
                 operation,
-                Operation::Set { .. } | Operation::SetWithLife { .. } | Operation::Delete { .. } | Operation::Remove { .. }
+                Operation::Set { .. }
+                    | Operation::SetWithLife { .. }
+                    | Operation::Delete { .. }
+                    | Operation::Remove { .. }
             );
             if !is_unconditional {
                 self.require(Need::Read(operation.key()))?;
@@ -462,8 +494,8 @@ impl<'t> Txn<'t> {
         Ok(())
     }
 
-    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long. The result is not a
-    /// condition of the transaction, so other keys may appear before it commits.
+    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long. The
+    /// result is not a condition of the transaction, so other keys may appear before it commits.
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
         if self.database == 0 {
@@ -479,7 +511,8 @@ impl<'t> Txn<'t> {
         Ok((keys.iter().map(|key| key[name_start..].into()).collect(), more))
     }
 
-    /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply, or once `is_late`.
+    /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply,
+    /// or once `is_late`.
     pub(crate) fn all_names(
         &mut self,
         prefix: &[u8],
@@ -538,14 +571,14 @@ impl<'t> Txn<'t> {
         self.view.store()
     }
 
-    /// For a solo job: returns the applied state, without the changes of the batch. The job must check permissions itself. Unless it calls
-    /// [`Txn::write_alone`], its result is confirmed by ReadIndex.
+    /// For a solo job: returns the applied state, without the changes of the batch. The job must check permissions
+    /// itself. Unless it calls [`Txn::write_alone`], its result is confirmed by ReadIndex.
     pub(crate) fn applied_state(&mut self) -> Result<&Values, Stop> {
         self.view.applied_state()
     }
 
-    /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for all that it has
-    /// read. If one fails, the job runs again.
+    /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for
+    /// all that it has read. If one fails, the job runs again.
     pub(crate) fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
         let Permissions::User(user) = self.permissions else { return self.view.write_alone(ops) };
         let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });

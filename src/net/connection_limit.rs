@@ -1,9 +1,11 @@
-//! Admission control: accept, reject or evict near the connection limit. Pure: the caller counts and closes connections.
+//! Admission control: accept, reject or evict near the connection limit. Pure: the caller counts and closes
+//! connections.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
-/// Slots reserved for loopback clients, so that an operator can always connect. At most half of a port's slots are reserved.
+/// Slots reserved for loopback clients, so that an operator can always connect. At most half of a port's slots are
+/// reserved.
 const LOCAL_SLOTS: usize = 8;
 
 /// The connection limit of a port.
@@ -33,8 +35,8 @@ pub(crate) fn machine_of(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Returns the index of the connection to evict on a port that admits every new one: the oldest connection of the machine that has the
-/// most. A flood from one machine thus evicts only its own connections.
+/// Returns the index of the connection to evict on a port that admits every new one: the oldest connection of the
+/// machine that has the most. A flood from one machine thus evicts only its own connections.
 pub(crate) fn eviction_victim(addresses: &[Option<IpAddr>]) -> usize {
     let machine = |index: &usize| addresses[*index].map(machine_of);
     let count = |index: &usize| (0..addresses.len()).filter(|other| machine(other) == machine(index)).count();
@@ -55,8 +57,8 @@ impl SlotPolicy<'_> {
         taken < self.slots - self.slots / 4
     }
 
-    /// Decides about a new connection from `address`. When all slots are in use, the longest-idle connection is evicted. A machine that
-    /// already has half of the slots can evict only its own connections.
+    /// Decides about a new connection from `address`. When all slots are in use, the longest-idle connection is
+    /// evicted. A machine that already has half of the slots can evict only its own connections.
     pub(crate) fn decide(&self, address: IpAddr, taken: &[OccupiedSlot]) -> SlotDecision {
         if self.has_plenty(taken.len()) {
             return SlotDecision::Admit;
@@ -76,7 +78,8 @@ impl SlotPolicy<'_> {
             let is_reserved = only_reserved_left && other.address.is_loopback();
             !is_of_other_machine && !is_reserved
         };
-        let idle = taken.iter().filter(is_evictable).filter(|other| other.idle.is_some_and(|idle| idle >= self.idle_min));
+        let idle =
+            taken.iter().filter(is_evictable).filter(|other| other.idle.is_some_and(|idle| idle >= self.idle_min));
         idle.max_by_key(|other| other.idle).map_or(SlotDecision::Refuse, |longest| SlotDecision::Evict(longest.number))
     }
 }

@@ -22,8 +22,8 @@ const PEEK_INTERVAL: Duration = Duration::from_millis(10);
 /// The connection that a thread is using, shared so that another thread can close it.
 pub type SocketInUse = Arc<Mutex<Option<Arc<Stream>>>>;
 
-/// A blocking TCP connection with optional, transparent TLS. At most one thread may read and one may write at a time. As with
-/// [`TcpStream`], reads and writes work on a shared reference.
+/// A blocking TCP connection with optional, transparent TLS. At most one thread may read and one may write at a time.
+/// As with [`TcpStream`], reads and writes work on a shared reference.
 #[derive(Debug)]
 pub struct Stream {
     socket: TcpStream,
@@ -56,11 +56,11 @@ impl Stream {
         Stream { socket, tls, session: OnceLock::new() }
     }
 
-    /// Connects to the node `id` at `address`. With TLS, the node's certificate must be valid for the host in its id, whatever the address
-    /// is.
+    /// Connects to the node `id` at `address`. With TLS, the node's certificate must be valid for the host in its id,
+    /// whatever the address is.
     ///
-    /// `begin` gets each connection before the handshake blocks, so that another thread can close it; an error from `begin` aborts the
-    /// attempt. The error is a short text for the log that does not vary between attempts.
+    /// `begin` gets each connection before the handshake blocks, so that another thread can close it; an error from
+    /// `begin` aborts the attempt. The error is a short text for the log that does not vary between attempts.
     pub fn dial(
         address: &str,
         id: &str,
@@ -75,7 +75,8 @@ impl Stream {
         };
         let stream = open()?;
         let Some(tls) = tls else { return Ok(stream) };
-        let handshake = tls.session_to(names::host_of(id)).and_then(|session| stream.handshake(session, timing.handshake));
+        let handshake =
+            tls.session_to(names::host_of(id)).and_then(|session| stream.handshake(session, timing.handshake));
         let Err(error) = handshake else {
             tls.notices.settled(id);
             return Ok(stream);
@@ -86,19 +87,22 @@ impl Stream {
             }
             kind => (kind == ErrorKind::Unsupported, describe(&error)),
         };
-        // Do not fall back to plaintext after a timeout: the link to a node that is merely slow would stay unencrypted for as long as it
-        // lasts.
+        // Do not fall back to plaintext after a timeout: the link to a node that is merely slow would stay unencrypted
+        // for as long as it lasts.
         if tls.mode() == Mode::Require || matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
             return Err(reason);
         }
         if !is_plain && tls.notices.changed(id, &reason) {
-            log::warn!(target: "certificates", "no TLS with {id}: {reason}; the link is plain, which only --tls-mode allow permits");
+            log::warn!(
+                target: "certificates",
+                "no TLS with {id}: {reason}; the link is plain, which only --tls-mode allow permits"
+            );
         }
         open()
     }
 
-    /// On the accepting side, does the TLS handshake if the other side starts one. Returns false if the connection is plain and must be
-    /// refused.
+    /// On the accepting side, does the TLS handshake if the other side starts one. Returns false if the connection is
+    /// plain and must be refused.
     pub fn accept(&self, callers: Callers, timeout: Duration) -> io::Result<bool> {
         let Some(tls) = &self.tls else { return Ok(true) };
         if !self.starts_tls(timeout)? {
@@ -113,8 +117,8 @@ impl Stream {
         Ok(true)
     }
 
-    /// Checks that the other side's certificate allows it to call itself `id`. A plain connection passes, because [`Stream::accept`] has
-    /// already allowed it.
+    /// Checks that the other side's certificate allows it to call itself `id`. A plain connection passes, because
+    /// [`Stream::accept`] has already allowed it.
     pub fn check_name(&self, id: &str) -> Result<(), String> {
         let Some(session) = self.session.get() else { return Ok(()) };
         names::check(session.tls.lock().certificate(), id)
@@ -137,8 +141,8 @@ impl Stream {
         (user, true)
     }
 
-    /// Whether the other side starts a TLS handshake: 0x16, 3, and a nonzero third byte. No HTTP request starts that way, and neither does
-    /// a peer frame, whose head would be longer than 64 KiB.
+    /// Whether the other side starts a TLS handshake: 0x16, 3, and a nonzero third byte. No HTTP request starts that
+    /// way, and neither does a peer frame, whose head would be longer than 64 KiB.
     fn starts_tls(&self, timeout: Duration) -> io::Result<bool> {
         let until = Instant::now() + timeout;
         let mut first = [0; 3];
@@ -173,8 +177,8 @@ impl Stream {
         self.session.set(session).map_err(|_| invalid("a connection has one session"))
     }
 
-    /// Writes without blocking. Returns how many bytes were consumed, and whether everything has reached the kernel. A TLS session buffers
-    /// what it has encrypted but not sent until the next write or flush.
+    /// Writes without blocking. Returns how many bytes were consumed, and whether everything has reached the kernel. A
+    /// TLS session buffers what it has encrypted but not sent until the next write or flush.
     pub fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         if let Some(session) = self.session.get() {
             let mut tls = session.tls.lock();
@@ -207,7 +211,8 @@ impl Stream {
         matches!(peeked, Err(Errno::AGAIN))
     }
 
-    /// Blocks until the connection closes. The other side must send nothing more: any byte, even a TLS record, counts as the end.
+    /// Blocks until the connection closes. The other side must send nothing more: any byte, even a TLS record, counts
+    /// as the end.
     pub fn await_end(&self) {
         let _ = (&self.socket).read(&mut [0]);
     }
@@ -235,7 +240,8 @@ impl Stream {
     }
 }
 
-/// [`ErrorKind::Interrupted`] means that only part of a TLS record has arrived. The caller retries, and can check its deadline first.
+/// [`ErrorKind::Interrupted`] means that only part of a TLS record has arrived. The caller retries, and can check its
+/// deadline first.
 impl Read for &Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(session) = self.session.get() else { return (&self.socket).read(buffer) };
@@ -247,7 +253,8 @@ impl Read for &Stream {
             if count == 0 {
                 *ended = true;
             } else {
-                let is_open = session.tls.lock().open(&received[..count], |bytes| plaintext.extend_from_slice(bytes))?;
+                let is_open =
+                    session.tls.lock().open(&received[..count], |bytes| plaintext.extend_from_slice(bytes))?;
                 *ended = !is_open;
             }
             if plaintext.is_empty() && !*ended {

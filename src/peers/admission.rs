@@ -1,9 +1,9 @@
 //! Handles join requests from nodes that belong to no cluster.
 //!
-//! Every member records the requests that it receives and replies with the leader's address. The leader dials each joining node and counts
-//! only those that respond at the address they gave, so no process can replace a member from somewhere else. The resulting list goes to the
-//! Raft thread, where the membership controller (`replica/controller`) decides. With TLS, a node whose certificate lacks its node URI must
-//! be added by an admin.
+//! Every member records the requests that it receives and replies with the leader's address. The leader dials each
+//! joining node and counts only those that respond at the address they gave, so no process can replace a member from
+//! somewhere else. The resulting list goes to the Raft thread, where the membership controller (`replica/controller`)
+//! decides. With TLS, a node whose certificate lacks its node URI must be added by an admin.
 
 use crate::net::stream::Stream;
 use crate::net::tls::names::node_uri;
@@ -22,8 +22,8 @@ use std::time::Duration;
 /// Timeout for probing one joining node, so that an unresponsive one does not delay the others.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Replies to the hello of a node without a cluster. A member that has not stored its admission yet gets its invitation; any other hello is
-/// recorded as a join request.
+/// Replies to the hello of a node without a cluster. A member that has not stored its admission yet gets its
+/// invitation; any other hello is recorded as a join request.
 pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: &Hello) -> exchange::HandshakeReply {
     let known_members = shared.known_members();
     let cluster = shared.bootstrap.cluster;
@@ -50,7 +50,13 @@ pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: 
 }
 
 /// Tells a joining node why it is not a member yet, and what would make it one.
-fn explain_refusal(shared: &PeerContext, known_members: &KnownMembers, stream: &Stream, hello: &Hello, wish: JoinMode) -> String {
+fn explain_refusal(
+    shared: &PeerContext,
+    known_members: &KnownMembers,
+    stream: &Stream,
+    hello: &Hello,
+    wish: JoinMode,
+) -> String {
     let id = &hello.id;
     let cluster = shared.bootstrap.cluster;
     let needs_admin = shared.replace_after.is_some() && !shared.endpoint.may_join_by_itself(stream, id);
@@ -65,18 +71,27 @@ fn explain_refusal(shared: &PeerContext, known_members: &KnownMembers, stream: &
             let how = match shared.replace_after {
                 None => format!("to replace the old disk: {command}"),
                 Some(_) if needs_admin => format!("{}: {command}", without_uri()),
-                Some(after) => format!("it replaces the old disk once that has been silent for {after:?}, or now: {command}"),
+                Some(after) => {
+                    format!("it replaces the old disk once that has been silent for {after:?}, or now: {command}")
+                }
             };
             format!("{id} is a member of cluster {cluster:032x} with another disk; {how}")
         }
         None if wish != JoinMode::Wait && needs_admin => {
             let flag = if wish == JoinMode::Learn { " --learner" } else { "" };
-            format!("{id} is not a member of cluster {cluster:032x}; {}: apexkv-client member add {id}{flag}", without_uri())
+            format!(
+                "{id} is not a member of cluster {cluster:032x}; {}: apexkv-client member add {id}{flag}",
+                without_uri()
+            )
         }
-        None if wish != JoinMode::Wait && shared.replace_after.is_some() => format!("{id} is joining cluster {cluster:032x}"),
+        None if wish != JoinMode::Wait && shared.replace_after.is_some() => {
+            format!("{id} is joining cluster {cluster:032x}")
+        }
         None => {
-            let mut text = format!("{id} is not a member of cluster {cluster:032x}; to add it: apexkv-client member add {id}");
-            // A node that accidentally bootstrapped alone rejects the very nodes that it should have formed a cluster with.
+            let mut text =
+                format!("{id} is not a member of cluster {cluster:032x}; to add it: apexkv-client member add {id}");
+            // A node that accidentally bootstrapped alone rejects the very nodes that it should have formed a cluster
+            // with.
             if shared.position.latest().members().len() == 1 {
                 let own = &shared.endpoint.id;
                 text += &format!("; if {own} bootstrapped alone by accident, stop it and empty its data directory");
@@ -89,12 +104,16 @@ fn explain_refusal(shared: &PeerContext, known_members: &KnownMembers, stream: &
 fn leader_id_and_address(shared: &PeerContext, known_members: &KnownMembers) -> Option<(String, String)> {
     let leader = shared.position.latest().leader?;
     let id = known_members.member(leader)?.id.clone();
-    let address = if leader == shared.own { shared.endpoint.address.clone() } else { shared.addresses_of(leader).into_iter().next()? };
+    let address = if leader == shared.own {
+        shared.endpoint.address.clone()
+    } else {
+        shared.addresses_of(leader).into_iter().next()?
+    };
     Some((id, address))
 }
 
-/// On the leader, tells the Raft thread which joining nodes respond at their addresses and which members have changed address. Called about
-/// once a second. `reported` is the list from the previous call.
+/// On the leader, tells the Raft thread which joining nodes respond at their addresses and which members have changed
+/// address. Called about once a second. `reported` is the list from the previous call.
 pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequest>) {
     let position = shared.position.latest();
     let leads = position.role == Some(RoleName::Leader);
@@ -102,7 +121,11 @@ pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequ
         let addresses = shared.peer_addresses.advertised();
         let mut moved = Vec::new();
         for member in position.members() {
-            let advertised = if member.number == shared.own { Some(&shared.endpoint.address) } else { addresses.get(&member.number) };
+            let advertised = if member.number == shared.own {
+                Some(&shared.endpoint.address)
+            } else {
+                addresses.get(&member.number)
+            };
             if let Some(address) = advertised
                 && *address != member.address
             {
@@ -135,11 +158,15 @@ pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequ
     *reported = present;
 }
 
-/// Dials a joining node and returns the connection if the node proves that it is at its address. The probe reveals no secrets.
+/// Dials a joining node and returns the connection if the node proves that it is at its address. The probe reveals no
+/// secrets.
 fn probe(shared: &PeerContext, JoinRequest { uuid, id, address, .. }: &JoinRequest) -> Option<Arc<Stream>> {
     let unnamed = Identity { uuid: 0, boot: 0, nonce: rand::random() };
     let endpoint = &shared.endpoint;
-    let hello = Hello { cluster: shared.bootstrap.cluster, ..bare_hello(&endpoint.id, "", unnamed, Vec::new(), LinkClass::Founding) };
+    let hello = Hello {
+        cluster: shared.bootstrap.cluster,
+        ..bare_hello(&endpoint.id, "", unnamed, Vec::new(), LinkClass::Founding)
+    };
     let stream = shared.connect(endpoint.dial.get(id).unwrap_or(address), id, &shared.probe_socket).ok()?;
     let greeted = greet(&stream, hello.clone(), id, PROBE_TIMEOUT.min(endpoint.timing.handshake));
     let expected = RejectionCause::Empty(prove(ProofPurpose::Presence, *uuid, &hello));

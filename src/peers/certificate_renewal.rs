@@ -1,5 +1,5 @@
-//! Presents a renewed certificate to the other members. They recognise a certificate without a node URI only after seeing it on a peer link
-//! (`net/tls/pins`), and open links keep the certificate that they were opened with.
+//! Presents a renewed certificate to the other members. They recognise a certificate without a node URI only after
+//! seeing it on a peer link (`net/tls/pins`), and open links keep the certificate that they were opened with.
 
 use crate::peers::dialer::Dialer;
 use crate::peers::shared::PeerContext;
@@ -21,13 +21,14 @@ impl CertificateAnnouncer {
         CertificateAnnouncer { certificate: shared.endpoint.certificate_without_uri(), pending: Vec::new() }
     }
 
-    /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has no other effect if
-    /// no request follows.
+    /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has
+    /// no other effect if no request follows.
     pub(crate) fn announce(&mut self, shared: &Arc<PeerContext>) {
         let certificate = shared.endpoint.certificate_without_uri();
         let known_members = shared.known_members();
         if certificate.is_some() && certificate != self.certificate {
-            self.pending = known_members.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
+            self.pending =
+                known_members.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
         }
         self.certificate = certificate;
         for peer in std::mem::take(&mut self.pending) {

@@ -1,8 +1,8 @@
-//! Direct sends: the Raft thread writes small messages to the socket itself, without blocking, because waking the link's worker would take
-//! longer.
+//! Direct sends: the Raft thread writes small messages to the socket itself, without blocking, because waking the
+//! link's worker would take longer.
 //!
-//! Whichever thread writes holds the connection's lock. Order is preserved: while any message is queued for the worker, later ones are
-//! queued too. After a partial write, the worker sends the rest.
+//! Whichever thread writes holds the connection's lock. Order is preserved: while any message is queued for the worker,
+//! later ones are queued too. After a partial write, the worker sends the rest.
 
 use crate::net::stream::Stream;
 use std::io::{self, Write};
@@ -59,7 +59,8 @@ impl DirectSend {
         self.waiting.fetch_sub(count, Ordering::SeqCst);
     }
 
-    /// Writes the bytes that `encode` appends, unless another message is queued or the lock is held. `encode` returns false on failure.
+    /// Writes the bytes that `encode` appends, unless another message is queued or the lock is held. `encode` returns
+    /// false on failure.
     pub(crate) fn try_send(&self, encode: impl FnOnce(&mut Vec<u8>) -> bool) -> SendOutcome {
         let Some(mut connection) = self.connection.try_lock() else { return SendOutcome::Nothing };
         let WriteState { stream: Some(stream), rest, scratch } = &mut *connection else { return SendOutcome::Nothing };

@@ -42,22 +42,22 @@ impl LocalEndpoint {
         self.tls.as_ref().map(|tls| tls.certificate()).filter(|certificate| !names::names_node(certificate, &self.id))
     }
 
-    /// Whether the node `id` at the other end of `stream` may join without an admin's approval. With TLS its certificate must have the node
-    /// URI, because the CA may also issue certificates to other services.
+    /// Whether the node `id` at the other end of `stream` may join without an admin's approval. With TLS its
+    /// certificate must have the node URI, because the CA may also issue certificates to other services.
     pub(crate) fn may_join_by_itself(&self, stream: &Stream, id: &str) -> bool {
         self.tls.is_none() || stream.names_node(id)
     }
 
-    /// Checks a dialer that claims to have become a member while this node was away. Its only proof is knowing this node's uuid, which any
-    /// process at a dead member's address can learn. So if this node's certificate has a node URI, the dialer's must have one too. The
-    /// error is the text of the refusal.
+    /// Checks a dialer that claims to have become a member while this node was away. Its only proof is knowing this
+    /// node's uuid, which any process at a dead member's address can learn. So if this node's certificate has a node
+    /// URI, the dialer's must have one too. The error is the text of the refusal.
     pub(crate) fn check_unknown_member(&self, stream: &Stream, id: &str) -> Result<(), String> {
         if stream.certificate().is_none() || stream.names_node(id) || self.certificate_without_uri().is_some() {
             return Ok(());
         }
         Err(format!(
-            "{} does not know {} as a member, and its certificate lacks the URI {}; if it was added while this node was away, have its \
-             certificate issued with that URI, or start another member that knows it",
+            "{} does not know {} as a member, and its certificate lacks the URI {}; if it was added while this node \
+             was away, have its certificate issued with that URI, or start another member that knows it",
             self.id,
             id.escape_debug(),
             names::node_uri(id)
@@ -76,7 +76,10 @@ impl LocalEndpoint {
 }
 
 /// Tries each address of a node in turn. If all fail, returns the first error.
-pub(crate) fn try_addresses<T>(addresses: &[String], mut dial: impl FnMut(&str) -> Result<T, String>) -> Result<T, String> {
+pub(crate) fn try_addresses<T>(
+    addresses: &[String],
+    mut dial: impl FnMut(&str) -> Result<T, String>,
+) -> Result<T, String> {
     let mut failure = None;
     for address in addresses {
         match dial(address) {

@@ -1,4 +1,5 @@
-//! Nodes in one process, connected over loopback. The tests read their inboxes; there are no Raft threads. Every wait has a deadline.
+//! Nodes in one process, connected over loopback. The tests read their inboxes; there are no Raft threads. Every wait
+//! has a deadline.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -111,11 +112,24 @@ impl TestHost {
     pub(super) fn start_at(&self, boot: u64, bootstrap: &BootstrapRecord, term: u64, last: EntryId) -> RunningPeers {
         let own = number_of(&self.id, bootstrap);
         let position = Position { term, last, ..Position::default() };
-        self.start_with(boot, bootstrap, own, MembershipEntry::founded(bootstrap), position, Arc::new(|error| panic!("fatal: {error}")))
+        self.start_with(
+            boot,
+            bootstrap,
+            own,
+            MembershipEntry::founded(bootstrap),
+            position,
+            Arc::new(|error| panic!("fatal: {error}")),
+        )
     }
 
     /// Starts the member `own`, admitted by the membership `seen`.
-    pub(super) fn start_as(&self, boot: u64, bootstrap: &BootstrapRecord, own: NodeId, seen: MembershipEntry) -> RunningPeers {
+    pub(super) fn start_as(
+        &self,
+        boot: u64,
+        bootstrap: &BootstrapRecord,
+        own: NodeId,
+        seen: MembershipEntry,
+    ) -> RunningPeers {
         let position = Position { term: 1, ..Position::default() };
         self.start_with(boot, bootstrap, own, seen, position, Arc::new(|error| panic!("fatal: {error}")))
     }
@@ -139,7 +153,8 @@ impl TestHost {
         let (sender, inbox) = unbounded::<Event<()>>();
         let position = Arc::<PublishedPosition>::default();
         position.publish(Arc::new(recovered));
-        let (watermarks_file, watermarks_payload) = SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact");
+        let (watermarks_file, watermarks_payload) =
+            SlotFile::open(&self.disk(), "marks").expect("the watermarks are intact");
         let config = PeersConfig {
             endpoint: self.endpoint(boot),
             bootstrap: bootstrap.clone(),
@@ -216,7 +231,9 @@ impl RunningPeers {
     }
 
     pub(super) fn wait_link(&self, peer: NodeId, change: LinkChange) {
-        self.wait(&format!("{change:?}"), |event| matches!(event, Event::Link(from, seen) if from == peer && seen == change).then_some(()));
+        self.wait(&format!("{change:?}"), |event| {
+            matches!(event, Event::Link(from, seen) if from == peer && seen == change).then_some(())
+        });
     }
 
     pub(super) fn wait_message(&self) -> Incoming {
@@ -279,7 +296,10 @@ pub(super) fn opened() -> OpenedStorage {
     let mut directory = Directory::open(disk, "a:1").expect("a new disk");
     let member = InitialMember { id: "a:1".to_owned(), uuid: directory.identity().uuid };
     directory.found(&BootstrapRecord { cluster: 1, members: vec![member] }).expect("a new disk");
-    directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine).expect("a new disk")
+    directory
+        .open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 })
+        .and_then(OpenOutcome::or_quarantine)
+        .expect("a new disk")
 }
 
 /// Returns sealed records as slices of a log on a simulated disk, not yet written.
@@ -306,7 +326,8 @@ pub(super) fn number_of(id: &str, bootstrap: &BootstrapRecord) -> NodeId {
 pub(super) fn dial(site: &TestHost, hello: Hello) -> (TcpStream, Greeting) {
     let stream = TcpStream::connect(&site.id).expect("the site listens");
     let hello = Hello { proof: Some(prove(ProofPurpose::Introduction, site.uuid, &hello)), ..hello };
-    let greeting = send_hello(&stream.try_clone().expect("a descriptor is left").into(), hello, DEADLINE).expect("an answer");
+    let greeting =
+        send_hello(&stream.try_clone().expect("a descriptor is left").into(), hello, DEADLINE).expect("an answer");
     stream.set_read_timeout(Some(DEADLINE)).expect("a limit above zero");
     (stream, greeting)
 }

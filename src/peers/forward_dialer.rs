@@ -51,7 +51,8 @@ impl ForwardDialer {
         }
     }
 
-    /// Opens a link and hands it to the service. Returns how long it lasted and why it ended; the error says why it did not open.
+    /// Opens a link and hands it to the service. Returns how long it lasted and why it ended; the error says why it did
+    /// not open.
     fn serve(&mut self) -> Result<(Duration, String), String> {
         let shared = &self.to.shared;
         let DialedConnection { stream, welcome, .. } =
@@ -60,7 +61,9 @@ impl ForwardDialer {
             return Err("it is starting or stopping".to_owned());
         }
         let acceptance = shared.acceptance().map_err(|error| describe_error(&error))?;
-        WithDeadline::new(&*stream, shared.endpoint.timing.handshake).write_all(&acceptance).map_err(|error| describe(&error))?;
+        WithDeadline::new(&*stream, shared.endpoint.timing.handshake)
+            .write_all(&acceptance)
+            .map_err(|error| describe(&error))?;
         (&*stream).flush().map_err(|error| describe(&error))?;
         clear_timeouts(&stream).map_err(|error| describe(&error))?;
         if !self.links.open_dialed(&welcome, &stream) {
@@ -91,7 +94,8 @@ impl ForwardDialer {
         Some(stream.peer_addr().ok()?.to_string())
     }
 
-    /// Returns the addresses to try. The control link's comes first, because it is known to work and needs no DNS lookup.
+    /// Returns the addresses to try. The control link's comes first, because it is known to work and needs no DNS
+    /// lookup.
     fn addresses(&self) -> Vec<String> {
         let in_use = self.control_address();
         let mut addresses = self.to.shared.addresses_of(self.to.peer);
@@ -102,8 +106,8 @@ impl ForwardDialer {
         addresses
     }
 
-    /// Logs each new cause of failure, but only for a live leader: no other link matters to clients, and the Raft links already report a
-    /// peer that is down.
+    /// Logs each new cause of failure, but only for a live leader: no other link matters to clients, and the Raft links
+    /// already report a peer that is down.
     fn log_failure(&mut self) {
         let shared = &self.to.shared;
         let peer = self.to.peer;

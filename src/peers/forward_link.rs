@@ -1,12 +1,13 @@
-//! Forwarding links: two-way connections that carry clients' requests to the leader. This module only opens and closes them; a
-//! [`LinkService`] owns every byte after the handshake.
+//! Forwarding links: two-way connections that carry clients' requests to the leader. This module only opens and closes
+//! them; a [`LinkService`] owns every byte after the handshake.
 //!
-//! Each node dials every other voter (`forward_dialer`) and accepts links from all members (`inbound`). The hello has class `Repair` and
-//! the bit [`FORWARD_LINK`]; the acceptor grants the link by repeating that bit in its welcome. Like a Raft link, it is open once the
-//! dialer has sent its membership and the acceptor has admitted it.
+//! Each node dials every other voter (`forward_dialer`) and accepts links from all members (`inbound`). The hello has
+//! class `Repair` and the bit [`FORWARD_LINK`]; the acceptor grants the link by repeating that bit in its welcome. Like
+//! a Raft link, it is open once the dialer has sent its membership and the acceptor has admitted it.
 //!
-//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. A node sets it in every handshake, even
-//! while it starts or repairs its files, so a peer without it runs release 0.1.0. Until its service is installed, it grants no link.
+//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. A node sets it in every
+//! handshake, even while it starts or repairs its files, so a peer without it runs release 0.1.0. Until its service is
+//! installed, it grants no link.
 
 use crate::net::stream::{SocketInUse, Stream};
 use crate::peers::registry::{LinkGeneration, Severable};
@@ -19,10 +20,11 @@ use std::time::Duration;
 
 /// The protocol that runs on forwarding links.
 ///
-/// The stream has `TCP_NODELAY` and no timeouts. It is shut down when the link is replaced, the peer leaves the cluster or this node stops;
-/// the method must then return soon. Calls of the same method for the same peer never overlap.
+/// The stream has `TCP_NODELAY` and no timeouts. It is shut down when the link is replaced, the peer leaves the cluster
+/// or this node stops; the method must then return soon. Calls of the same method for the same peer never overlap.
 pub(crate) trait LinkService: Send + Sync {
-    /// Serves a link that this node dialed to `peer`. Runs on the dialer's thread until the link closes, and returns the cause.
+    /// Serves a link that this node dialed to `peer`. Runs on the dialer's thread until the link closes, and returns
+    /// the cause.
     fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
     /// Serves a link that `peer` dialed. Runs on that connection's thread until the link closes, and returns the cause.
     fn accepted(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
@@ -95,7 +97,12 @@ struct OpenLink {
 
 impl OpenLink {
     fn new(peer: &Hello, stream: &Arc<Stream>) -> OpenLink {
-        OpenLink { generation: LinkGeneration::of(peer), boot: peer.boot, nonce: peer.nonce, stream: Arc::clone(stream) }
+        OpenLink {
+            generation: LinkGeneration::of(peer),
+            boot: peer.boot,
+            nonce: peer.nonce,
+            stream: Arc::clone(stream),
+        }
     }
 }
 
@@ -223,9 +230,14 @@ impl ForwardLinks {
         }
     }
 
-    /// Closes the peer's previous link, waits until the service is done with it, then calls `serve`. Returns `None` if this link is itself
-    /// outdated.
-    pub(super) fn serve_accepted<T>(&self, hello: &Hello, stream: &Arc<Stream>, serve: impl FnOnce() -> T) -> Option<T> {
+    /// Closes the peer's previous link, waits until the service is done with it, then calls `serve`. Returns `None` if
+    /// this link is itself outdated.
+    pub(super) fn serve_accepted<T>(
+        &self,
+        hello: &Hello,
+        stream: &Arc<Stream>,
+        serve: impl FnOnce() -> T,
+    ) -> Option<T> {
         let generation = LinkGeneration::of(hello);
         {
             let mut state = self.state.lock();
@@ -244,7 +256,8 @@ impl ForwardLinks {
         outcome
     }
 
-    /// Closes the link from the process that sent this hello, and no other: a second process on a copy of the disk has a different nonce.
+    /// Closes the link from the process that sent this hello, and no other: a second process on a copy of the disk has
+    /// a different nonce.
     pub(super) fn close_accepted(&self, refused: &Hello) {
         let state = self.state.lock();
         if let Some(link) = &state.accepted

@@ -1,5 +1,6 @@
-//! The network side of bootstrapping or joining a cluster. An empty node polls all its peers, replies to their polls, and returns how it
-//! was admitted. This module stores nothing, and never sends a bootstrap record that has not been stored.
+//! The network side of bootstrapping or joining a cluster. An empty node polls all its peers, replies to their polls,
+//! and returns how it was admitted. This module stores nothing, and never sends a bootstrap record that has not been
+//! stored.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -52,11 +53,11 @@ pub(crate) struct JoinConfig<'a> {
     pub(crate) listeners: &'a [TcpListener],
 }
 
-/// Waits until this node may bootstrap a cluster, or until a peer shows that it is a member of one. Returns the invitation, which the
-/// caller must store before it starts `Peers`.
+/// Waits until this node may bootstrap a cluster, or until a peer shows that it is a member of one. Returns the
+/// invitation, which the caller must store before it starts `Peers`.
 ///
-/// If no cluster admits this node, or its command line contradicts a peer's, this logs the reason and keeps waiting. Fails with
-/// [`Error::Closed`] once `stop` is set.
+/// If no cluster admits this node, or its command line contradicts a peer's, this logs the reason and keeps waiting.
+/// Fails with [`Error::Closed`] once `stop` is set.
 pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> Result<Invitation> {
     let endpoint = config.endpoint;
     let own = InitialMember { id: endpoint.id.clone(), uuid: endpoint.identity.uuid };
@@ -74,7 +75,14 @@ pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> R
     let serving = Arc::clone(&responder);
     let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut PendingSlot| serving.serve(stream));
     let mut acceptor = PeerPort::start(config.listeners, endpoint.tls.as_ref(), serve)?;
-    let poller = JoinPoller { config, empty, responder: &responder, leader: None, all_empty_since: None, notices: Notices::default() };
+    let poller = JoinPoller {
+        config,
+        empty,
+        responder: &responder,
+        leader: None,
+        all_empty_since: None,
+        notices: Notices::default(),
+    };
     let outcome = poller.run(&wakeups, stop);
     responder.finished.store(true, Ordering::SeqCst);
     acceptor.stop();
@@ -132,8 +140,9 @@ impl JoinPoller<'_> {
                 PollOutcome::Unchanged => unchanged += 1,
             }
             let idle = if applies { POLL_INTERVAL_JOINING } else { POLL_INTERVAL_IDLE };
-            // A hello from a bootstrapped node only triggers the next poll early. This node trusts only replies from addresses that it
-            // dialed itself, so a second process using a member's id cannot lure it into another cluster.
+            // A hello from a bootstrapped node only triggers the next poll early. This node trusts only replies from
+            // addresses that it dialed itself, so a second process using a member's id cannot lure it into another
+            // cluster.
             let _ = wakeups.recv_timeout(if unchanged < FAST_ROUNDS { POLL_INTERVAL } else { idle });
         }
     }
@@ -146,14 +155,19 @@ impl JoinPoller<'_> {
                 let since = all_empty_since.unwrap_or_else(Instant::now);
                 self.all_empty_since = Some(since);
                 if let Some(cluster) = self.responder.known_to() {
-                    let text = format!("not bootstrapping, because {cluster} knows this node: name one of its members with --peers");
+                    let text = format!(
+                        "not bootstrapping, because {cluster} knows this node: name one of its members with --peers"
+                    );
                     (log::Level::Warn, text)
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return PollOutcome::Changed;
                 } else {
                     let cluster = record.cluster;
                     let members = record.members.len();
-                    log::info!(target: "founded", "bootstrap: this node founds cluster {cluster:032x} with {members} members");
+                    log::info!(
+                        target: "founded",
+                        "bootstrap: this node founds cluster {cluster:032x} with {members} members"
+                    );
                     return PollOutcome::Admitted(Invitation::founded(record));
                 }
             }
@@ -188,7 +202,9 @@ impl JoinPoller<'_> {
         }
         match stream.and_then(|stream| introduce_as_empty(self.config, &stream, peer)) {
             Ok(Hello { invitation: Some(invitation), .. }) => BootstrapReply::Member(invitation),
-            Ok(welcome) if welcome.cluster != 0 => BootstrapReply::Silent("it belongs to a cluster but sent no invitation".to_owned()),
+            Ok(welcome) if welcome.cluster != 0 => {
+                BootstrapReply::Silent("it belongs to a cluster but sent no invitation".to_owned())
+            }
             Ok(welcome) => BootstrapReply::Empty { uuid: welcome.uuid, members: welcome.members },
             Err(HandshakeError::Refused(Rejection { text, grounds })) => match grounds {
                 Some(RejectionCause::NoMember { leader, .. }) => {
@@ -216,21 +232,29 @@ fn dial(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Resu
     config.endpoint.connect(address, peer, |_| Ok(())).map_err(HandshakeError::Silent)
 }
 
-fn introduce_as_empty(config: &JoinConfig<'_>, stream: &Stream, peer: &str) -> std::result::Result<Hello, HandshakeError> {
+fn introduce_as_empty(
+    config: &JoinConfig<'_>,
+    stream: &Stream,
+    peer: &str,
+) -> std::result::Result<Hello, HandshakeError> {
     greet(stream, empty_hello(config), peer, REPLY_TIMEOUT.min(config.endpoint.timing.handshake))
 }
 
-/// Checks, before a node leads as the only voter, that its data directory is not an old copy from before the cluster had other members.
-/// Asks the nodes in `--peers` and in `seen`, the newest membership that it knows. Fails if any of them knows a newer membership.
+/// Checks, before a node leads as the only voter, that its data directory is not an old copy from before the cluster
+/// had other members. Asks the nodes in `--peers` and in `seen`, the newest membership that it knows. Fails if any of
+/// them knows a newer membership.
 pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &MembershipEntry) -> Result<()> {
     let known = seen.membership.members.iter().map(|member| (member.id.as_str(), member.address.as_str()));
     let named = config.members.iter().map(|id| (id.as_str(), id.as_str()));
     let others: BTreeMap<&str, &str> = named.chain(known).filter(|(id, _)| *id != config.endpoint.id).collect();
     let has_moved_on = |answer: std::result::Result<Hello, HandshakeError>| match answer {
-        Ok(Hello { invitation: Some(invitation), .. }) => invitation.founding.cluster == cluster && invitation.members.id > seen.id,
-        Err(HandshakeError::Refused(Rejection { grounds: Some(RejectionCause::NoMember { cluster: theirs, entry, .. }), .. })) => {
-            theirs == cluster && entry > seen.id
+        Ok(Hello { invitation: Some(invitation), .. }) => {
+            invitation.founding.cluster == cluster && invitation.members.id > seen.id
         }
+        Err(HandshakeError::Refused(Rejection {
+            grounds: Some(RejectionCause::NoMember { cluster: theirs, entry, .. }),
+            ..
+        })) => theirs == cluster && entry > seen.id,
         _ => false,
     };
     thread::scope(|scope| {
@@ -250,8 +274,8 @@ pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &Members
 /// The error for a node that would lead alone although `other` shows that the cluster has gained members.
 pub(crate) fn old_copy(id: &str, other: &str, cluster: u128) -> Error {
     Error::Directory(format!(
-        "the data directory of {id} is an old copy: {other} knows later members of cluster {cluster:032x}. Start it with its newest \
-         directory, or with an empty one"
+        "the data directory of {id} is an old copy: {other} knows later members of cluster {cluster:032x}. Start it \
+         with its newest directory, or with an empty one"
     ))
 }
 
@@ -259,14 +283,19 @@ pub(crate) fn old_copy(id: &str, other: &str, cluster: u128) -> Error {
 fn describe(invitation: &Invitation, uuid: u128) -> String {
     let Some(member) = invitation.members.membership.with_uuid(uuid) else { return "admitted".to_owned() };
     let replacing = member.replaces.map_or(String::new(), |old| format!(", replacing member {}", old.0));
-    format!("admitted to cluster {:032x} as member {}{replacing}; catching up", invitation.founding.cluster, member.number.0)
+    format!(
+        "admitted to cluster {:032x} as member {}{replacing}; catching up",
+        invitation.founding.cluster, member.number.0
+    )
 }
 
 /// Refuses to join a cluster whose feature level is newer than this binary supports.
 fn check_level(invitation: Invitation) -> Result<Invitation> {
     let level = invitation.members.membership.level;
     if level > LEVEL_MAX {
-        return Err(Error::Config(format!("this cluster uses feature level {level}, but this binary supports {LEVEL_MAX}: upgrade it")));
+        return Err(Error::Config(format!(
+            "this cluster uses feature level {level}, but this binary supports {LEVEL_MAX}: upgrade it"
+        )));
     }
     Ok(invitation)
 }
@@ -290,13 +319,16 @@ struct JoinResponder {
     /// The certificate that each node in `--peers` presented when it was dialed.
     certificates: Mutex<BTreeMap<String, CertificateDer<'static>>>,
     unknown_peer_throttle: Throttle,
-    /// Set when the search for a cluster is over. This node then closes the connections itself, so their errors are not logged.
+    /// Set when the search for a cluster is over. This node then closes the connections itself, so their errors are not
+    /// logged.
     finished: AtomicBool,
 }
 
 impl JoinResponder {
     fn serve(&self, stream: &Stream) {
-        let Err(error) = exchange::receive(stream, &self.timing, |hello| Ok(self.answer(stream, hello))) else { return };
+        let Err(error) = exchange::receive(stream, &self.timing, |hello| Ok(self.answer(stream, hello))) else {
+            return;
+        };
         if !self.finished.load(Ordering::SeqCst)
             && let Some(left_out) = self.unknown_peer_throttle.allow()
         {
@@ -308,8 +340,8 @@ impl JoinResponder {
         }
     }
 
-    /// Records that a running cluster dialed this node. Several of its nodes dial in turn; only the first id is kept, so that the log line
-    /// does not repeat.
+    /// Records that a running cluster dialed this node. Several of its nodes dial in turn; only the first id is kept,
+    /// so that the log line does not repeat.
     fn note(&self, hello: &Hello) {
         let mut known = self.known.lock();
         let by = match known.take() {
@@ -334,14 +366,16 @@ impl JoinResponder {
         }
     }
 
-    /// Whether the dialer is the node `id`, as far as TLS can tell. A certificate without the node URI may belong to another service on
-    /// that host, so it is accepted only if the node presented the same one when it was dialed.
+    /// Whether the dialer is the node `id`, as far as TLS can tell. A certificate without the node URI may belong to
+    /// another service on that host, so it is accepted only if the node presented the same one when it was dialed.
     fn is_peer(&self, stream: &Stream, id: &str) -> bool {
-        stream.certificate().is_none_or(|presented| stream.names_node(id) || self.certificates.lock().get(id) == Some(&presented))
+        stream
+            .certificate()
+            .is_none_or(|presented| stream.names_node(id) || self.certificates.lock().get(id) == Some(&presented))
     }
 
-    /// Replies to a hello. Only the other initial members learn this node's uuid. The leader of a running cluster gets just a proof that
-    /// this node is at this address.
+    /// Replies to a hello. Only the other initial members learn this node's uuid. The leader of a running cluster gets
+    /// just a proof that this node is at this address.
     fn answer(&self, stream: &Stream, hello: &Hello) -> exchange::HandshakeReply {
         let own = &self.hello;
         let presence = Some(RejectionCause::Empty(prove(ProofPurpose::Presence, own.uuid, hello)));
@@ -355,10 +389,18 @@ impl JoinResponder {
             return Err(Rejection { text: format!("{cluster} knows {}", own.id), grounds: presence });
         }
         if !own.members.contains(&hello.id) {
-            return Err(format!("{} was started with the members {}: give all nodes the same set", own.id, own.members.join(",")).into());
+            return Err(format!(
+                "{} was started with the members {}: give all nodes the same set",
+                own.id,
+                own.members.join(",")
+            )
+            .into());
         }
         if !self.is_peer(stream, &hello.id) {
-            return Err(Rejection { text: format!("{} has not seen this certificate at {} yet", own.id, hello.id), grounds: presence });
+            return Err(Rejection {
+                text: format!("{} has not seen this certificate at {} yet", own.id, hello.id),
+                grounds: presence,
+            });
         }
         Ok(own.clone())
     }

@@ -19,10 +19,11 @@ use std::thread::JoinHandle;
 
 /// Capacity of a control link's queue. The messages are small, and only the newest matter.
 const CONTROL_QUEUE: usize = 1024;
-/// Capacity of a bulk link's queue. Each message pins its records, whose total size the Raft core limits. If the queue of a slow link
-/// filled up, the core would resend the same entries.
+/// Capacity of a bulk link's queue. Each message pins its records, whose total size the Raft core limits. If the queue
+/// of a slow link filled up, the core would resend the same entries.
 pub(super) const BULK_QUEUE: usize = 256;
-const _: () = assert!(BULK_QUEUE >= 2 * raft::APPENDS_UNDER_WAY_MAX, "the Raft core alone could fill the queue of a slow link");
+const _: () =
+    assert!(BULK_QUEUE >= 2 * raft::APPENDS_UNDER_WAY_MAX, "the Raft core alone could fill the queue of a slow link");
 
 /// Brings the links in line with the known members. Fails if a thread cannot be started.
 pub(crate) fn sync_links(shared: &Arc<PeerContext>) -> Result<()> {

@@ -51,7 +51,8 @@ pub(crate) struct LinkHandle {
     pub(crate) queue: Sender<LinkWork>,
     /// Serializes writes to the connection.
     pub(crate) direct: Arc<DirectSend>,
-    /// Whether there is a connection. Only a hint: the worker drops messages that were queued after the connection closed.
+    /// Whether there is a connection. Only a hint: the worker drops messages that were queued after the connection
+    /// closed.
     pub(crate) connected: Arc<AtomicBool>,
     /// The socket in use.
     pub(crate) socket: SocketInUse,
@@ -61,7 +62,13 @@ pub(crate) struct LinkHandle {
 
 impl LinkHandle {
     pub(crate) fn new(queue: Sender<LinkWork>) -> LinkHandle {
-        LinkHandle { queue, direct: Arc::default(), connected: Arc::default(), socket: Arc::default(), ended: Arc::default() }
+        LinkHandle {
+            queue,
+            direct: Arc::default(),
+            connected: Arc::default(),
+            socket: Arc::default(),
+            ended: Arc::default(),
+        }
     }
 
     /// Closes the link permanently and makes its worker exit.
@@ -73,14 +80,16 @@ impl LinkHandle {
         let _ = self.queue.try_send(LinkWork::Ended(0));
     }
 
-    /// Sends a message directly or queues it for the worker. Returns false if there is no connection or the queue is full.
+    /// Sends a message directly or queues it for the worker. Returns false if there is no connection or the queue is
+    /// full.
     pub(crate) fn send(&self, outgoing: Outgoing) -> bool {
         if !self.connected.load(Ordering::SeqCst) {
             return false;
         }
-        let small =
-            outgoing.records.iter().all(LogSlice::is_staged) && outgoing.records.iter().map(LogSlice::bytes).sum::<u64>() <= DIRECT_BYTES;
-        let outcome = if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { SendOutcome::Nothing };
+        let small = outgoing.records.iter().all(LogSlice::is_staged)
+            && outgoing.records.iter().map(LogSlice::bytes).sum::<u64>() <= DIRECT_BYTES;
+        let outcome =
+            if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { SendOutcome::Nothing };
         match outcome {
             SendOutcome::Complete => true,
             SendOutcome::Partial => self.queue.try_send(LinkWork::Finish).is_ok(),

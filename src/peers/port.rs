@@ -1,5 +1,5 @@
-//! The peer port: starts a thread for each connection. The number of unauthenticated connections is limited, so a flood of them cannot
-//! exhaust threads or memory. This module reads nothing from a connection.
+//! The peer port: starts a thread for each connection. The number of unauthenticated connections is limited, so a flood
+//! of them cannot exhaust threads or memory. This module reads nothing from a connection.
 
 use std::net::{Shutdown, TcpListener};
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use crate::net::tls::Tls;
 use crate::runtime::notices::Throttle;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 
-/// Maximum number of unauthenticated connections. A new one evicts another, so that silent connections cannot lock peers out.
+/// Maximum number of unauthenticated connections. A new one evicts another, so that silent connections cannot lock
+/// peers out.
 pub(crate) const PENDING_MAX: usize = 64;
 /// How long a new connection waits for the evicted one to close.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
@@ -39,8 +40,8 @@ pub(crate) struct PeerPort {
 }
 
 impl PeerPort {
-    /// Starts accepting. The caller keeps the listeners and may pass them to another port after this one has stopped; connections that
-    /// arrive in between wait in the backlog.
+    /// Starts accepting. The caller keeps the listeners and may pass them to another port after this one has stopped;
+    /// connections that arrive in between wait in the backlog.
     pub(crate) fn start(listeners: &[TcpListener], tls: Option<&Arc<Tls>>, serve: Arc<Serve>) -> Result<PeerPort> {
         let connections = Connections::new();
         let open = Arc::clone(&connections);

@@ -1,5 +1,5 @@
-//! Ensures that only one connection at a time receives a snapshot. The files of an interrupted transfer are kept for a while, so that it
-//! can resume. No lock here is held during I/O.
+//! Ensures that only one connection at a time receives a snapshot. The files of an interrupted transfer are kept for a
+//! while, so that it can resume. No lock here is held during I/O.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -49,11 +49,11 @@ struct IntakeState {
 }
 
 impl SnapshotIntake {
-    /// Claims the intake for this connection, and returns what has already arrived of the snapshot. `make` starts a new snapshot, or says
-    /// why it cannot.
+    /// Claims the intake for this connection, and returns what has already arrived of the snapshot. `make` starts a new
+    /// snapshot, or says why it cannot.
     ///
-    /// Any other receiving connection is closed, unless its snapshot has a newer term; this waits up to `timeout` for it to let go. On
-    /// success the caller must call [`SnapshotIntake::release`].
+    /// Any other receiving connection is closed, unless its snapshot has a newer term; this waits up to `timeout` for
+    /// it to let go. On success the caller must call [`SnapshotIntake::release`].
     pub(crate) fn claim(
         &self,
         from: NodeId,
@@ -66,7 +66,10 @@ impl SnapshotIntake {
         let mut state = self.state.lock();
         while let Some((current, other)) = &state.current {
             if current.term > begin.term {
-                let reason = format!("a snapshot of term {} is being received, this one is of term {}", current.term, begin.term);
+                let reason = format!(
+                    "a snapshot of term {} is being received, this one is of term {}",
+                    current.term, begin.term
+                );
                 return Err(ClaimError::Refused(reason));
             }
             other.sever();
@@ -77,7 +80,9 @@ impl SnapshotIntake {
                     return Err(ClaimError::Busy);
                 }
                 let Begin { last, term, .. } = current;
-                return Err(ClaimError::Refused(format!("another snapshot, up to {last} of term {term}, is still being received")));
+                return Err(ClaimError::Refused(format!(
+                    "another snapshot, up to {last} of term {term}, is still being received"
+                )));
             }
         }
         state.current = Some((begin, stream.clone()));

@@ -1,5 +1,5 @@
-//! The term of each log entry, and which entries are configuration changes. This is all that the core knows about the log: it covers the
-//! same entries as the host's log, but holds no payload bytes.
+//! The term of each log entry, and which entries are configuration changes. This is all that the core knows about the
+//! log: it covers the same entries as the host's log, but holds no payload bytes.
 
 use crate::raft::message::{Config, Entries, EntryId, TermRun};
 
@@ -20,7 +20,8 @@ pub struct LogTerms {
 }
 
 impl LogTerms {
-    /// Creates an empty log that starts after `base` (the zero entry if nothing was compacted), with the configuration in effect there.
+    /// Creates an empty log that starts after `base` (the zero entry if nothing was compacted), with the configuration
+    /// in effect there.
     pub fn new(base: EntryId, config: Config) -> LogTerms {
         LogTerms { base, runs: Vec::new(), last: base.index, configs: vec![(base.index, config)] }
     }
@@ -85,7 +86,11 @@ impl LogTerms {
     /// Marks the existing entry at `index` as a change to `config`.
     pub fn push_config(&mut self, index: u64, config: Config) {
         let newest = self.configs.last().map_or(0, |(at, _)| *at);
-        assert!(index > newest && index <= self.last, "configuration at {index} does not follow {newest} within {}", self.last);
+        assert!(
+            index > newest && index <= self.last,
+            "configuration at {index} does not follow {newest} within {}",
+            self.last
+        );
         self.configs.push((index, config));
     }
 
@@ -119,13 +124,14 @@ impl LogTerms {
         &self.configs[self.configs.len() - 1].1
     }
 
-    /// The index of the current configuration's entry. If that entry was compacted, or there is none, at most the base index.
+    /// The index of the current configuration's entry. If that entry was compacted, or there is none, at most the base
+    /// index.
     pub fn config_index(&self) -> u64 {
         self.configs[self.configs.len() - 1].0
     }
 
-    /// Returns the conflict hint for a log that contains `wanted`: the last entry whose index and term both do not exceed those of
-    /// `wanted`. Skips a whole term per step (paper, end of section 5.3).
+    /// Returns the conflict hint for a log that contains `wanted`: the last entry whose index and term both do not
+    /// exceed those of `wanted`. Skips a whole term per step (paper, end of section 5.3).
     pub fn hint(&self, wanted: EntryId) -> EntryId {
         let mut index = wanted.index.min(self.last);
         while index > self.base.index {

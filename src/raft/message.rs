@@ -1,5 +1,5 @@
-//! The core's data types: log positions, configurations, and the messages between nodes. None of them holds payload bytes; the host sends
-//! the records of an append together with the message.
+//! The core's data types: log positions, configurations, and the messages between nodes. None of them holds payload
+//! bytes; the host sends the records of an append together with the message.
 
 use std::fmt;
 
@@ -13,8 +13,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Identifies a log entry by term and index. The derived order (term first, then index) is the paper's "at least as up to date" (section
-/// 5.4.1). The zero value is the position before the first entry.
+/// Identifies a log entry by term and index. The derived order (term first, then index) is the paper's "at least as up
+/// to date" (section 5.4.1). The zero value is the position before the first entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
     /// Term of the leader that created the entry; 0 only before the first entry.
@@ -71,8 +71,8 @@ impl Entries {
         self.runs.iter().map(|run| run.count).sum()
     }
 
-    /// Whether a leader of `term` could have sent these entries after `prev`: terms never decrease and never exceed the leader's, the
-    /// configurations are ordered and lie within the entries, and no index overflows.
+    /// Whether a leader of `term` could have sent these entries after `prev`: terms never decrease and never exceed the
+    /// leader's, the configurations are ordered and lie within the entries, and no index overflows.
     pub fn may_follow(&self, prev: EntryId, term: u64) -> bool {
         let mut end = prev.index;
         let mut newest = prev.term;
@@ -119,8 +119,8 @@ pub struct Envelope {
 /// The messages between nodes; the table in [`crate::raft`] shows which node sends them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Pre-vote: asks whether the receiver would vote for the sender in `proposed_term`. It changes neither the receiver's term nor its
-    /// vote (thesis, section 9.6).
+    /// Pre-vote: asks whether the receiver would vote for the sender in `proposed_term`. It changes neither the
+    /// receiver's term nor its vote (thesis, section 9.6).
     PreVote {
         /// The term the sender would campaign in.
         proposed_term: u64,
@@ -146,7 +146,8 @@ pub enum Message {
         /// Whether the vote was granted.
         granted: bool,
     },
-    /// `AppendEntries`, with or without entries, on the bulk link. The host sends the records together with the message.
+    /// `AppendEntries`, with or without entries, on the bulk link. The host sends the records together with the
+    /// message.
     Append {
         /// The entry right before the first one sent.
         prev: EntryId,
@@ -175,7 +176,8 @@ pub enum Message {
     },
     /// The leader's heartbeat. The replies also confirm ReadIndex rounds.
     Heartbeat {
-        /// The minimum of the leader's commit index and this follower's match index, so that the heartbeat can safely overtake appends.
+        /// The minimum of the leader's commit index and this follower's match index, so that the heartbeat can safely
+        /// overtake appends.
         commit: u64,
         /// The latest ReadIndex round that started before this message was sent.
         round: u64,
@@ -203,7 +205,8 @@ pub enum Message {
     },
     /// Leadership transfer: tells the receiver to start an election immediately (thesis, section 3.10).
     TimeoutNow,
-    /// Asks the leader for its last index. Sent by a node that lost its log and does not know how far it reached in the current term.
+    /// Asks the leader for its last index. Sent by a node that lost its log and does not know how far it reached in the
+    /// current term.
     LastIndex {
         /// Chosen at random after the sender started, so a reply with this token is newer than the loss of the log.
         token: u64,
@@ -215,8 +218,8 @@ pub enum Message {
         /// The leader's last index. No log holds an entry of the leader's term beyond it yet.
         index: u64,
     },
-    /// Tells the leader that a large append is still arriving. Repeated until the append is complete, so that the leader neither resends it
-    /// nor transfers leadership.
+    /// Tells the leader that a large append is still arriving. Repeated until the append is complete, so that the
+    /// leader neither resends it nor transfers leadership.
     Arriving,
 }
 

@@ -1,5 +1,5 @@
-//! Support for the model checker (`tests/model`): makes states equal that differ only in timers, random state and sequence numbers. This
-//! changes when a node acts, never how it decides.
+//! Support for the model checker (`tests/model`): makes states equal that differ only in timers, random state and
+//! sequence numbers. This changes when a node acts, never how it decides.
 
 use crate::raft::node::{Node, Role};
 use crate::raft::rng::SplitMix64;
@@ -10,7 +10,8 @@ impl Node {
     /// * An election is due after twice the minimum election timeout.
     /// * A leader that counts as alive does so for a whole election timeout.
     /// * A leader has just heard from all its followers.
-    /// * Pending writes are numbered from 1, and a pending hard state has ticket 1. The host must renumber its own in the same way.
+    /// * Pending writes are numbered from 1, and a pending hard state has ticket 1. The host must renumber its own in
+    ///   the same way.
     #[doc(hidden)]
     pub fn normalise_for_search(&mut self) {
         let election = self.settings.election_ticks;

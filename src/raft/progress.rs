@@ -1,17 +1,17 @@
-//! Replication progress and flow control for one follower: its match index, the appends in flight, and when it was last heard from. Decides
-//! what may be sent, but sends nothing.
+//! Replication progress and flow control for one follower: its match index, the appends in flight, and when it was last
+//! heard from. Decides what may be sent, but sends nothing.
 
 use std::collections::VecDeque;
 
-/// Maximum bytes of entries in a probe, unless its first entry is larger. Probes are small because the follower may be unable to use the
-/// entries, or may have a full disk with little space for them.
+/// Maximum bytes of entries in a probe, unless its first entry is larger. Probes are small because the follower may be
+/// unable to use the entries, or may have a full disk with little space for them.
 pub(super) const PROBE_BYTES: u64 = 16 << 10;
-/// Maximum number of appends in flight to one follower. Later proposals go into fewer, larger appends, so that a queue of fixed length can
-/// hold them all, however slow the link is.
+/// Maximum number of appends in flight to one follower. Later proposals go into fewer, larger appends, so that a queue
+/// of fixed length can hold them all, however slow the link is.
 pub const APPENDS_UNDER_WAY_MAX: usize = 128;
 
-/// For this many ticks after an append, small appends are batched until its reply arrives. The limit keeps a slow reply from delaying them
-/// by a whole round trip.
+/// For this many ticks after an append, small appends are batched until its reply arrives. The limit keeps a slow reply
+/// from delaying them by a whole round trip.
 const BATCHING_TICKS: u32 = 2;
 
 /// How the leader sends entries to a follower.
@@ -84,21 +84,26 @@ impl FollowerProgress {
     pub(super) fn may_send(&self, last: u64, window: u64) -> bool {
         match self.mode {
             ProgressMode::Probe | ProgressMode::Snapshot => self.pause == 0 && self.arriving_ticks == 0,
-            ProgressMode::Replicate => self.next <= last && self.inflight_bytes < window && self.inflight.len() < APPENDS_UNDER_WAY_MAX,
+            ProgressMode::Replicate => {
+                self.next <= last && self.inflight_bytes < window && self.inflight.len() < APPENDS_UNDER_WAY_MAX
+            }
         }
     }
 
-    /// Whether a small append should wait for later proposals, because another append is in flight and its reply is expected soon.
+    /// Whether a small append should wait for later proposals, because another append is in flight and its reply is
+    /// expected soon.
     pub(super) fn is_batching(&self) -> bool {
         !self.inflight.is_empty() && self.batching_ticks > 0
     }
 
     /// Returns the ticks until a batched append is sent even without a reply. `last` is the leader's last index.
     pub(super) fn batching_deadline(&self, last: u64) -> Option<u32> {
-        (self.mode == ProgressMode::Replicate && self.next <= last && self.batching_ticks > 0).then_some(self.batching_ticks)
+        (self.mode == ProgressMode::Replicate && self.next <= last && self.batching_ticks > 0)
+            .then_some(self.batching_ticks)
     }
 
-    /// Records that an append with `count` entries of about `bytes` was sent. After a probe, the next one waits `pause` ticks.
+    /// Records that an append with `count` entries of about `bytes` was sent. After a probe, the next one waits `pause`
+    /// ticks.
     pub(super) fn sent(&mut self, count: u64, bytes: u64, pause: u32) {
         match self.mode {
             ProgressMode::Replicate => {
@@ -111,10 +116,11 @@ impl FollowerProgress {
         }
     }
 
-    /// Records an acknowledgement up to `matched`, and returns whether the match index advanced. `last` is the leader's last index.
+    /// Records an acknowledgement up to `matched`, and returns whether the match index advanced. `last` is the leader's
+    /// last index.
     ///
-    /// If the reply to a probe advances nothing although there is more to send, the follower has no space, and the next probe waits for its
-    /// pause.
+    /// If the reply to a probe advances nothing although there is more to send, the follower has no space, and the next
+    /// probe waits for its pause.
     pub(super) fn acknowledge(&mut self, matched: u64, last: u64) -> bool {
         let advanced = matched > self.matched;
         self.matched = self.matched.max(matched);
@@ -197,15 +203,19 @@ impl FollowerProgress {
         self.arriving_ticks = 0;
     }
 
-    /// Advances the timers by `ticks`. Appends that the follower does not verify within `resend` ticks count as lost and are resent. The
-    /// exception is an append that is still arriving: the link is slow then, and resending would slow it down further.
+    /// Advances the timers by `ticks`. Appends that the follower does not verify within `resend` ticks count as lost
+    /// and are resent. The exception is an append that is still arriving: the link is slow then, and resending would
+    /// slow it down further.
     pub(super) fn tick(&mut self, ticks: u32, resend: u32) {
         self.silent_ticks = self.silent_ticks.saturating_add(ticks);
         self.pause = self.pause.saturating_sub(ticks);
         let receiving = self.is_receiving();
         self.arriving_ticks = self.arriving_ticks.saturating_sub(ticks);
         self.batching_ticks = self.batching_ticks.saturating_sub(ticks);
-        let waiting = self.mode == ProgressMode::Replicate && !self.inflight.is_empty() && self.verified + 1 < self.next && !receiving;
+        let waiting = self.mode == ProgressMode::Replicate
+            && !self.inflight.is_empty()
+            && self.verified + 1 < self.next
+            && !receiving;
         self.unacknowledged_ticks = if waiting { self.unacknowledged_ticks.saturating_add(ticks) } else { 0 };
         if self.unacknowledged_ticks >= resend {
             self.probe(self.matched + 1, 0);

@@ -1,10 +1,10 @@
-//! ReadIndex (Ongaro's thesis, section 6.4): before it serves a read, the leader confirms its leadership with a round of messages to a
-//! majority. A reply to a message that was sent before the read arrived never confirms that read.
+//! ReadIndex (Ongaro's thesis, section 6.4): before it serves a read, the leader confirms its leadership with a round
+//! of messages to a majority. A reply to a message that was sent before the read arrived never confirms that read.
 //!
-//! One round serves all reads that arrived before it, and the next round starts when it is confirmed. So under load many reads share a
-//! round. To save work, a round for several reads first goes only to as many followers as a majority needs: those that replied first last
-//! time. If they are unknown or do not reply soon, the leader broadcasts the round. It always broadcasts the round for a single read, which
-//! then waits only for the fastest replies.
+//! One round serves all reads that arrived before it, and the next round starts when it is confirmed. So under load
+//! many reads share a round. To save work, a round for several reads first goes only to as many followers as a majority
+//! needs: those that replied first last time. If they are unknown or do not reply soon, the leader broadcasts the
+//! round. It always broadcasts the round for a single read, which then waits only for the fastest replies.
 
 use crate::raft::leader::Leadership;
 use crate::raft::message::{Message, NodeId};
@@ -13,13 +13,13 @@ use crate::raft::quorum;
 use crate::raft::ready::ReadTicket;
 use std::ops::Range;
 
-/// An unconfirmed round is broadcast after this fraction of the heartbeat interval, or after [`BROADCAST_DELAY_TICKS_MAX`] if that is
-/// sooner.
+/// An unconfirmed round is broadcast after this fraction of the heartbeat interval, or after
+/// [`BROADCAST_DELAY_TICKS_MAX`] if that is sooner.
 const BROADCAST_DELAY_DIVISOR: u32 = 8;
 const BROADCAST_DELAY_TICKS_MAX: u32 = 10;
 
-/// A round for at least this many reads first goes only to as many followers as a majority needs. The host may count reads that arrived
-/// together on one connection as one.
+/// A round for at least this many reads first goes only to as many followers as a majority needs. The host may count
+/// reads that arrived together on one connection as one.
 const SEVERAL_READS: u32 = 2;
 
 /// The state of a leader's ReadIndex rounds.
@@ -59,8 +59,8 @@ impl ReadIndexRounds {
 }
 
 impl Node {
-    /// Registers a ReadIndex read, and returns the round and the index that it must wait for. Returns `None` if this node is not the
-    /// leader.
+    /// Registers a ReadIndex read, and returns the round and the index that it must wait for. Returns `None` if this
+    /// node is not the leader.
     pub fn read(&mut self) -> Option<ReadTicket> {
         let commit = self.commit;
         let leadership = self.leadership_mut()?;
@@ -80,11 +80,11 @@ impl Node {
         self.confirmed_round
     }
 
-    /// Sets `count` round numbers aside, for rounds that the host runs itself, and returns them with the followers to ask. Returns `None`
-    /// while a read waits, and if no follower is needed or none is known to reply.
+    /// Sets `count` round numbers aside, for rounds that the host runs itself, and returns them with the followers to
+    /// ask. Returns `None` while a read waits, and if no follower is needed or none is known to reply.
     ///
-    /// The core continues above these numbers, so their echoes confirm none of its rounds. Its own heartbeats repeat its latest number,
-    /// which is why that is not among them.
+    /// The core continues above these numbers, so their echoes confirm none of its rounds. Its own heartbeats repeat
+    /// its latest number, which is why that is not among them.
     pub(crate) fn reserve_rounds(&mut self, count: u64) -> Option<(Range<u64>, Vec<NodeId>)> {
         let followers = self.followers_to_ask()?;
         if !self.is_voter() || followers.is_empty() || self.is_confirming() {
@@ -102,7 +102,8 @@ impl Node {
 
     /// Starts a ReadIndex round if reads are waiting and none is in progress.
     pub(super) fn start_read_index_round(&mut self) {
-        let broadcast_delay = (self.settings.heartbeat_ticks / BROADCAST_DELAY_DIVISOR).clamp(1, BROADCAST_DELAY_TICKS_MAX);
+        let broadcast_delay =
+            (self.settings.heartbeat_ticks / BROADCAST_DELAY_DIVISOR).clamp(1, BROADCAST_DELAY_TICKS_MAX);
         let confirming = self.is_confirming();
         let Some(Leadership { rounds, .. }) = self.leadership_mut() else { return };
         if rounds.waiting == 0 || confirming {
@@ -135,7 +136,8 @@ impl Node {
         }
     }
 
-    /// Returns the voters that confirmed the last round, as many as a majority needs in addition to this node; `None` if there are too few.
+    /// Returns the voters that confirmed the last round, as many as a majority needs in addition to this node; `None`
+    /// if there are too few.
     fn followers_to_ask(&self) -> Option<Vec<NodeId>> {
         let voters = &self.config().voters;
         let own_vote = if self.is_voter() { 1 } else { 0 };
@@ -173,13 +175,15 @@ impl Node {
 
     pub(super) fn confirm_reads(&mut self) {
         let Some(leadership) = self.leadership() else { return };
-        let acknowledged = |voter| leadership.progress.get(&voter).map_or(leadership.rounds.latest, |progress| progress.round);
+        let acknowledged =
+            |voter| leadership.progress.get(&voter).map_or(leadership.rounds.latest, |progress| progress.round);
         let voters = &self.config().voters;
         let confirmed = quorum::agreed(voters, acknowledged);
         if confirmed <= self.confirmed_round {
             return;
         }
-        let quickest = voters.iter().copied().filter(|voter| *voter != self.id && acknowledged(*voter) >= confirmed).collect();
+        let quickest =
+            voters.iter().copied().filter(|voter| *voter != self.id && acknowledged(*voter) >= confirmed).collect();
         self.confirmed_round = confirmed;
         if let Some(Leadership { rounds, .. }) = self.leadership_mut() {
             rounds.quickest = quickest;

@@ -1,17 +1,18 @@
 //! Timeouts, windows and limits of the core. The host checks that the timeouts are consistent.
 
-/// At startup, a node accepts terms up to this far above its own. With a failed election every 5 s, a cluster needs 2.6 years for that many
-/// terms.
+/// At startup, a node accepts terms up to this far above its own. With a failed election every 5 s, a cluster needs 2.6
+/// years for that many terms.
 pub const TERM_LEAP_MAX: u64 = 1 << 24;
-/// Maximum number of terms that correct nodes start per second: each node waits at least 10 ms after losing an election.
+/// Maximum number of terms that correct nodes start per second: each node waits at least 10 ms after losing an
+/// election.
 const TERMS_PER_SECOND: u64 = 1000;
 
-/// Returns the highest term that correct nodes can have reached, for a node that started in the durable term `at_start` and has run for
-/// `seconds`.
+/// Returns the highest term that correct nodes can have reached, for a node that started in the durable term `at_start`
+/// and has run for `seconds`.
 ///
-/// The host closes a connection with a higher term. The core would adopt that term, and a few such jumps would leave no higher term for an
-/// election. The limit depends on the term at startup, not on the current one. So many small jumps get no further than a single one, and no
-/// peer can push a node to a term that the others reject.
+/// The host closes a connection with a higher term. The core would adopt that term, and a few such jumps would leave no
+/// higher term for an election. The limit depends on the term at startup, not on the current one. So many small jumps
+/// get no further than a single one, and no peer can push a node to a term that the others reject.
 pub fn highest_term(at_start: u64, seconds: u64) -> u64 {
     at_start.saturating_add(TERM_LEAP_MAX).saturating_add(TERMS_PER_SECOND.saturating_mul(seconds))
 }
@@ -33,7 +34,8 @@ pub struct Settings {
     pub stall_ticks: u32,
     /// A leader that stepped down because it could not make progress does not campaign for this long.
     pub ban_ticks: u32,
-    /// Maximum bytes of records in one append, unless a single record is larger. They must fit into a follower's smallest regular segment.
+    /// Maximum bytes of records in one append, unless a single record is larger. They must fit into a follower's
+    /// smallest regular segment.
     pub append_bytes: u64,
     /// Maximum bytes in flight to one follower.
     pub window_bytes: u64,

@@ -3,13 +3,14 @@
 use crate::raft::message::{EntryId, Message, NodeId};
 use crate::raft::node::{Node, Role};
 
-/// After a node has granted a pre-vote it delays its own by at least this many ticks, so that two candidates do not split the votes.
+/// After a node has granted a pre-vote it delays its own by at least this many ticks, so that two candidates do not
+/// split the votes.
 const YIELD_TICKS: u32 = 20;
 
 impl Node {
-    /// Reports whether a leader may hold a read lease that relies on this node. A bound node grants no pre-vote or vote, and does not
-    /// campaign. Neither a broken link nor a new term ends that. A leadership transfer overrides it, because the leader that orders one has
-    /// given up its lease.
+    /// Reports whether a leader may hold a read lease that relies on this node. A bound node grants no pre-vote or
+    /// vote, and does not campaign. Neither a broken link nor a new term ends that. A leadership transfer overrides it,
+    /// because the leader that orders one has given up its lease.
     pub(crate) fn set_bound(&mut self, is_bound: bool) {
         self.is_bound = is_bound;
     }
@@ -19,19 +20,20 @@ impl Node {
         self.is_leader() || self.leader_alive_ticks > 0 || self.is_bound
     }
 
-    /// The election restriction (paper, section 5.4.1): whether a log that ends at `last` is at least as up to date as this node's log and
-    /// its vote floor.
+    /// The election restriction (paper, section 5.4.1): whether a log that ends at `last` is at least as up to date as
+    /// this node's log and its vote floor.
     ///
-    /// The floor is ignored in a cluster of two initial voters whose membership never changed. There every commit needed both nodes, so the
-    /// other voter has all committed entries, and it does not campaign if it has lost its own log.
+    /// The floor is ignored in a cluster of two initial voters whose membership never changed. There every commit
+    /// needed both nodes, so the other voter has all committed entries, and it does not campaign if it has lost its own
+    /// log.
     fn is_up_to_date(&self, last: EntryId) -> bool {
         let is_initial_pair = self.config().voters.len() == 2 && !self.fitness.had_config_change;
         let floor = if is_initial_pair { EntryId::default() } else { self.fitness.floor };
         last >= self.log_terms.last().max(floor)
     }
 
-    /// Replies whether this node would vote for the sender. Changes neither term nor vote. The sender need not be a voter in this node's
-    /// configuration: the entry that made it one may not have arrived yet (thesis, section 4.2.2).
+    /// Replies whether this node would vote for the sender. Changes neither term nor vote. The sender need not be a
+    /// voter in this node's configuration: the entry that made it one may not have arrived yet (thesis, section 4.2.2).
     pub(super) fn on_pre_vote(&mut self, from: NodeId, proposed_term: u64, last: EntryId) {
         let granted = proposed_term > self.hard_state.term && self.is_up_to_date(last) && !self.has_live_leader();
         if granted {
@@ -40,8 +42,8 @@ impl Node {
         self.send_immediately(from, Message::PreVoteReply { proposed_term, granted });
     }
 
-    /// Delays this node's own pre-vote in favour of the sender's. If two nodes run a pre-vote at the same time, the one with the more
-    /// up-to-date log continues, or with equal logs the one with the higher id.
+    /// Delays this node's own pre-vote in favour of the sender's. If two nodes run a pre-vote at the same time, the one
+    /// with the more up-to-date log continues, or with equal logs the one with the higher id.
     fn yield_to(&mut self, other: NodeId, last: EntryId) {
         if self.pre_vote_timer.is_some() {
             self.pre_vote_timer = None;
@@ -56,8 +58,8 @@ impl Node {
         }
     }
 
-    /// `RequestVote` (paper, sections 5.2 and 5.4.1). A node with a live leader rejects it and keeps its term (thesis, section 4.2.3),
-    /// except in a leadership transfer.
+    /// `RequestVote` (paper, sections 5.2 and 5.4.1). A node with a live leader rejects it and keeps its term (thesis,
+    /// section 4.2.3), except in a leadership transfer.
     pub(super) fn on_vote(&mut self, from: NodeId, term: u64, last: EntryId, transfer: bool) {
         if term < self.hard_state.term || (self.has_live_leader() && !transfer) {
             self.send(from, Message::VoteReply { granted: false });

@@ -1,8 +1,9 @@
-//! Admission control between the clients' threads and the Raft thread: how many bytes of requests are in flight, and whether more may
-//! enter.
+//! Admission control between the clients' threads and the Raft thread: how many bytes of requests are in flight, and
+//! whether more may enter.
 //!
-//! A sender first reserves its bytes and then reads the state. The Raft thread first publishes [`AdmissionState::Closed`] and then reads
-//! the bytes. So either the sender sees the closed state, or the Raft thread sees the sender's reservation: a drain misses no request.
+//! A sender first reserves its bytes and then reads the state. The Raft thread first publishes
+//! [`AdmissionState::Closed`] and then reads the bytes. So either the sender sees the closed state, or the Raft thread
+//! sees the sender's reservation: a drain misses no request.
 
 use parking_lot::{Condvar, Mutex};
 use std::sync::atomic::Ordering::SeqCst;
@@ -41,8 +42,8 @@ pub(crate) struct AdmissionControl {
 }
 
 impl AdmissionControl {
-    /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of any size is
-    /// admitted eventually.
+    /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of
+    /// any size is admitted eventually.
     pub(crate) fn new(limit: usize) -> AdmissionControl {
         AdmissionControl {
             limit,
@@ -106,7 +107,8 @@ impl AdmissionControl {
     }
 
     pub(crate) fn state(&self) -> AdmissionState {
-        [AdmissionState::Open, AdmissionState::WritesPaused, AdmissionState::Closed][usize::from(self.state.load(SeqCst))]
+        [AdmissionState::Open, AdmissionState::WritesPaused, AdmissionState::Closed]
+            [usize::from(self.state.load(SeqCst))]
     }
 
     pub(crate) fn set_state(&self, state: AdmissionState) {
@@ -116,8 +118,9 @@ impl AdmissionControl {
         }
     }
 
-    /// Whether a batch with this many bytes of records needs a segment of its own. The replica lets other batches overtake it while that
-    /// segment is being prepared, so its sender must have nothing else in flight until the reply.
+    /// Whether a batch with this many bytes of records needs a segment of its own. The replica lets other batches
+    /// overtake it while that segment is being prepared, so its sender must have nothing else in flight until the
+    /// reply.
     pub(crate) fn is_oversized(&self, record_bytes: usize) -> bool {
         record_bytes > self.oversized.load(SeqCst)
     }

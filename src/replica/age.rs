@@ -1,5 +1,6 @@
-//! Tracks the staleness of this node's state, for follower reads. A follower sends a timestamp to the leader, which echoes it together with
-//! its commit index. Once that index is applied, the state contains everything that was committed when the timestamp was taken.
+//! Tracks the staleness of this node's state, for follower reads. A follower sends a timestamp to the leader, which
+//! echoes it together with its commit index. Once that index is applied, the state contains everything that was
+//! committed when the timestamp was taken.
 
 use crate::raft::NodeId;
 use std::collections::BTreeMap;
@@ -8,11 +9,12 @@ use std::collections::BTreeMap;
 pub const NO_STATE: u64 = 0;
 /// Returned by [`Replica::fresh_at`](super::Replica::fresh_at) if the age of the state is unknown.
 pub const UNKNOWN_AGE: u64 = 1;
-/// Set in the value that a leader returns. The other bits are the time until which that value is valid, because the Raft thread may stall.
+/// Set in the value that a leader returns. The other bits are the time until which that value is valid, because the
+/// Raft thread may stall.
 pub const LEADS: u64 = 1 << 63;
 
-/// Returns the age in milliseconds, at `now`, of a state for which [`Replica::fresh_at`](super::Replica::fresh_at) returned `fresh_at`.
-/// Returns `u64::MAX` if the age is unknown, and `None` if there is no readable state.
+/// Returns the age in milliseconds, at `now`, of a state for which [`Replica::fresh_at`](super::Replica::fresh_at)
+/// returned `fresh_at`. Returns `u64::MAX` if the age is unknown, and `None` if there is no readable state.
 pub fn age_at(now: u64, fresh_at: u64) -> Option<u64> {
     match fresh_at {
         NO_STATE => None,
@@ -58,8 +60,8 @@ impl StateAge {
     }
 
     pub(crate) fn record_echo(&mut self, commit: u64, stamp: u64) {
-        // Keep a pending echo: if newer ones replaced it, none would ever be applied under load. A timestamp in the future is from before a
-        // reboot of this machine.
+        // Keep a pending echo: if newer ones replaced it, none would ever be applied under load. A timestamp in the
+        // future is from before a reboot of this machine.
         if (1..=self.now).contains(&stamp) && self.pending.is_none() {
             self.pending = Some((commit, stamp));
         }

@@ -1,10 +1,13 @@
-//! Decides when the leader sends a heartbeat only to announce its commit index, which the watches of a follower wait for.
+//! Decides when the leader sends a heartbeat only to announce its commit index, which the watches of a follower wait
+//! for.
 //!
-//! Under load the next append carries the index, so the leader waits for one. When writes are far apart, that wait only delays events.
-//! So after waiting in vain a few times in a row, the leader announces immediately for a while, and then tries waiting again. That
-//! while starts short and grows with each further vain wait, so that the pause of a busy client causes few heartbeats after it.
+//! Under load the next append carries the index, so the leader waits for one. When writes are far apart, that wait only
+//! delays events. So after waiting in vain a few times in a row, the leader announces immediately for a while, and then
+//! tries waiting again. That while starts short and grows with each further vain wait, so that the pause of a busy
+//! client causes few heartbeats after it.
 //!
-//! A client that keeps writing earns a longer wait. Otherwise each of its hiccups would cost heartbeats, and each write a short timer.
+//! A client that keeps writing earns a longer wait. Otherwise each of its hiccups would cost heartbeats, and each write
+//! a short timer.
 
 use crate::raft::NodeId;
 use std::collections::BTreeMap;
@@ -54,7 +57,8 @@ impl CommitAnnouncer {
             if follower.due_at.is_some() {
                 follower.due_at = None;
                 let is_quick = now <= follower.since + WAIT_MS;
-                self.streak = if is_quick { (self.streak + 1).min(2 * STREAK) } else { self.streak.saturating_sub(LATE_PENALTY) };
+                self.streak =
+                    if is_quick { (self.streak + 1).min(2 * STREAK) } else { self.streak.saturating_sub(LATE_PENALTY) };
                 self.vain_waits = 0;
                 self.burst /= BURST_GROWTH;
                 self.immediate_left = 0;
@@ -62,7 +66,8 @@ impl CommitAnnouncer {
         }
     }
 
-    /// Whether `peer`, which could apply the entries up to `index`, must be sent a heartbeat now. `is_idle`: no write is in flight.
+    /// Whether `peer`, which could apply the entries up to `index`, must be sent a heartbeat now. `is_idle`: no write
+    /// is in flight.
     pub(crate) fn is_due(&mut self, peer: NodeId, index: u64, is_idle: bool, now: u64) -> bool {
         let follower = self.followers.entry(peer).or_default();
         if index <= follower.announced {
@@ -101,7 +106,11 @@ impl CommitAnnouncer {
 
     /// Milliseconds until the next heartbeat is due.
     pub(crate) fn ms_to_deadline(&self, now: u64) -> u64 {
-        self.followers.values().filter_map(|follower| follower.due_at).min().map_or(u64::MAX, |at| at.saturating_sub(now))
+        self.followers
+            .values()
+            .filter_map(|follower| follower.due_at)
+            .min()
+            .map_or(u64::MAX, |at| at.saturating_sub(now))
     }
 }
 

@@ -1,6 +1,6 @@
-//! Validates records that are bound to a log index, for WATCH. An absent key has no version, so the condition "the key is absent" also
-//! holds if the key was set and deleted again since the transaction ran (an ABA problem). The leader checks for that before it proposes the
-//! record.
+//! Validates records that are bound to a log index, for WATCH. An absent key has no version, so the condition "the key
+//! is absent" also holds if the key was set and deleted again since the transaction ran (an ABA problem). The leader
+//! checks for that before it proposes the record.
 
 use crate::replica::event::{ClientBatch, Request};
 use crate::replica::outcome::{Outcome, Reply};
@@ -8,7 +8,8 @@ use crate::storage::files::record::{self, Change, Operation};
 use crate::storage::index::applier::Applier;
 use ahash::{HashMap, HashMapExt};
 
-/// Refuses each bound write that expects an absent key which may have been deleted after the bound index, and removes it from the batch.
+/// Refuses each bound write that expects an absent key which may have been deleted after the bound index, and removes
+/// it from the batch.
 pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Applier, replies: &mut Vec<Reply<C>>) {
     let failed = failed_operations(&batch.records, applier);
     if failed.iter().all(Option::is_none) {
@@ -19,7 +20,11 @@ pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Appli
     for ((request, record), failed) in requests.into_iter().zip(record::split(&records)).zip(failed) {
         assert!(matches!(request, Request::Write { .. }), "a batch with bound records has a {request:?}");
         if let Some(operation) = failed {
-            replies.push(Reply { client: batch.client.clone(), slot: request.slot(), outcome: Outcome::Refused { operation, current: 0 } });
+            replies.push(Reply {
+                client: batch.client.clone(),
+                slot: request.slot(),
+                outcome: Outcome::Refused { operation, current: 0 },
+            });
         } else {
             batch.requests.push(request);
             batch.records.extend_from_slice(record);
@@ -67,6 +72,8 @@ fn operations(record: &[u8]) -> impl Iterator<Item = Operation<'_>> {
 fn expects_absent(operation: &Operation<'_>) -> bool {
     matches!(
         operation,
-        Operation::Check { version: 0, .. } | Operation::CompareAndSet { expected: 0, .. } | Operation::End { version: 0, .. }
+        Operation::Check { version: 0, .. }
+            | Operation::CompareAndSet { expected: 0, .. }
+            | Operation::End { version: 0, .. }
     )
 }

@@ -1,7 +1,8 @@
 //! Detects a bulk load, under which segments are preallocated without fill.
 //!
-//! The fill doubles the bytes that a batch costs, and a segment without fill doubles its syncs. So the size of the batches decides which is
-//! cheaper. A leaky bucket smooths it: each batch adds its bytes, and takes out those of a batch for which both cost the same.
+//! The fill doubles the bytes that a batch costs, and a segment without fill doubles its syncs. So the size of the
+//! batches decides which is cheaper. A leaky bucket smooths it: each batch adds its bytes, and takes out those of a
+//! batch for which both cost the same.
 
 /// Writing this many bytes takes about as long as a sync.
 const BREAK_EVEN_BYTES: u64 = 128 << 10;

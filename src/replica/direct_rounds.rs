@@ -1,12 +1,13 @@
-//! ReadIndex rounds that bypass the Raft thread. A client's thread sends the heartbeats itself, and the thread that receives the deciding
-//! reply releases the reads, which saves two of the five thread switches of a read.
+//! ReadIndex rounds that bypass the Raft thread. A client's thread sends the heartbeats itself, and the thread that
+//! receives the deciding reply releases the reads, which saves two of the five thread switches of a read.
 //!
-//! This is only a shortcut. The replica opens it after a quick round of its own, with a [`RoundGrant`]: round numbers that the core has
-//! set aside, and the followers that answered first. It closes the shortcut, and takes over the reads that wait, as soon as anything is
-//! unusual: a slow reply, a step-down, a change of the voters. So timeouts and errors exist only in the replica.
+//! This is only a shortcut. The replica opens it after a quick round of its own, with a [`RoundGrant`]: round numbers
+//! that the core has set aside, and the followers that answered first. It closes the shortcut, and takes over the reads
+//! that wait, as soon as anything is unusual: a slow reply, a step-down, a change of the voters. So timeouts and errors
+//! exist only in the replica.
 //!
-//! A round confirms a read as any other does. Its number is sent for the first time after the read arrived, and the followers that echo it
-//! form a majority with this node, which was serving in that term after the read arrived.
+//! A round confirms a read as any other does. Its number is sent for the first time after the read arrived, and the
+//! followers that echo it form a majority with this node, which was serving in that term after the read arrived.
 
 use crate::raft::{Envelope, Message, NodeId};
 use crate::replica::outcome::{Outcome, Reply};
@@ -72,8 +73,8 @@ impl<C> DirectRounds<C> {
         Ok(if state.awaited.is_empty() { state.start_round() } else { Heartbeats::new() })
     }
 
-    /// Takes a message from a peer if it answers the round in progress. Returns the heartbeats of the next round and the replies to the
-    /// confirmed reads, or `None` if the message is for the Raft thread.
+    /// Takes a message from a peer if it answers the round in progress. Returns the heartbeats of the next round and
+    /// the replies to the confirmed reads, or `None` if the message is for the Raft thread.
     pub(crate) fn on_message(&self, envelope: &Envelope) -> Option<(Heartbeats, Vec<Reply<C>>)> {
         let Message::HeartbeatReply { round, .. } = envelope.message else { return None };
         let mut state = self.0.lock();
@@ -86,8 +87,11 @@ impl<C> DirectRounds<C> {
             return Some((Heartbeats::new(), Vec::new()));
         }
         state.confirmed += 1;
-        let replies =
-            state.reads.drain(..).map(|EarlyRead { client, slot, .. }| Reply { client, slot, outcome: Outcome::Proceed }).collect();
+        let replies = state
+            .reads
+            .drain(..)
+            .map(|EarlyRead { client, slot, .. }| Reply { client, slot, outcome: Outcome::Proceed })
+            .collect();
         let heartbeats = if state.later.is_empty() { Heartbeats::new() } else { state.start_round() };
         Some((heartbeats, replies))
     }
@@ -113,12 +117,17 @@ impl<C> DirectRounds<C> {
 
 impl<C> RoundState<C> {
     fn start_round(&mut self) -> Heartbeats {
-        let RoundGrant { leader, term, rounds, followers } = self.grant.as_mut().expect("reads wait only while there is a grant");
+        let RoundGrant { leader, term, rounds, followers } =
+            self.grant.as_mut().expect("reads wait only while there is a grant");
         self.round = rounds.next().expect("a read is taken only while a number is left");
         self.awaited = followers.iter().map(|(follower, _)| *follower).collect();
         std::mem::swap(&mut self.reads, &mut self.later);
-        let heartbeat =
-            |&(to, commit)| Envelope { from: *leader, to, term: *term, message: Message::Heartbeat { commit, round: self.round } };
+        let heartbeat = |&(to, commit)| Envelope {
+            from: *leader,
+            to,
+            term: *term,
+            message: Message::Heartbeat { commit, round: self.round },
+        };
         followers.iter().map(heartbeat).collect()
     }
 }

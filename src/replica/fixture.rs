@@ -31,21 +31,34 @@ impl Fixture {
         let disk = SimulatedDisk::new(1);
         let mut directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let own = directory.identity().uuid;
-        let member = |number: u32| InitialMember { id: format!("n{number}:1"), uuid: if number == 1 { own } else { number.into() } };
-        directory.found(&BootstrapRecord { cluster: 1, members: (1..=voters).map(member).collect() }).expect("the disk works");
+        let member = |number: u32| InitialMember {
+            id: format!("n{number}:1"),
+            uuid: if number == 1 { own } else { number.into() },
+        };
+        directory
+            .found(&BootstrapRecord { cluster: 1, members: (1..=voters).map(member).collect() })
+            .expect("the disk works");
         drop(directory);
         disk.kill();
         Fixture::start(disk, learners, settings, limits)
     }
 
     /// Starts the node on this disk, after its previous process has exited.
-    pub(super) fn start(disk: Arc<SimulatedDisk>, learners: Vec<NodeId>, settings: Settings, limits: Limits) -> Fixture {
+    pub(super) fn start(
+        disk: Arc<SimulatedDisk>,
+        learners: Vec<NodeId>,
+        settings: Settings,
+        limits: Limits,
+    ) -> Fixture {
         let directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let options = Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 };
         let opened = directory.open_log(&options).and_then(OpenOutcome::or_quarantine).expect("the disk works");
         let mut recovered = recovered(opened.hard_state, &opened.log, opened.commit);
         if !learners.is_empty() {
-            recovered.outline = LogTerms::new(EntryId::default(), Config { voters: recovered.outline.config().voters.clone(), learners });
+            recovered.outline = LogTerms::new(
+                EntryId::default(),
+                Config { voters: recovered.outline.config().voters.clone(), learners },
+            );
         }
         let node = Node::new(opened.admission.number, settings, 1, recovered);
         let replica = Replica::new(node, opened.log, opened.applier, limits);
@@ -104,5 +117,13 @@ impl Fixture {
 
 /// A batch from root, with a timeout of one second.
 pub(super) fn batch(requests: Vec<Request>, records: Vec<u8>) -> ClientBatch<()> {
-    ClientBatch { client: (), requests, records, barrier: None, deadline_ms: 1_000, timed: 0, rights: Permissions::Root }
+    ClientBatch {
+        client: (),
+        requests,
+        records,
+        barrier: None,
+        deadline_ms: 1_000,
+        timed: 0,
+        rights: Permissions::Root,
+    }
 }

@@ -1,4 +1,5 @@
-//! The state of a planned handover (a drain, then a leadership transfer) and of a shutdown. The steps are in `handlers/handover.rs`.
+//! The state of a planned handover (a drain, then a leadership transfer) and of a shutdown. The steps are in
+//! `handlers/handover.rs`.
 
 use crate::raft::NodeId;
 
@@ -7,7 +8,8 @@ use crate::raft::NodeId;
 pub(crate) enum HandoverPhase {
     #[default]
     Idle,
-    /// Admission is closed, and the leader waits for the requests in flight. `to` is the transfer target, `None` for the best voter.
+    /// Admission is closed, and the leader waits for the requests in flight. `to` is the transfer target, `None` for
+    /// the best voter.
     Draining { to: Option<NodeId>, until: u64 },
     /// The core is transferring leadership. `drained` means that no request was in flight when the transfer started.
     Transferring { drained: bool },

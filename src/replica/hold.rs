@@ -1,7 +1,9 @@
-//! Backpressure: the hold queue, in which client batches wait until a temporary shortage ends. `handlers/clients.rs` retries them.
+//! Backpressure: the hold queue, in which client batches wait until a temporary shortage ends. `handlers/clients.rs`
+//! retries them.
 //!
-//! Batches wait in arrival order, and none overtakes another, so a client's requests keep their order. The exception is a batch that needs
-//! an oversized segment. Preparing that takes long, so the batch waits aside, and its sender has nothing else in flight.
+//! Batches wait in arrival order, and none overtakes another, so a client's requests keep their order. The exception is
+//! a batch that needs an oversized segment. Preparing that takes long, so the batch waits aside, and its sender has
+//! nothing else in flight.
 
 use crate::replica::event::ClientBatch;
 use crate::replica::outcome::Busy;
@@ -95,7 +97,8 @@ impl<C> HoldQueue<C> {
         self.queue.push_back(held);
     }
 
-    /// Holds a batch that was refused itself, and that arrived before all queued ones. Returns whether it blocks the queue.
+    /// Holds a batch that was refused itself, and that arrived before all queued ones. Returns whether it blocks the
+    /// queue.
     pub(crate) fn push_front(&mut self, held: HeldBatch<C>) -> bool {
         let blocks = held.refusal.reason != RefusalReason::NoSegment || held.batch.records.len() <= self.oversized;
         if blocks {

@@ -1,5 +1,5 @@
-//! The state of file maintenance: hints for sealed segments, log compaction, merges, scrubbing, and the end of a quarantine. Other threads
-//! do the work, and nothing here blocks. At most one task of each kind runs at a time.
+//! The state of file maintenance: hints for sealed segments, log compaction, merges, scrubbing, and the end of a
+//! quarantine. Other threads do the work, and nothing here blocks. At most one task of each kind runs at a time.
 
 use crate::raft::EntryId;
 use crate::storage::compaction::merge::TombstonePass;
@@ -51,10 +51,12 @@ pub(crate) struct Maintenance {
     pub(super) hint: MaintenanceTask,
     pub(super) merge: MaintenanceTask,
     pub(super) retiring: bool,
-    /// The disk is full, and keys are being deleted. Only the tail of the log is kept, so that merges can free the rest.
+    /// The disk is full, and keys are being deleted. Only the tail of the log is kept, so that merges can free the
+    /// rest.
     pub(super) reclaiming_space: bool,
     pub(super) check_at: u64,
-    /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone that work forever.
+    /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone
+    /// that work forever.
     pub(super) quiet_at: u64,
     pub(super) tombstones: TombstonePass,
     /// Bytes of the files outside the log, from the latest [`crate::storage::log::Log::file_bytes`].
@@ -73,8 +75,8 @@ pub(crate) struct Maintenance {
     pub(super) scrub: Scrub,
     /// The corruption that was found last.
     pub(crate) corruption: Option<Arc<str>>,
-    /// On a sole voter: the last entry of a corrupt segment. The log is compacted up to here, so that learners get a snapshot, for which
-    /// only the current values must be readable.
+    /// On a sole voter: the last entry of a corrupt segment. The log is compacted up to here, so that learners get a
+    /// snapshot, for which only the current values must be readable.
     pub(super) corrupt_through: u64,
 }
 

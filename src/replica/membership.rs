@@ -1,5 +1,5 @@
-//! The membership as this node knows it, and proposals to change it. The latest membership in the log is in effect, committed or not. The
-//! core sees only the members' numbers.
+//! The membership as this node knows it, and proposals to change it. The latest membership in the log is in effect,
+//! committed or not. The core sees only the members' numbers.
 
 use crate::raft::{ConfigChangeError, EntryId};
 use crate::replica::Replica;
@@ -25,8 +25,8 @@ impl<C: Clone> Replica<C> {
         self.log.membership_at(self.node.commit())
     }
 
-    /// Appends a membership to the log, where it takes effect immediately. It may use space that is denied to clients' records, because a
-    /// membership change may be the way out of a full disk.
+    /// Appends a membership to the log, where it takes effect immediately. It may use space that is denied to clients'
+    /// records, because a membership change may be the way out of a full disk.
     pub fn change_members(&mut self, membership: &Membership) -> Result<EntryId, ConfigChangeError> {
         if membership.fault().is_some() || membership.level < self.membership().level {
             return Err(ConfigChangeError::Malformed);

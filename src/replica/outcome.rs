@@ -1,4 +1,5 @@
-//! The outcomes of client requests: whether a request took effect, and what the connection's thread needs to build the response.
+//! The outcomes of client requests: whether a request took effect, and what the connection's thread needs to build the
+//! response.
 
 use crate::raft::NodeId;
 use crate::replica::slot::Slot;
@@ -199,7 +200,9 @@ pub enum ComputeError {
 impl fmt::Display for ComputeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ComputeError::Number => f.write_str("the value is not a whole number in decimal digits, or needs more than 64 bits"),
+            ComputeError::Number => {
+                f.write_str("the value is not a whole number in decimal digits, or needs more than 64 bits")
+            }
             ComputeError::Sum(one, other) => write!(f, "{one} and {other} have a sum of more than 64 bits"),
             ComputeError::Length(bytes, limit) => {
                 write!(f, "the value would have {bytes} bytes, and this server takes {limit} (--max-value-bytes)")

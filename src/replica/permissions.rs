@@ -1,9 +1,9 @@
 //! A client's permissions, and the user record that they come from.
 //!
-//! The connection's thread checks a request against the applied state, and the request then carries these permissions with it. A write
-//! enters the log only if no earlier entry has changed them. A read gets its reply only if they are still valid after its value was
-//! fetched. So no request that starts after a revocation was acknowledged is served, not even by the next leader, which may have the
-//! revocation in its log without having applied it.
+//! The connection's thread checks a request against the applied state, and the request then carries these permissions
+//! with it. A write enters the log only if no earlier entry has changed them. A read gets its reply only if they are
+//! still valid after its value was fetched. So no request that starts after a revocation was acknowledged is served,
+//! not even by the next leader, which may have the revocation in its log without having applied it.
 
 use crate::storage::index::store::Store;
 use apexkv_client::user::{Need, User};
@@ -30,7 +30,8 @@ pub struct UserRecord {
     pub key: Box<[u8]>,
     /// The record's version; 0 if it does not exist.
     pub version: u64,
-    /// The index of the last change to any user when the record was looked up. Until the next change, no new lookup is needed.
+    /// The index of the last change to any user when the record was looked up. Until the next change, no new lookup is
+    /// needed.
     pub users: u64,
     /// `None` if the client may do nothing, because the user was deleted or its secret was replaced.
     pub user: Option<User>,
@@ -46,8 +47,8 @@ impl Permissions {
         }
     }
 
-    /// Whether these permissions are unchanged in a state whose last change to any user was entry `users`. `version_of` returns the version
-    /// of a user's record, if it is known for certain.
+    /// Whether these permissions are unchanged in a state whose last change to any user was entry `users`. `version_of`
+    /// returns the version of a user's record, if it is known for certain.
     pub fn hold(&self, users: u64, version_of: impl Fn(&[u8]) -> Option<u64>) -> bool {
         match self {
             Permissions::Root | Permissions::Stranger => true,

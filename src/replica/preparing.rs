@@ -1,11 +1,11 @@
 //! Decides which log segment the preparer preallocates next, and remembers why there is no space for one.
 //!
-//! A regular segment is requested whenever none is ready, so that the log never waits for its next segment. A record that is too large for
-//! a regular segment gets an oversized one, which is requested as long as such records arrive. If there is no space for it, it must not
-//! block requests for regular segments.
+//! A regular segment is requested whenever none is ready, so that the log never waits for its next segment. A record
+//! that is too large for a regular segment gets an oversized one, which is requested as long as such records arrive. If
+//! there is no space for it, it must not block requests for regular segments.
 //!
-//! Under a bulk load, regular segments have no fill. After it, a filled one is requested although one without fill is ready, and then
-//! replaces it. The disk does not count as full if that request fails.
+//! Under a bulk load, regular segments have no fill. After it, a filled one is requested although one without fill is
+//! ready, and then replaces it. The disk does not count as full if that request fails.
 
 use crate::replica::bulk_load::BulkLoad;
 use crate::replica::outcome::{Busy, Cause, Text};
@@ -17,7 +17,8 @@ use std::sync::Arc;
 /// A failure to create an oversized segment is forgotten if that segment is not requested again for this long.
 const FORGOTTEN_MS: u64 = 10_000;
 
-/// Stands for a filled segment that is requested while one without fill is ready. The preparer is asked for a regular one.
+/// Stands for a filled segment that is requested while one without fill is ready. The preparer is asked for a regular
+/// one.
 const FILLED: u64 = WITHOUT_FILL - 1;
 
 /// A disk that writes fewer bytes per millisecond counts as stalled.
@@ -32,7 +33,8 @@ const FRAMING_BYTES: u64 = 1024;
 /// In addition, it leaves `1 / FRAMING_DIVISOR` of the segment free.
 const FRAMING_DIVISOR: u64 = 1024;
 
-/// Returns the maximum bytes of records with which a batch is certain to fit into an empty regular segment of `capacity` bytes.
+/// Returns the maximum bytes of records with which a batch is certain to fit into an empty regular segment of
+/// `capacity` bytes.
 pub(crate) fn regular_batch_bytes_max(capacity: u64) -> usize {
     capacity.saturating_sub(FRAMING_BYTES + capacity / FRAMING_DIVISOR) as usize
 }
@@ -40,7 +42,8 @@ pub(crate) fn regular_batch_bytes_max(capacity: u64) -> usize {
 /// The requests to the preparer. Times are milliseconds since startup.
 #[derive(Debug, Default)]
 pub(crate) struct SegmentRequests {
-    /// The request that the preparer is working on: the record size that the segment must hold, or 0 for a regular segment.
+    /// The request that the preparer is working on: the record size that the segment must hold, or 0 for a regular
+    /// segment.
     requested: Option<u64>,
     requested_at: u64,
     /// Clients have been refused since `requested_at`, because no regular segment is ready.
@@ -116,8 +119,9 @@ impl SegmentRequests {
         Some(0)
     }
 
-    /// Returns the next request to the preparer, if one is due: the record size that the segment must hold, 0 for a regular segment, or
-    /// [`SPARE`]. `prepared` and `spares` are the numbers of regular and spare segments that are ready.
+    /// Returns the next request to the preparer, if one is due: the record size that the segment must hold, 0 for a
+    /// regular segment, or [`SPARE`]. `prepared` and `spares` are the numbers of regular and spare segments that are
+    /// ready.
     pub(crate) fn next_request(&mut self, now: u64, prepared: usize, spares: usize) -> Option<u64> {
         if self.requested.is_some() {
             return None;
@@ -136,10 +140,13 @@ impl SegmentRequests {
         self.requested
     }
 
-    /// Whether the preparer has not responded for `stall_ms`, and clients are refused because of that. Large segments get more time: a disk
-    /// that is merely slow is no reason to transfer leadership, because the others may be just as slow.
+    /// Whether the preparer has not responded for `stall_ms`, and clients are refused because of that. Large segments
+    /// get more time: a disk that is merely slow is no reason to transfer leadership, because the others may be just as
+    /// slow.
     pub(crate) fn is_stalled(&self, now: u64, stall_ms: u64, segment_bytes: u64) -> bool {
-        self.clients_refused && self.requested.is_some() && now >= self.requested_at + stall_ms + segment_bytes / SLOWEST_PER_MS
+        self.clients_refused
+            && self.requested.is_some()
+            && now >= self.requested_at + stall_ms + segment_bytes / SLOWEST_PER_MS
     }
 
     /// Records that the requested segment is ready.
@@ -162,7 +169,8 @@ impl SegmentRequests {
         self.regular = PrepareAttempt::default();
     }
 
-    /// Records that the requested segment could not be created. It is requested again after `retry_ms` if it is still needed.
+    /// Records that the requested segment could not be created. It is requested again after `retry_ms` if it is still
+    /// needed.
     pub(crate) fn failed(&mut self, reason: String, now: u64, retry_ms: u64) {
         self.is_awaited = false;
         match self.requested.take().unwrap_or(0) {
@@ -182,8 +190,8 @@ impl SegmentRequests {
         self.regular.shortage.is_some()
     }
 
-    /// Whether the segment that `space` calls for cannot be created, so that waiting does not help. An oversized segment is created only on
-    /// demand, so an old failure says nothing about it.
+    /// Whether the segment that `space` calls for cannot be created, so that waiting does not help. An oversized
+    /// segment is created only on demand, so an old failure says nothing about it.
     pub(crate) fn has_failed(&self, space: LogSpace, now: u64) -> bool {
         let oversized_has_failed = self.oversized.shortage.is_some() && now < self.oversized.retry_at;
         self.is_disk_full() || (matches!(space, LogSpace::Oversized(_)) && oversized_has_failed)
@@ -202,8 +210,12 @@ impl SegmentRequests {
             self.clients_refused = true;
         }
         let (attempt, unknown) = match space {
-            LogSpace::Oversized(_) => (&self.oversized, "a larger log segment is being prepared for this value; try again"),
-            LogSpace::NoSegment | LogSpace::Yes => (&self.regular, "no log segment is ready: the disk is slow; try again"),
+            LogSpace::Oversized(_) => {
+                (&self.oversized, "a larger log segment is being prepared for this value; try again")
+            }
+            LogSpace::NoSegment | LogSpace::Yes => {
+                (&self.regular, "no log segment is ready: the disk is slow; try again")
+            }
         };
         match &attempt.shortage {
             Some(shortage) => Busy { cause: Cause::Disk, text: Text::Shared(Arc::clone(&shortage.refusal)) },

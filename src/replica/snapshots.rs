@@ -1,8 +1,9 @@
-//! The state of snapshots: which follower gets one, how long the log is kept for that follower, and when a received one is installed.
+//! The state of snapshots: which follower gets one, how long the log is kept for that follower, and when a received one
+//! is installed.
 //!
-//! While a received snapshot waits to be installed, no file maintenance starts and nothing is appended. A single manifest edit replaces all
-//! files, so they must not change after that edit is prepared. The process then restarts itself, because memory cannot hold both the old
-//! index and the new one.
+//! While a received snapshot waits to be installed, no file maintenance starts and nothing is appended. A single
+//! manifest edit replaces all files, so they must not change after that edit is prepared. The process then restarts
+//! itself, because memory cannot hold both the old index and the new one.
 
 use crate::raft::NodeId;
 use crate::runtime::mailbox::Sender;
@@ -34,8 +35,8 @@ impl SnapshotTransfer {
         if self.ended.is_some() { self.reached + 1 } else { self.last + 1 }
     }
 
-    /// Whether the log is still kept for this follower, whose match index is `matched`. `compactable` is the last entry that would
-    /// otherwise be compacted.
+    /// Whether the log is still kept for this follower, whose match index is `matched`. `compactable` is the last entry
+    /// that would otherwise be compacted.
     pub(super) fn is_pinning(&mut self, matched: Option<u64>, compactable: u64, now: u64) -> bool {
         if let Some(matched) = matched.filter(|matched| *matched > self.reached) {
             self.reached = matched;
@@ -58,7 +59,8 @@ pub(crate) struct Snapshots {
     pub(super) received: Option<(ReceivedSnapshot, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.
     pub(super) installing: bool,
-    /// The threads that received a snapshot. Each waits until it is told that its snapshot is not needed, or until the process restarts.
+    /// The threads that received a snapshot. Each waits until it is told that its snapshot is not needed, or until the
+    /// process restarts.
     pub(super) unwanted: Vec<Sender<()>>,
 }
 

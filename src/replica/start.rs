@@ -1,4 +1,5 @@
-//! What a replica starts with: its limits, and the core's state as storage recovered it. The server and the simulator both use this.
+//! What a replica starts with: its limits, and the core's state as storage recovered it. The server and the simulator
+//! both use this.
 
 use crate::raft::{HardState, LogTerms, Recovered};
 use crate::storage::log::Log;
@@ -8,7 +9,8 @@ use crate::storage::log::Log;
 pub struct Limits {
     /// Clients' writes are refused while this much is staged and not yet written.
     pub stage_clients_bytes: u64,
-    /// Clients' writes are refused while this much of the log is uncommitted. If nothing is, one record of any size is accepted.
+    /// Clients' writes are refused while this much of the log is uncommitted. If nothing is, one record of any size is
+    /// accepted.
     pub uncommitted_bytes: u64,
     /// A leader's entries are refused while this much is staged and not yet written.
     pub stage_bytes: u64,
@@ -16,21 +18,22 @@ pub struct Limits {
     pub disk_stall_ms: u64,
     /// A node whose disk has not responded for this long does not become leader.
     pub disk_slow_ms: u64,
-    /// After this much idle time, the log writer writes an empty batch, which proves that the last acknowledged one is durable.
+    /// After this much idle time, the log writer writes an empty batch, which proves that the last acknowledged one is
+    /// durable.
     pub idle_close_ms: u64,
     /// A segment that could not be created is requested again after this long.
     pub prepare_retry_ms: u64,
     /// About how many operations are applied under one lock of the index. Reads wait for the lock.
     pub apply_slice: u64,
-    /// About how many operations are applied before the replica handles other events. Adding a key to a large index takes up to 10 µs,
-    /// and a turn must stay far below the election timeout even if the machine is busy.
+    /// About how many operations are applied before the replica handles other events. Adding a key to a large index
+    /// takes up to 10 µs, and a turn must stay far below the election timeout even if the machine is busy.
     pub apply_turn: u64,
     /// Clients' writes that may add keys are refused while the index takes this much memory.
     pub index_bytes: u64,
     /// This much log is kept for followers that fall behind. Older entries are compacted.
     pub retain_log_bytes: u64,
-    /// While a snapshot is being sent, the log after it is kept up to `retain_log_bytes` times this, plus the snapshot's size. The bound
-    /// keeps a very slow snapshot from filling the disk.
+    /// While a snapshot is being sent, the log after it is kept up to `retain_log_bytes` times this, plus the
+    /// snapshot's size. The bound keeps a very slow snapshot from filling the disk.
     pub pinned_log_factor: u64,
     /// How often the replica looks for files to merge.
     pub merge_look_ms: u64,
@@ -62,7 +65,8 @@ impl Default for Limits {
     }
 }
 
-/// Returns the core's state after recovery: term and vote, the terms of the log's entries, and the last index known to be committed.
+/// Returns the core's state after recovery: term and vote, the terms of the log's entries, and the last index known to
+/// be committed.
 pub fn recovered(hard_state: HardState, log: &Log, commit: u64) -> Recovered {
     let (base, runs) = log.outline();
     let (first, later) = log.memberships().split_first().expect("one membership is always in effect");

@@ -1,17 +1,20 @@
-//! Leader time: the milliseconds during which the cluster had a leader. Expiry times are in leader time, so an outage does not expire all
-//! keys at once. No wall clock is read, and a key never expires early.
+//! Leader time: the milliseconds during which the cluster had a leader. Expiry times are in leader time, so an outage
+//! does not expire all keys at once. No wall clock is read, and a key never expires early.
 //!
-//! * The leader counts its own ticks, each as at most one second: a machine that was paused for minutes adds one second.
-//! * It broadcasts its time every 50 ms. A node remembers that time only if its last log entry is from that leader's term, and forgets it
-//!   when it appends entries from another leader.
-//! * After a failover, the new leader continues from the later of two times: the last one broadcast by the leader that wrote its last log
-//!   entry, and the latest *clock record* in the state. Both are known once its no-op is applied. Until then, it accepts no TTLs.
-//! * The clock record is a reserved key whose expiry field holds the time at which a leader wrote it. It is at most 10 s old when an expiry
-//!   time enters the log. The leader refreshes it while any key has a TTL: often at first, and once more when it stops. A restart of all
-//!   nodes loses only the time since the last record, so even leaders that last just a second count most of their time.
+//! * The leader counts its own ticks, each as at most one second: a machine that was paused for minutes adds one
+//!   second.
+//! * It broadcasts its time every 50 ms. A node remembers that time only if its last log entry is from that leader's
+//!   term, and forgets it when it appends entries from another leader.
+//! * After a failover, the new leader continues from the later of two times: the last one broadcast by the leader that
+//!   wrote its last log entry, and the latest *clock record* in the state. Both are known once its no-op is applied.
+//!   Until then, it accepts no TTLs.
+//! * The clock record is a reserved key whose expiry field holds the time at which a leader wrote it. It is at most 10
+//!   s old when an expiry time enters the log. The leader refreshes it while any key has a TTL: often at first, and
+//!   once more when it stops. A restart of all nodes loses only the time since the last record, so even leaders that
+//!   last just a second count most of their time.
 //!
-//! The leader proposes the expiry of each key as an entry of its own, on the condition that the key's version is unchanged. The key is gone
-//! when that entry is applied.
+//! The leader proposes the expiry of each key as an entry of its own, on the condition that the key's version is
+//! unchanged. The key is gone when that entry is applied.
 
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::CLOCK;
@@ -20,11 +23,12 @@ use crate::storage::files::reserved::CLOCK;
 const TICK_MAX: u64 = 1_000;
 /// A new clock record is written when the latest one is this far behind the leader time.
 const RECORD_EVERY: u64 = 10_000;
-/// A new leader writes clock records more often: the interval is its time in office divided by this, but at least `RECORD_EVERY_MIN`.
+/// A new leader writes clock records more often: the interval is its time in office divided by this, but at least
+/// `RECORD_EVERY_MIN`.
 const RECORD_INTERVAL_DIVISOR: u64 = 4;
 const RECORD_EVERY_MIN: u64 = 100;
-/// Upper bound on how far the published time lags the leader time. The time is republished once it has advanced by a tenth of a second,
-/// and the tick in between adds at most a second.
+/// Upper bound on how far the published time lags the leader time. The time is republished once it has advanced by a
+/// tenth of a second, and the tick in between adds at most a second.
 const PUBLISHED_MAX: u64 = 2 * TICK_MAX;
 
 /// The leader time as a node knows it.
@@ -83,9 +87,9 @@ impl LeaderTime {
         self.now = 0;
     }
 
-    /// Initializes the time once this leader's no-op is applied. `record` is the time of the clock record in the state, 0 if there is none.
-    /// The time is never below that of a record in the log: otherwise a later leader could continue from the older record, and expire keys
-    /// early.
+    /// Initializes the time once this leader's no-op is applied. `record` is the time of the clock record in the state,
+    /// 0 if there is none. The time is never below that of a record in the log: otherwise a later leader could continue
+    /// from the older record, and expire keys early.
     pub fn learn(&mut self, record: u64) {
         self.now = self.heard.time.max(record).max(1);
     }
@@ -119,7 +123,8 @@ impl LeaderTimeSample {
         self.time + self.age.min(PUBLISHED_MAX) + 1 + ttl
     }
 
-    /// Returns the value of [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed) for expiry times computed from this sample.
+    /// Returns the value of [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed) for expiry times computed
+    /// from this sample.
     pub fn timed(&self) -> u64 {
         if self.term == 0 { NO_TERM } else { self.term }
     }
@@ -160,7 +165,8 @@ impl LeaderClock {
 
     /// Whether a new clock record is due.
     pub(super) fn is_due(&self) -> bool {
-        let interval = ((self.recorded - self.first_recorded) / RECORD_INTERVAL_DIVISOR).clamp(RECORD_EVERY_MIN, RECORD_EVERY);
+        let interval =
+            ((self.recorded - self.first_recorded) / RECORD_INTERVAL_DIVISOR).clamp(RECORD_EVERY_MIN, RECORD_EVERY);
         self.recorded == 0 || self.time.now() >= self.recorded + interval
     }
 

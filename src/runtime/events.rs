@@ -1,8 +1,8 @@
-//! The names of log events, for tools that parse the log. A name never changes its meaning. Every line of level `info` or above has one of
-//! them as its target, which `tests/tidy.rs` checks.
+//! The names of log events, for tools that parse the log. A name never changes its meaning. Every line of level `info`
+//! or above has one of them as its target, which `tests/tidy.rs` checks.
 
-/// Names and meanings of the events in 0.1.0, in alphabetical order. The length is part of the public type, so new events go into a second
-/// list.
+/// Names and meanings of the events in 0.1.0, in alphabetical order. The length is part of the public type, so new
+/// events go into a second list.
 pub const EVENTS: [(&str, &str); 62] = [
     ("accept_failed", "a connection could not be accepted, usually for lack of file descriptors or threads"),
     ("address_local", "no other machine can reach this node"),

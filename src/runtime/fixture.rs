@@ -21,8 +21,8 @@ pub(crate) fn one_in<T>(step: usize, seed: u64, cases: impl IntoIterator<Item = 
     }
 }
 
-/// Fails unless these frames have the bytes that a release sent. `name` is their file in `tests/fixtures`, with one frame per line in
-/// hexadecimal. `APEXKV_BLESS` creates a missing file, and never changes one.
+/// Fails unless these frames have the bytes that a release sent. `name` is their file in `tests/fixtures`, with one
+/// frame per line in hexadecimal. `APEXKV_BLESS` creates a missing file, and never changes one.
 pub(crate) fn assert_released_frames(name: &str, frames: &[Vec<u8>]) {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name);
     let lines: Vec<String> = frames.iter().map(|frame| apexkv_client::text::hex(frame)).collect();

@@ -1,24 +1,27 @@
 //! Adaptive batching for a thread that commits its clients' requests in groups.
 //!
-//! Clients that wait for each reply answer a commit with a burst of new requests. Taken as they come, the first few start a commit of their
-//! own, and all others wait for it. So under load the thread leaves requests in its inbox while a commit is in flight, and afterwards until
-//! most of the answered clients are back. That takes a fraction of the syncs, messages and wake-ups.
+//! Clients that wait for each reply answer a commit with a burst of new requests. Taken as they come, the first few
+//! start a commit of their own, and all others wait for it. So under load the thread leaves requests in its inbox while
+//! a commit is in flight, and afterwards until most of the answered clients are back. That takes a fraction of the
+//! syncs, messages and wake-ups.
 //!
-//! Nothing is delayed while few requests are in flight. Nor does the thread keep waiting for requests that arrive at their own pace: it
-//! notices that no burst follows its replies, and stops gathering for a while.
+//! Nothing is delayed while few requests are in flight. Nor does the thread keep waiting for requests that arrive at
+//! their own pace: it notices that no burst follows its replies, and stops gathering for a while.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// Gathering starts when this many requests are in flight.
 const CROWD: usize = 8;
-/// How long requests wait for a commit in flight. Slower commits gain nothing from larger groups, and are better overlapped.
+/// How long requests wait for a commit in flight. Slower commits gain nothing from larger groups, and are better
+/// overlapped.
 const COMMIT_WAIT_MAX: Duration = Duration::from_millis(4);
 /// How long requests wait for the answered clients.
 const RETURN_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The share of the answered clients that is waited for.
 const RETURN_PERCENT: usize = 90;
-/// The score of [`Gatherer::doubt`] at which gathering pauses. A wait that ends with a burst takes one away, and any other adds one.
+/// The score of [`Gatherer::doubt`] at which gathering pauses. A wait that ends with a burst takes one away, and any
+/// other adds one.
 const DOUBT_MAX: u32 = 4;
 /// The first pause. Each further one is twice as long, until a wait pays again.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -73,7 +76,14 @@ pub(crate) struct Gatherer {
 
 impl Default for Gatherer {
     fn default() -> Gatherer {
-        Gatherer { phase: Phase::Open, turns: VecDeque::new(), in_flight: 0, doubt: 0, pause: PAUSE_MIN, paused_until: None }
+        Gatherer {
+            phase: Phase::Open,
+            turns: VecDeque::new(),
+            in_flight: 0,
+            doubt: 0,
+            pause: PAUSE_MIN,
+            paused_until: None,
+        }
     }
 }
 
@@ -86,13 +96,16 @@ impl Gatherer {
                 let count = turn.queued + requests * RETURN_PERCENT / 100;
                 Phase::Returning { since: now, commit_time: now - since, queued: turn.queued, count }
             }
-            Phase::Committing { since, .. } | Phase::Returning { since, .. } if turn.taken == 0 && now < since + self.wait_max() => {
+            Phase::Committing { since, .. } | Phase::Returning { since, .. }
+                if turn.taken == 0 && now < since + self.wait_max() =>
+            {
                 self.phase
             }
             Phase::Returning { since, commit_time, queued, .. } => {
                 // Requests that do not depend on replies arrive at the same rate before and after them.
                 let returned = (turn.taken + turn.queued).saturating_sub(queued) as u128;
-                let is_burst = 2 * returned * commit_time.as_nanos() >= 3 * queued.max(1) as u128 * (now - since).as_nanos();
+                let is_burst =
+                    2 * returned * commit_time.as_nanos() >= 3 * queued.max(1) as u128 * (now - since).as_nanos();
                 self.note_wait(is_burst, now);
                 self.begin(now)
             }
@@ -112,7 +125,8 @@ impl Gatherer {
 
     fn count_in_flight(&mut self, Turn { taken, submitted, answered, .. }: Turn) {
         if taken > 0 {
-            // Turns that add no entry share an element. A node that is cut off may refuse requests for days with an entry unanswered.
+            // Turns that add no entry share an element. A node that is cut off may refuse requests for days with an
+            // entry unanswered.
             let earlier = self.turns.pop_back_if(|(last, _)| *last == submitted).map_or(0, |(_, requests)| requests);
             self.turns.push_back((submitted, earlier + taken));
             self.in_flight += taken;

@@ -1,8 +1,9 @@
-//! Log output: a bounded queue, and a thread that writes its lines to standard error. If standard error blocks (a stalled pipe, a hung
-//! terminal), the queue fills up and lines are dropped, but a thread that logs never blocks.
+//! Log output: a bounded queue, and a thread that writes its lines to standard error. If standard error blocks (a
+//! stalled pipe, a hung terminal), the queue fills up and lines are dropped, but a thread that logs never blocks.
 //!
-//! Messages can quote untrusted input, such as the id in a hello. Control characters are therefore escaped, so that no message can forge a
-//! line or control a terminal, and long messages are truncated, so that nobody can fill a disk with them.
+//! Messages can quote untrusted input, such as the id in a hello. Control characters are therefore escaped, so that no
+//! message can forge a line or control a terminal, and long messages are truncated, so that nobody can fill a disk with
+//! them.
 //!
 //! The target of a line is the name of its event; see [`crate::runtime::events`].
 
@@ -59,7 +60,8 @@ pub fn install(level: log::LevelFilter, format: Format) -> Result<()> {
     JSON.store(format == Format::Json, Ordering::Relaxed);
     let (sender, receiver) = crossbeam_channel::bounded(QUEUE_LINES);
     spawn("log", move || write_lines(&receiver))?;
-    let has_colour = io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let has_colour =
+        io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let style = if has_colour { env_logger::WriteStyle::Always } else { env_logger::WriteStyle::Never };
     let _ = QUEUE.set(sender.clone());
     // The `log` macros filter by the global maximum level, which can change at run time.
@@ -70,15 +72,17 @@ pub fn install(level: log::LevelFilter, format: Format) -> Result<()> {
 
 fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: QueueWriter) -> env_logger::Builder {
     let mut builder = env_logger::Builder::new();
-    builder.filter_level(level).write_style(style).target(env_logger::Target::Pipe(Box::new(sink))).format(|line, record| {
-        let message = record.args().to_string();
-        if JSON.load(Ordering::Relaxed) {
-            return writeln!(line, "{}", json_line(record.level(), record.target(), &message));
-        }
-        let time = humantime::format_rfc3339_millis(SystemTime::now());
-        let colour = line.default_level_style(record.level());
-        writeln!(line, "[{time} {colour}{:<5}{colour:#}] {}", record.level(), escaped(&message))
-    });
+    builder.filter_level(level).write_style(style).target(env_logger::Target::Pipe(Box::new(sink))).format(
+        |line, record| {
+            let message = record.args().to_string();
+            if JSON.load(Ordering::Relaxed) {
+                return writeln!(line, "{}", json_line(record.level(), record.target(), &message));
+            }
+            let time = humantime::format_rfc3339_millis(SystemTime::now());
+            let colour = line.default_level_style(record.level());
+            writeln!(line, "[{time} {colour}{:<5}{colour:#}] {}", record.level(), escaped(&message))
+        },
+    );
     builder
 }
 
@@ -86,7 +90,8 @@ fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: QueueWr
 fn json_line(level: log::Level, target: &str, message: &str) -> String {
     let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
     let event = is_event(target).then_some(target);
-    json!({"time": time, "level": level.as_str().to_lowercase(), "event": event, "message": escaped(message)}).to_string()
+    json!({"time": time, "level": level.as_str().to_lowercase(), "event": event, "message": escaped(message)})
+        .to_string()
 }
 
 /// Formats a line for [`say`]: a JSON object, or text without time and level.
@@ -140,8 +145,8 @@ pub fn say(event: &str, line: &str) {
     }
 }
 
-/// Prints a final line before the process exits, after all earlier lines. Gives up after a short time, because a blocked standard error
-/// must not keep the process alive.
+/// Prints a final line before the process exits, after all earlier lines. Gives up after a short time, because a
+/// blocked standard error must not keep the process alive.
 pub fn say_now(line: &str) {
     print_last(plain(log::Level::Error, "ends", line));
 }
@@ -163,13 +168,18 @@ fn print_last(line: String) {
 pub fn install_panic_hook() {
     std::panic::set_hook(Box::new(|panic| {
         let trace = std::backtrace::Backtrace::capture();
-        let trace = if trace.status() == std::backtrace::BacktraceStatus::Captured { format!("\n{trace}") } else { String::new() };
+        let trace = if trace.status() == std::backtrace::BacktraceStatus::Captured {
+            format!("\n{trace}")
+        } else {
+            String::new()
+        };
         let thread = std::thread::current();
         // The standard format puts the location and the message on separate lines.
         let panic = panic.to_string().replacen('\n', " ", 1);
         let text = format!("fatal: a bug in ApexKV, thread {}: {panic}", thread.name().unwrap_or("?"));
         print_last(plain(log::Level::Error, "ends", &text) + &trace);
-        // Release builds abort anyway. Test builds would unwind, and a node must not keep running without one of its threads.
+        // Release builds abort anyway. Test builds would unwind, and a node must not keep running without one of its
+        // threads.
         std::process::abort();
     }));
 }

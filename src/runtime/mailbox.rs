@@ -1,10 +1,11 @@
 //! Single-consumer queues whose receiver parks as soon as they are empty.
 //!
-//! A `crossbeam-channel` carries the messages, but its own receivers spin and yield several times before they park. With more threads than
-//! cores that costs more than it saves, because the scheduler runs a thread that yielded last and a thread that was woken first.
+//! A `crossbeam-channel` carries the messages, but its own receivers spin and yield several times before they park.
+//! With more threads than cores that costs more than it saves, because the scheduler runs a thread that yielded last
+//! and a thread that was woken first.
 //!
-//! A receiver may have two queues, called lanes. The first has priority. The receiver may leave messages in the second until
-//! there are enough for a batch; their senders do not wake it meanwhile.
+//! A receiver may have two queues, called lanes. The first has priority. The receiver may leave messages in the second
+//! until there are enough for a batch; their senders do not wake it meanwhile.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -35,7 +36,8 @@ struct Wakeup {
 impl Wakeup {
     /// Called after a message was sent, and after a sender was dropped. `is_enough` gets [`Wakeup::second_min`].
     fn notify(&self, is_enough: impl FnOnce(usize) -> bool) {
-        // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver sees the message.
+        // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver
+        // sees the message.
         fence(Ordering::SeqCst);
         if !self.sleeping.load(Ordering::Acquire) || !is_enough(self.second_min.load(Ordering::Relaxed)) {
             return;
@@ -74,7 +76,11 @@ pub struct Sender<T> {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Sender<T> {
-        Sender { channel: self.channel.clone(), notifier: NotifyOnDrop(Arc::clone(&self.notifier.0)), is_second: self.is_second }
+        Sender {
+            channel: self.channel.clone(),
+            notifier: NotifyOnDrop(Arc::clone(&self.notifier.0)),
+            is_second: self.is_second,
+        }
     }
 }
 
@@ -98,8 +104,8 @@ impl<T> Sender<T> {
     }
 }
 
-/// The receiving end of a queue. Messages arrive in the order in which they were sent. It is `Send` but not `Sync`, because only one thread
-/// can be woken.
+/// The receiving end of a queue. Messages arrive in the order in which they were sent. It is `Send` but not `Sync`,
+/// because only one thread can be woken.
 #[derive(Debug)]
 pub struct Receiver<T> {
     channel: crossbeam_channel::Receiver<T>,
@@ -123,9 +129,13 @@ impl<T> Receiver<T> {
         self.receive(Instant::now().checked_add(timeout), 0)
     }
 
-    /// Like [`Receiver::recv_timeout`], but ignores the second lane while `gather` says so. Also returns the messages that are queued
-    /// after the first one, under the same rule.
-    pub(crate) fn recv_batch(&self, timeout: Duration, gather: Option<Gather>) -> Result<impl Iterator<Item = T>, RecvTimeoutError> {
+    /// Like [`Receiver::recv_timeout`], but ignores the second lane while `gather` says so. Also returns the messages
+    /// that are queued after the first one, under the same rule.
+    pub(crate) fn recv_batch(
+        &self,
+        timeout: Duration,
+        gather: Option<Gather>,
+    ) -> Result<impl Iterator<Item = T>, RecvTimeoutError> {
         let deadline = Instant::now().checked_add(timeout);
         let (first, second_min) = match gather {
             None => (self.receive(deadline, 0)?, 0),
@@ -138,8 +148,11 @@ impl<T> Receiver<T> {
             }
         };
         // The first message may have been one of `count`.
-        let is_open = second_min == 0 || self.second_len() + 1 >= second_min || gather.is_some_and(|gather| Instant::now() >= gather.until);
-        let rest = std::iter::from_fn(move || if is_open { self.try_recv().ok() } else { self.channel.try_recv().ok() });
+        let is_open = second_min == 0
+            || self.second_len() + 1 >= second_min
+            || gather.is_some_and(|gather| Instant::now() >= gather.until);
+        let rest =
+            std::iter::from_fn(move || if is_open { self.try_recv().ok() } else { self.channel.try_recv().ok() });
         Ok(std::iter::once(first).chain(rest))
     }
 
@@ -187,7 +200,8 @@ impl<T> Receiver<T> {
         self.len() == 0
     }
 
-    /// Like [`Receiver::try_recv`], but ignores a second lane with fewer than `second_min` messages, unless the first is disconnected.
+    /// Like [`Receiver::try_recv`], but ignores a second lane with fewer than `second_min` messages, unless the first
+    /// is disconnected.
     fn try_receive(&self, second_min: usize) -> Result<T, TryRecvError> {
         if second_min <= 1 || self.second_len() >= second_min {
             return self.try_recv();
@@ -214,8 +228,8 @@ impl<T> Receiver<T> {
         }
     }
 
-    /// Parks until a sender wakes this thread or the deadline passes. Returns immediately if a message arrived before the senders could see
-    /// the `sleeping` flag.
+    /// Parks until a sender wakes this thread or the deadline passes. Returns immediately if a message arrived before
+    /// the senders could see the `sleeping` flag.
     fn sleep(&self, deadline: Option<Instant>, second_min: usize) -> Option<Result<T, RecvError>> {
         let own = thread::current();
         if self.sleeper.get() != Some(own.id()) {
@@ -247,8 +261,8 @@ pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
     wrap(sender, receiver)
 }
 
-/// Creates two unbounded queues with one receiver. Messages from the first sender have priority, but after `OVERTAKING_MAX` of them one is
-/// taken from the second lane, so that it cannot starve.
+/// Creates two unbounded queues with one receiver. Messages from the first sender have priority, but after
+/// `OVERTAKING_MAX` of them one is taken from the second lane, so that it cannot starve.
 pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     let (first, mut receiver) = unbounded();
     let (channel, second) = crossbeam_channel::unbounded();
@@ -257,8 +271,8 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     (first, second, receiver)
 }
 
-/// Creates a queue for `capacity` messages. Panics if that is zero: a sender could then only hand its message to a receiver that is already
-/// awake.
+/// Creates a queue for `capacity` messages. Panics if that is zero: a sender could then only hand its message to a
+/// receiver that is already awake.
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     assert!(capacity > 0, "a queue with zero capacity never wakes its receiver");
     let (sender, receiver) = crossbeam_channel::bounded(capacity);

@@ -1,5 +1,6 @@
-//! A node's metrics, shared by all threads: [`Counter`], [`Gauge`], [`Histogram`], and [`Since`] for the age of an operation in progress.
-//! All are relaxed atomics, so neither updating nor reading takes a lock. Nothing depends on them except the rate limit of background work.
+//! A node's metrics, shared by all threads: [`Counter`], [`Gauge`], [`Histogram`], and [`Since`] for the age of an
+//! operation in progress. All are relaxed atomics, so neither updating nor reading takes a lock. Nothing depends on
+//! them except the rate limit of background work.
 
 use apexkv_client::protocol::{Command, Status};
 use std::sync::LazyLock;
@@ -88,7 +89,10 @@ impl Histogram {
 
     /// Returns the current counts.
     pub fn get(&self) -> HistogramSnapshot {
-        HistogramSnapshot { buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)), nanoseconds: self.nanoseconds.load(Relaxed) }
+        HistogramSnapshot {
+            buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)),
+            nanoseconds: self.nanoseconds.load(Relaxed),
+        }
     }
 
     fn value(&self) -> MetricValue {
@@ -120,7 +124,8 @@ impl HistogramSnapshot {
         HistogramSnapshot { buckets, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
     }
 
-    /// Estimates the quantile `fraction` by interpolating within its bucket. Returns `None` if there are no observations.
+    /// Estimates the quantile `fraction` by interpolating within its bucket. Returns `None` if there are no
+    /// observations.
     pub fn quantile(&self, fraction: f64) -> Option<Duration> {
         let wanted = fraction * self.count() as f64;
         let mut lower = 0.0;
@@ -204,8 +209,9 @@ pub enum MetricValue {
     Times(HistogramSnapshot),
 }
 
-/// Declares the struct together with its visitor, so that the visitor cannot miss a field. One line of help applies to all fields up to the
-/// next semicolon. STATUS shows counters and gauges; `/metrics` shows the fields that have a Prometheus name.
+/// Declares the struct together with its visitor, so that the visitor cannot miss a field. One line of help applies to
+/// all fields up to the next semicolon. STATUS shows counters and gauges; `/metrics` shows the fields that have a
+/// Prometheus name.
 macro_rules! metrics {
     ($(#[doc = $doc:literal] $($name:ident: $kind:ident $(as $metric:literal)?),+;)*) => {
         /// All metrics of one node.

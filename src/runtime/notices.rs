@@ -1,5 +1,5 @@
-//! Suppresses repeated log lines. A node dials an absent peer many times a second, and unknown peers may connect just as often. [`Notices`]
-//! allows one line per change, and [`Throttle`] one line per interval.
+//! Suppresses repeated log lines. A node dials an absent peer many times a second, and unknown peers may connect just
+//! as often. [`Notices`] allows one line per change, and [`Throttle`] one line per interval.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,8 +15,8 @@ pub struct Notices {
 }
 
 impl Notices {
-    /// Returns whether `text` differs from the last line about `subject`, in which case the caller logs it. Every subject is kept in
-    /// memory, so subjects must never come from untrusted input.
+    /// Returns whether `text` differs from the last line about `subject`, in which case the caller logs it. Every
+    /// subject is kept in memory, so subjects must never come from untrusted input.
     pub fn changed(&self, subject: &str, text: &str) -> bool {
         let mut last_lines = self.last_lines.lock();
         if last_lines.get(subject).is_some_and(|last| last == text) {
@@ -83,7 +83,8 @@ impl Throttle {
         Some(LeftOut(std::mem::take(&mut state.suppressed)))
     }
 
-    /// Resets the throttle, so that the next line is allowed immediately. Returns whether a line was logged since the last reset.
+    /// Resets the throttle, so that the next line is allowed immediately. Returns whether a line was logged since the
+    /// last reset.
     pub fn settled(&self) -> bool {
         std::mem::take(&mut *self.state.lock()).last_line.is_some()
     }

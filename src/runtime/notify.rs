@@ -1,8 +1,8 @@
-//! Reports the node's status to the service manager like sd_notify(3): one datagram to the socket in `NOTIFY_SOCKET`. Without that variable
-//! nothing happens. No call blocks.
+//! Reports the node's status to the service manager like sd_notify(3): one datagram to the socket in `NOTIFY_SOCKET`.
+//! Without that variable nothing happens. No call blocks.
 //!
-//! Startup is reported as complete as soon as the node serves or waits for something external: DNS, other nodes or a leader. Such a wait is
-//! unbounded, and systemd would block `systemctl start` and the machine's boot for just as long.
+//! Startup is reported as complete as soon as the node serves or waits for something external: DNS, other nodes or a
+//! leader. Such a wait is unbounded, and systemd would block `systemctl start` and the machine's boot for just as long.
 
 use crate::runtime::log_output::escaped;
 use parking_lot::Mutex;

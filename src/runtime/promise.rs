@@ -1,4 +1,5 @@
-//! A result that one thread produces and another polls for. Neither waits for the other, so the Raft thread may be the producer.
+//! A result that one thread produces and another polls for. Neither waits for the other, so the Raft thread may be the
+//! producer.
 
 use parking_lot::Mutex;
 use std::fmt;

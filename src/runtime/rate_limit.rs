@@ -31,7 +31,13 @@ pub(crate) struct RateLimiter {
 
 impl RateLimiter {
     pub(crate) fn new(metrics: &Arc<Metrics>, rates: RateLimits) -> RateLimiter {
-        RateLimiter { metrics: Arc::clone(metrics), rates, bytes: 0, begun: Instant::now(), batches: metrics.log_batches.get() }
+        RateLimiter {
+            metrics: Arc::clone(metrics),
+            rates,
+            bytes: 0,
+            begun: Instant::now(),
+            batches: metrics.log_batches.get(),
+        }
     }
 
     /// Accounts for `bytes` read or written, and sleeps if the task is over its limit.

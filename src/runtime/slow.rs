@@ -1,8 +1,8 @@
-//! The slow log: requests that took longer than `--slow`. At most one per second is logged; `/slow` on the admin port lists the most recent
-//! ones.
+//! The slow log: requests that took longer than `--slow`. At most one per second is logged; `/slow` on the admin port
+//! lists the most recent ones.
 //!
-//! A fast request costs one comparison when its reply is sent. The Raft thread records when writes pass each stage, once for all writes of
-//! one iteration of its loop ([`WriteTimings`]).
+//! A fast request costs one comparison when its reply is sent. The Raft thread records when writes pass each stage,
+//! once for all writes of one iteration of its loop ([`WriteTimings`]).
 
 use crate::runtime::log_output::escaped;
 use crate::runtime::notices::Throttle;
@@ -15,7 +15,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// Maximum number of requests kept, and likewise of write timings.
 pub(crate) const KEPT_MAX: usize = 128;
-/// Timings are kept if they span at least a tenth of the threshold, because a request can also lose time before and after them.
+/// Timings are kept if they span at least a tenth of the threshold, because a request can also lose time before and
+/// after them.
 const TIMINGS_THRESHOLD_DIVISOR: u64 = 10;
 const OFF: u64 = u64::MAX;
 
@@ -104,7 +105,8 @@ impl fmt::Display for KeyPrefix {
             Some(end) => &bytes[..=end],
             None => bytes.split(|byte| *byte == 0).next().unwrap_or_default(),
         };
-        let more = if shown.ends_with(b"/") || shown.ends_with(b":") || shown.len() == bytes.len() { "…" } else { "" };
+        let more =
+            if shown.ends_with(b"/") || shown.ends_with(b":") || shown.len() == bytes.len() { "…" } else { "" };
         write!(f, "{}{more}", escaped(&String::from_utf8_lossy(shown)))
     }
 }

@@ -1,5 +1,6 @@
-//! The operating system's limits on this process: open files, threads and memory. Clients get only what the node does not need itself, so
-//! that they can never prevent an election, a new segment or a link to a peer. A limit that cannot be read is ignored.
+//! The operating system's limits on this process: open files, threads and memory. Clients get only what the node does
+//! not need itself, so that they can never prevent an election, a new segment or a link to a peer. A limit that cannot
+//! be read is ignored.
 
 use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
 use std::fs;
@@ -7,7 +8,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// File descriptors reserved for peer connections (six per peer, including forwarding links) and for files being written.
+/// File descriptors reserved for peer connections (six per peer, including forwarding links) and for files being
+/// written.
 const OWN_FILES: usize = 512;
 /// Threads of a node without peers or clients (see the table in `server`), plus a margin.
 const OWN_THREADS: usize = 32;
@@ -19,16 +21,22 @@ const OWN_MAPS: usize = 4096;
 const MAPS_PER_THREAD: usize = 4;
 /// Threads for unauthenticated connections on the peer port, and for requests on the admin port.
 const THREADS_OF_PORTS: usize = 64 + 16;
-/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread responses.
+/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread
+/// responses.
 const CONNECTION_BYTES: u64 = 192 << 10;
 /// Maximum memory for the requests and replies of all clients.
 const CLIENT_BYTES_MAX: u64 = 1 << 30;
 
-/// Returns the connection limit, which is `wanted` or less if the system allows fewer, and a message for each system limit that lowers it.
-/// `files` is the number of files in the data directory.
+/// Returns the connection limit, which is `wanted` or less if the system allows fewer, and a message for each system
+/// limit that lowers it. `files` is the number of files in the data directory.
 pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec<String>) {
     let root = Path::new("/");
-    let limits = [files_for_clients(OWN_FILES), threads_for_clients(peers), maps_for_clients(root, files), memory_for_clients(root)];
+    let limits = [
+        files_for_clients(OWN_FILES),
+        threads_for_clients(peers),
+        maps_for_clients(root, files),
+        memory_for_clients(root),
+    ];
     let mut lowest = wanted;
     let mut messages = Vec::new();
     for (allowed, reason) in limits {
@@ -40,8 +48,8 @@ pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec
     (lowest, messages)
 }
 
-/// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the lowest free number,
-/// so a high one means that few are left.
+/// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the
+/// lowest free number, so a high one means that few are left.
 pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     connection.as_raw_fd() as u64 <= allowed / 4 * 3
@@ -72,7 +80,8 @@ pub fn raise_open_files() {
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// Raises the limit on open files. Returns how many are left for clients, and a description of the limit with its remedy.
+/// Raises the limit on open files. Returns how many are left for clients, and a description of the limit with its
+/// remedy.
 fn files_for_clients(reserved: usize) -> (usize, String) {
     raise_open_files();
     let files = open_files_max();
@@ -94,33 +103,48 @@ fn threads_for_clients(peers: usize) -> (usize, String) {
     let limit_of_user = if user.is_root() { None } else { getrlimit(Resource::Nproc).current };
     let of_user = limit_of_user.map(|limit| (limit, user.as_raw()));
     let (free, limit) = free_threads(Path::new("/"), of_user);
-    let reason = format!("the system allows {free} more threads, and the node itself needs the others; raise {limit} for more");
+    let reason =
+        format!("the system allows {free} more threads, and the node itself needs the others; raise {limit} for more");
     (share_of_clients(free, peers), reason)
 }
 
-/// Returns how many client threads the limit on memory maps allows, and a description of the limit with its remedy. Each thread needs
-/// several maps, and each file of the log one.
+/// Returns how many client threads the limit on memory maps allows, and a description of the limit with its remedy.
+/// Each thread needs several maps, and each file of the log one.
 fn maps_for_clients(root: &Path, files: usize) -> (usize, String) {
-    let maps = number(&root.join("proc/sys/vm/max_map_count")).map_or(usize::MAX, |maps| usize::try_from(maps).unwrap_or(usize::MAX));
+    let maps = number(&root.join("proc/sys/vm/max_map_count"))
+        .map_or(usize::MAX, |maps| usize::try_from(maps).unwrap_or(usize::MAX));
     let allowed = (maps - (OWN_MAPS + files).min(maps / 2)) / MAPS_PER_THREAD;
-    (allowed, format!("the system allows {maps} memory maps, and each connection takes {MAPS_PER_THREAD}; raise vm.max_map_count for more"))
+    (
+        allowed,
+        format!(
+            "the system allows {maps} memory maps, and each connection takes {MAPS_PER_THREAD}; raise vm.max_map_count \
+             for more"
+        ),
+    )
 }
 
 /// Returns how many connections fit into a third of the memory, and a description of the limit with its remedy.
 fn memory_for_clients(root: &Path) -> (usize, String) {
     let memory = memory_bytes(root);
     let allowed = usize::try_from(memory / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1);
-    (allowed, format!("the node may use {} MiB of memory, and connections a third of it; give it more memory for more", memory >> 20))
+    (
+        allowed,
+        format!(
+            "the node may use {} MiB of memory, and connections a third of it; give it more memory for more",
+            memory >> 20
+        ),
+    )
 }
 
-/// Returns how many of the `free` threads clients may use, at least one. The node reserves what it needs, but no more than half.
+/// Returns how many of the `free` threads clients may use, at least one. The node reserves what it needs, but no more
+/// than half.
 fn share_of_clients(free: usize, peers: usize) -> usize {
     let own = OWN_THREADS + THREADS_PER_PEER * peers + THREADS_OF_PORTS;
     (free - own.min(free / 2)).max(1)
 }
 
-/// Returns how many more threads this process can start, and the name of the tightest limit. `of_user` is the per-user limit and the user's
-/// id.
+/// Returns how many more threads this process can start, and the name of the tightest limit. `of_user` is the per-user
+/// limit and the user's id.
 fn free_threads(root: &Path, of_user: Option<(u64, u32)>) -> (usize, &'static str) {
     let mut free = Vec::new();
     for group in groups(root, "pids") {
@@ -171,8 +195,8 @@ fn memory_of_machine(root: &Path) -> Option<u64> {
     Some(kilobytes << 10)
 }
 
-/// Returns the directories of the cgroups (v1 or v2) that limit this process, including all ancestors, whose limits apply too. In a
-/// container, the outermost directory is often the container's own.
+/// Returns the directories of the cgroups (v1 or v2) that limit this process, including all ancestors, whose limits
+/// apply too. In a container, the outermost directory is often the container's own.
 fn groups(root: &Path, controller: &str) -> Vec<PathBuf> {
     let mut folders = Vec::new();
     for line in text(&root.join("proc/self/cgroup")).unwrap_or_default().lines() {

@@ -1,5 +1,6 @@
-//! A thread pool that grows on demand. A worker that takes a task and leaves others in the queue wakes one more worker, unless one is
-//! already waking. A burst of quick tasks therefore costs few wake-ups, and below the maximum of threads a blocking task delays no other.
+//! A thread pool that grows on demand. A worker that takes a task and leaves others in the queue wakes one more worker,
+//! unless one is already waking. A burst of quick tasks therefore costs few wake-ups, and below the maximum of threads
+//! a blocking task delays no other.
 
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::{Condvar, Mutex, MutexGuard};

@@ -1,5 +1,5 @@
-//! Resolves the node's listen addresses and the members' addresses. A name that does not resolve yet is retried rather than fatal, because
-//! in containers DNS entries often appear only after the first start.
+//! Resolves the node's listen addresses and the members' addresses. A name that does not resolve yet is retried rather
+//! than fatal, because in containers DNS entries often appear only after the first start.
 
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id};
@@ -28,10 +28,16 @@ pub(super) fn own_settings(settings: &Settings, stop: &AtomicBool) -> Result<Con
     settings.of(&wait_for_names(stop, || own_id::find(&flags))?)
 }
 
-/// Listens on every address that `name` resolves to. Addresses that this machine lacks (say, with IPv6 disabled) are skipped if another one
-/// works. If none works, the flag is wrong, unless the node `has_run` before: then it waits, because addresses may appear late after a
-/// boot.
-pub(super) fn listen(name: &str, purpose: &str, flag: &str, has_run: bool, stop: &AtomicBool) -> Result<Vec<TcpListener>> {
+/// Listens on every address that `name` resolves to. Addresses that this machine lacks (say, with IPv6 disabled) are
+/// skipped if another one works. If none works, the flag is wrong, unless the node `has_run` before: then it waits,
+/// because addresses may appear late after a boot.
+pub(super) fn listen(
+    name: &str,
+    purpose: &str,
+    flag: &str,
+    has_run: bool,
+    stop: &AtomicBool,
+) -> Result<Vec<TcpListener>> {
     wait_for_names(stop, || {
         let failed = |reason: String| format!("cannot listen for {purpose} on {name}: {reason}");
         let addresses = match name.to_socket_addrs() {
@@ -47,7 +53,9 @@ pub(super) fn listen(name: &str, purpose: &str, flag: &str, has_run: bool, stop:
                     failure = format!("{address} is not an address of this machine; name a local one with {flag}");
                 }
                 Err(Error::Io { source, .. }) if source.kind() == ErrorKind::AddrInUse => {
-                    let remedy = format!("stop the process that uses it (ss -ltnp shows it), or name another address with {flag}");
+                    let remedy = format!(
+                        "stop the process that uses it (ss -ltnp shows it), or name another address with {flag}"
+                    );
                     return Err(Error::Config(failed(format!("{address} is in use; {remedy}"))));
                 }
                 Err(error) => return Err(Error::Config(failed(error.to_string()))),
@@ -68,8 +76,8 @@ fn wait_for_names<T>(stop: &AtomicBool, attempt: impl Fn() -> Result<std::result
     retry_until_ok(stop, attempt, |missing| log::warn!(target: "name_waits", "{missing}; retrying every second"))
 }
 
-/// Retries `attempt` until it succeeds. Its inner error says what the node is waiting for, and is logged the first time. Returns
-/// [`Error::Closed`] if the node is stopped first.
+/// Retries `attempt` until it succeeds. Its inner error says what the node is waiting for, and is logged the first
+/// time. Returns [`Error::Closed`] if the node is stopped first.
 pub(super) fn retry_until_ok<T>(
     stop: &AtomicBool,
     attempt: impl Fn() -> Result<std::result::Result<T, String>>,
@@ -91,8 +99,9 @@ pub(super) fn retry_until_ok<T>(
     Err(Error::Closed)
 }
 
-/// Starts a thread that resolves the members' addresses periodically until the process exits, and returns the shared result. Some names
-/// resolve only once their nodes have started, and in a cloud addresses change. `listeners` are the peer listeners.
+/// Starts a thread that resolves the members' addresses periodically until the process exits, and returns the shared
+/// result. Some names resolve only once their nodes have started, and in a cloud addresses change. `listeners` are the
+/// peer listeners.
 pub(super) fn track_member_addresses(
     config: &Config,
     listeners: &[TcpListener],
@@ -110,7 +119,8 @@ pub(super) fn track_member_addresses(
     }
     spawn("member-addresses", move || {
         loop {
-            let members: Vec<String> = position.latest().members().iter().map(|member| member.address.clone()).collect();
+            let members: Vec<String> =
+                position.latest().members().iter().map(|member| member.address.clone()).collect();
             let resolved = named.iter().chain(&members).filter_map(|address| address.to_socket_addrs().ok()).flatten();
             let found: Vec<IpAddr> = resolved.map(|address| address.ip()).collect();
             if let Some(warning) = own_id::unreachable(&id, &own, &found) {

@@ -1,6 +1,7 @@
-//! Handles corruption found by any thread while the node runs. It is logged, counted, shown in STATUS and recorded in the manifest, so that
-//! the next start repairs it from the other nodes. Until then the node keeps running and refuses reads of corrupt values. Once the other
-//! nodes can help, it restarts itself (`replica/restart.rs`). Reporting never blocks.
+//! Handles corruption found by any thread while the node runs. It is logged, counted, shown in STATUS and recorded in
+//! the manifest, so that the next start repairs it from the other nodes. Until then the node keeps running and refuses
+//! reads of corrupt values. Once the other nodes can help, it restarts itself (`replica/restart.rs`). Reporting never
+//! blocks.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -57,7 +58,8 @@ pub(super) fn reporter<C: Send + 'static>(
         reported.insert(text.clone());
         drop(reported);
         let remedy = if position.latest().is_sole_voter() {
-            "no other voter has the data, so reads of it fail: restore a backup, or promote a learner that has it and restart this node"
+            "no other voter has the data, so reads of it fail: restore a backup, or promote a learner that has it and \
+             restart this node"
         } else {
             "check the disk; this node restarts itself and repairs the data as soon as the other nodes can supply it"
         };

@@ -13,9 +13,13 @@ use signal_hook::iterator::Signals;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Starts the signal thread. The first SIGINT or SIGTERM sets `stop` and notifies the Raft thread; a second one exits immediately. Each
-/// SIGHUP is also signalled on the returned channel.
-pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<Event<C>>, settings: &Settings) -> Result<Receiver<()>> {
+/// Starts the signal thread. The first SIGINT or SIGTERM sets `stop` and notifies the Raft thread; a second one exits
+/// immediately. Each SIGHUP is also signalled on the returned channel.
+pub(super) fn handle<C: Send + 'static>(
+    stop: &Arc<AtomicBool>,
+    inbox: &Sender<Event<C>>,
+    settings: &Settings,
+) -> Result<Receiver<()>> {
     let (hung_up, hangups) = bounded(1);
     let stop = Arc::clone(stop);
     let inbox = inbox.clone();
@@ -45,7 +49,8 @@ pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<E
     Ok(hangups)
 }
 
-/// Applies the settings that can change at run time, and warns about changes to the others. `started` holds the settings from startup.
+/// Applies the settings that can change at run time, and warns about changes to the others. `started` holds the
+/// settings from startup.
 fn apply(started: &Settings, newer: &Settings) {
     let Flags { log_level, slow, .. } = newer.flags();
     let mut changes = String::new();

@@ -36,8 +36,8 @@ impl PublishedTime {
         LeaderTimeSample { age: since.elapsed().as_millis() as u64, ..moment }
     }
 
-    /// Returns the wall clock minus the leader time `now`, in milliseconds. Small drift is ignored, so that a client reads back exactly the
-    /// expiry time that it set.
+    /// Returns the wall clock minus the leader time `now`, in milliseconds. Small drift is ignored, so that a client
+    /// reads back exactly the expiry time that it set.
     fn wall_offset(&self, now: u64) -> i64 {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let present = wall - now as i64;
@@ -76,7 +76,8 @@ impl PublishedTime {
         (time > 0).then_some(time)
     }
 
-    /// Returns an upper bound for the staleness of the applied state, in milliseconds (see [`age_at`]). Call it before the lookup.
+    /// Returns an upper bound for the staleness of the applied state, in milliseconds (see [`age_at`]). Call it before
+    /// the lookup.
     pub fn age(&self) -> Option<u64> {
         age_at(machine_time(), self.fresh_at.load(Ordering::Acquire))
     }

@@ -4,7 +4,8 @@ use crate::raft::NodeId;
 use crate::service::topology::{NodeHealth, Topology};
 use std::time::Duration;
 
-/// Cluster information for replies. Called by connection threads and the Raft thread; only [`NodeView::leader`] may block.
+/// Cluster information for replies. Called by connection threads and the Raft thread; only [`NodeView::leader`] may
+/// block.
 pub trait NodeView: Send + Sync {
     /// Returns the client address of a member, if it is known.
     fn client_address(&self, node: NodeId) -> Option<String>;
@@ -22,8 +23,8 @@ pub trait NodeView: Send + Sync {
     fn facts(&self) -> NodeInfo {
         NodeInfo::default()
     }
-    /// Returns the health of the members, for the Sentinel port. The return type is private, so other crates can neither call nor override
-    /// this method; their views report every member of [`NodeView::facts`] as healthy.
+    /// Returns the health of the members, for the Sentinel port. The return type is private, so other crates can
+    /// neither call nor override this method; their views report every member of [`NodeView::facts`] as healthy.
     #[doc(hidden)]
     #[expect(private_interfaces)]
     fn topology(&self) -> Topology {

@@ -1,5 +1,5 @@
-//! SCAN cursors. Redis clients expect a number, but a scan continues after a key, so this table maps one to the other. All connections
-//! share it, because a client library may send each SCAN on a different connection.
+//! SCAN cursors. Redis clients expect a number, but a scan continues after a key, so this table maps one to the other.
+//! All connections share it, because a client library may send each SCAN on a different connection.
 
 use crate::service::limits::{CURSORS_BYTES_MAX, CURSORS_MAX};
 use parking_lot::Mutex;
@@ -8,8 +8,9 @@ use std::collections::{HashMap, VecDeque};
 /// Upper bound for cursors: JavaScript cannot represent larger integers exactly.
 const LIMIT: u64 = 1 << 53;
 
-/// The open cursors of a node. When the table is full, cursors that were already used are evicted first: their scans have moved on, and
-/// only a client that missed a reply needs them again. A fast scan therefore does not evict the cursors of slow ones.
+/// The open cursors of a node. When the table is full, cursors that were already used are evicted first: their scans
+/// have moved on, and only a client that missed a reply needs them again. A fast scan therefore does not evict the
+/// cursors of slow ones.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors(Mutex<CursorTable>);
 

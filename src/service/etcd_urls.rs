@@ -1,5 +1,5 @@
-//! The URLs at which the members serve the etcd API. The forwarding links carry them, so a node knows those of the voters, and a voter also
-//! those of the learners. A member that is down keeps the URL that it last announced.
+//! The URLs at which the members serve the etcd API. The forwarding links carry them, so a node knows those of the
+//! voters, and a voter also those of the learners. A member that is down keeps the URL that it last announced.
 
 use crate::raft::NodeId;
 use parking_lot::Mutex;

@@ -11,7 +11,8 @@ pub(crate) enum FaultKind {
     Invalid,
     /// A valid request could not be carried out, for example because a value is corrupt.
     Failed,
-    /// The text starts with its own error code. Used for script errors and for errors that Redis clients recognize by code.
+    /// The text starts with its own error code. Used for script errors and for errors that Redis clients recognize by
+    /// code.
     Coded,
     Unauthenticated,
     /// The user lacks a permission. Redis words the error differently for a channel.
@@ -47,11 +48,13 @@ impl Fault {
     );
     pub(crate) const FORBIDDEN: Fault = Fault::constant(
         FaultKind::Forbidden { is_channel: false },
-        "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
+        "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users \
+         need an admin",
     );
     pub(crate) const FORBIDDEN_CHANNEL: Fault =
         Fault::constant(FaultKind::Forbidden { is_channel: true }, "this user lacks the permission for a channel");
-    pub(crate) const WRONG_SECRET: Fault = Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
+    pub(crate) const WRONG_SECRET: Fault =
+        Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
     pub(crate) const LEASE_GONE: Fault =
         Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");
 

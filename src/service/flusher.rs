@@ -1,5 +1,6 @@
-//! The flusher thread sends the replies that did not fit into a client's socket. It polls the sockets of all blocked connections, writes to
-//! those that become writable, and closes clients that read nothing for too long. It never blocks on a single client.
+//! The flusher thread sends the replies that did not fit into a client's socket. It polls the sockets of all blocked
+//! connections, writes to those that become writable, and closes clients that read nothing for too long. It never
+//! blocks on a single client.
 
 use crate::error::Result;
 use crate::runtime::wake::Wake;
@@ -15,7 +16,8 @@ pub(crate) trait BlockedClient: Send + Sync {
     /// Returns the socket to poll, if there is one.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 
-    /// Sends more, and returns whether anything is left. Closes the connection if the client has read nothing for `stall`.
+    /// Sends more, and returns whether anything is left. Closes the connection if the client has read nothing for
+    /// `stall`.
     fn flush(self: Arc<Self>, stall: Duration) -> bool;
 
     /// Returns the number of unsent bytes in the output share.
@@ -42,7 +44,8 @@ impl Flusher {
         Ok(Flusher { sender, arrivals, wake: Wake::new()?, stopping: AtomicBool::new(false) })
     }
 
-    /// Hands over a connection with unsent bytes. Never blocks. A connection must not be handed over again while it is being watched.
+    /// Hands over a connection with unsent bytes. Never blocks. A connection must not be handed over again while it is
+    /// being watched.
     pub(crate) fn watch(&self, connection: Arc<dyn BlockedClient>) {
         self.sender.send(connection).expect("the flusher holds both ends of its queue");
         self.wake.signal();
@@ -55,11 +58,13 @@ impl Flusher {
 
     /// Runs the flusher thread.
     ///
-    /// All reads wait while the output share is exhausted. So each time that has lasted for a full round, the client with the most unsent
-    /// bytes is evicted. All unauthenticated clients are evicted with it, since there may be thousands of them.
+    /// All reads wait while the output share is exhausted. So each time that has lasted for a full round, the client
+    /// with the most unsent bytes is evicted. All unauthenticated clients are evicted with it, since there may be
+    /// thousands of them.
     pub(crate) fn run(&self, stall: Duration, is_exhausted: impl Fn() -> bool) {
-        // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable only when much of
-        // its buffer is free, but a slow client that reads any byte is making progress and must not be closed.
+        // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable
+        // only when much of its buffer is free, but a slow client that reads any byte is making progress and must not
+        // be closed.
         let round = (stall / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
         let mut last_round = Instant::now();
@@ -94,8 +99,8 @@ impl Flusher {
         while self.arrivals.try_recv().is_ok() {}
     }
 
-    /// Sleeps until a socket is ready, the thread is woken, or the round ends. Returns, for each socket, whether it is writable or has
-    /// failed.
+    /// Sleeps until a socket is ready, the thread is woken, or the round ends. Returns, for each socket, whether it is
+    /// writable or has failed.
     fn poll(&self, watched: &[Arc<dyn BlockedClient>], round: Duration) -> Vec<bool> {
         let bell = self.wake.descriptor();
         let mut descriptors = vec![PollFd::new(&bell, PollFlags::IN)];
@@ -130,7 +135,10 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>]) {
 
 /// Converts a duration to a timeout for poll(2).
 pub(crate) fn timespec(duration: Duration) -> Timespec {
-    Timespec { tv_sec: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX), tv_nsec: i64::from(duration.subsec_nanos()) }
+    Timespec {
+        tv_sec: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
+        tv_nsec: i64::from(duration.subsec_nanos()),
+    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Reply encoding. A protocol supplies one encoding function in a [`ReplyFormat`]. This module adds what all protocols share: reading
-//! stored values, streaming large replies in chunks, and counting statuses. It does no network I/O.
+//! Reply encoding. A protocol supplies one encoding function in a [`ReplyFormat`]. This module adds what all protocols
+//! share: reading stored values, streaming large replies in chunks, and counting statuses. It does no network I/O.
 
 use crate::error::Error;
 use crate::runtime::metrics::Metrics;
@@ -12,8 +12,8 @@ use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
 use std::collections::VecDeque;
 
-/// Stored values are copied into a reply up to this size. Further values are streamed as the client reads, so a client that requests much
-/// and reads nothing costs little memory.
+/// Stored values are copied into a reply up to this size. Further values are streamed as the client reads, so a client
+/// that requests much and reads nothing costs little memory.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Appends a reply, and returns its status for the metrics. The `u64` is [`ReplyFormat::tag`].
@@ -172,7 +172,8 @@ impl Encoded {
         if format.enveloped {
             self.bytes.resize(start + ReplyEnvelope::BYTES, 0);
         }
-        let mut output = ReplyWriter { start: self.bytes.len(), bytes: &mut self.bytes, values, streamed: Vec::new(), error: None };
+        let mut output =
+            ReplyWriter { start: self.bytes.len(), bytes: &mut self.bytes, values, streamed: Vec::new(), error: None };
         let is_silent = matches!(reply, Reply::Silent);
         let status = if is_silent { Status::Ok } else { (format.encode)(&mut output, format.tag, reply) };
         let length = output.length_from(output.start);
@@ -225,8 +226,8 @@ pub(crate) fn unreadable(error: &Error) -> Fault {
     Fault::failed(format!("this node cannot read the value: {error}; try another node"))
 }
 
-/// A large reply that is sent in chunks. All its values are verified before the first byte is sent, and each is verified again before its
-/// last byte is sent.
+/// A large reply that is sent in chunks. All its values are verified before the first byte is sent, and each is
+/// verified again before its last byte is sent.
 #[derive(Debug)]
 pub(crate) struct Streamed {
     bytes: Vec<u8>,
@@ -244,8 +245,8 @@ impl Streamed {
         self.bytes.len() + self.values.len() * size_of::<(usize, Checked)>()
     }
 
-    /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was verified; `out` must not
-    /// be sent in that case.
+    /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was
+    /// verified; `out` must not be sent in that case.
     pub(crate) fn next_chunk(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {
         while out.len() < limit {
             match self.values.front() {

@@ -1,5 +1,5 @@
-//! Redis glob patterns: `*`, `?`, `[a-z]`, `[^x]` and `\x`. A pattern is compiled to a bit-parallel NFA, so matching never backtracks: each
-//! byte of the text costs one step per 64 states.
+//! Redis glob patterns: `*`, `?`, `[a-z]`, `[^x]` and `\x`. A pattern is compiled to a bit-parallel NFA, so matching
+//! never backtracks: each byte of the text costs one step per 64 states.
 
 /// A glob compiled to an NFA: one state per element, plus the accepting state.
 pub(crate) struct Glob {
@@ -69,8 +69,8 @@ fn add_state(matching: &mut [u64], state: u64) {
     }
 }
 
-/// Adds `state` to every byte of a character class. `class` starts after the opening bracket; an unclosed class extends to the end of the
-/// pattern. Returns the rest of the pattern.
+/// Adds `state` to every byte of a character class. `class` starts after the opening bracket; an unclosed class extends
+/// to the end of the pattern. Returns the rest of the pattern.
 fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], state: u64) -> &'a [u8] {
     let is_negated = class.starts_with(b"^");
     let mut class = if is_negated { &class[1..] } else { class };

@@ -1,6 +1,6 @@
-//! The input share of client memory. All receive buffers larger than [`FREE_BYTES`] draw from it, so that incomplete frames cannot exhaust
-//! the node's memory. When the budget is used up, only the oldest frame may grow. One frame therefore always completes, and usage exceeds
-//! the budget by at most one frame. This module only does the accounting.
+//! The input share of client memory. All receive buffers larger than [`FREE_BYTES`] draw from it, so that incomplete
+//! frames cannot exhaust the node's memory. When the budget is used up, only the oldest frame may grow. One frame
+//! therefore always completes, and usage exceeds the budget by at most one frame. This module only does the accounting.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +11,8 @@ use std::time::Instant;
 /// Buffers up to this size are not charged to the budget.
 pub(crate) const FREE_BYTES: usize = 64 << 10;
 
-/// Identifies an incomplete frame, in the order in which frames first asked for memory. The oldest frame may exceed the budget, so no frame
-/// may later get a lower id: the two would deadlock.
+/// Identifies an incomplete frame, in the order in which frames first asked for memory. The oldest frame may exceed the
+/// budget, so no frame may later get a lower id: the two would deadlock.
 pub(crate) type FrameId = u64;
 
 /// The budget of all large receive buffers.
@@ -62,7 +62,8 @@ impl InputBudget {
         fits
     }
 
-    /// Reserves memory for a whole request if it fits, or if the budget is unused. Never waits, and fails while any frame is waiting.
+    /// Reserves memory for a whole request if it fits, or if the budget is unused. Never waits, and fails while any
+    /// frame is waiting.
     pub(crate) fn try_reserve(&self, bytes: usize) -> bool {
         let frames = self.frames.lock();
         let used = self.used.load(Relaxed);
@@ -73,8 +74,9 @@ impl InputBudget {
         fits
     }
 
-    /// Lets the buffer of a large frame grow from `held` to `wanted` bytes, waiting for memory until `deadline`. Returns false on timeout.
-    /// Assigns `id` if it is `None`; the frame counts as incomplete until [`InputBudget::complete`].
+    /// Lets the buffer of a large frame grow from `held` to `wanted` bytes, waiting for memory until `deadline`.
+    /// Returns false on timeout. Assigns `id` if it is `None`; the frame counts as incomplete until
+    /// [`InputBudget::complete`].
     pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, deadline: Instant) -> bool {
         let mut frames = self.frames.lock();
         if id.is_none() {
@@ -122,8 +124,8 @@ impl InputBudget {
         }
     }
 
-    /// Grants memory to waiting frames in id order, and stops at the first that does not fit. The oldest incomplete frame may exceed the
-    /// budget, provided that the others are within it.
+    /// Grants memory to waiting frames in id order, and stops at the first that does not fit. The oldest incomplete
+    /// frame may exceed the budget, provided that the others are within it.
     fn serve(&self, frames: &mut Frames) {
         while let Some(first) = frames.waiting.first_entry() {
             let WaitingFrame { held, wanted, .. } = *first.get();

@@ -1,5 +1,5 @@
-//! Every limit that a client can hit, each with its reason. `docs/guarantees.md` lists them for users. The limits of the native protocol
-//! are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
+//! Every limit that a client can hit, each with its reason. `docs/guarantees.md` lists them for users. The limits of
+//! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
 use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
@@ -8,34 +8,40 @@ use std::time::Duration;
 
 // Limits for one command, transaction or script.
 
-/// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read and then set with a
-/// TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands share the entry.
+/// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read
+/// and then set with a TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands
+/// share the entry.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
-/// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole record.
+/// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole
+/// record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
-/// The same two limits in the executor from feature level 2 on, where a read verifies only its own value. An element counts as one
-/// operation, and a key that is read and set as two. The bytes do not include the longest value.
+/// The same two limits in the executor from feature level 2 on, where a read verifies only its own value. An element
+/// counts as one operation, and a key that is read and set as two. The bytes do not include the longest value.
 pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of values that it may hold in memory while it runs.
 pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
-/// Bytes of the keys that it uses. The executor keeps a copy of each, and a script can make up far more than a request holds.
+/// Bytes of the keys that it uses. The executor keeps a copy of each, and a script can make up far more than a request
+/// holds.
 pub(crate) const KEYS_BYTES_MAX: usize = 64 << 20;
 /// Keys that it may look up at once, which holds the index lock. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// Accesses to elements of collections. A reply is built in memory, with about 100 bytes for each.
 pub(crate) const ELEMENT_ACCESSES_MAX: usize = 1 << 21;
-/// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread holds little memory.
+/// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
+/// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
-/// The sources of a BITOP times the length of the longest. It cannot be interrupted, but must fit a month of bitmaps of 16 MiB.
+/// The sources of a BITOP times the length of the longest. It cannot be interrupted, but must fit a month of bitmaps of
+/// 16 MiB.
 pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
-/// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor thread performs.
+/// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor
+/// thread performs.
 pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
 pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
 pub(crate) const DELIVERIES_MAX: usize = 100_000;
@@ -48,9 +54,11 @@ pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 pub(crate) const INLINE_COLLECTION_BYTES_MAX: usize = 2 << 10;
 /// The keys of elements are in memory, so commands shorten long names to a prefix and a digest.
 pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
-/// Entries that one trimming of a stream with `~` removes, so that an XADD is never refused for the size of its log entry.
+/// Entries that one trimming of a stream with `~` removes, so that an XADD is never refused for the size of its log
+/// entry.
 pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 1_000;
-/// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would otherwise be refused.
+/// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would
+/// otherwise be refused.
 pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
 
 // Requests of the Redis protocol.
@@ -69,7 +77,8 @@ pub(crate) const WATCHED_BYTES_MAX: usize = 256 << 10;
 /// Bytes that PING and ECHO send back, and bytes of a client name. Neither permissions nor a memory budget cover them.
 pub(crate) const ECHO_BYTES_MAX: usize = 16 << 10;
 pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 128;
-/// Names in one COMMAND INFO or COMMAND DOCS, whose reply is built in memory. Redis has fewer than 400 commands and subcommands.
+/// Names in one COMMAND INFO or COMMAND DOCS, whose reply is built in memory. Redis has fewer than 400 commands and
+/// subcommands.
 pub(crate) const DESCRIBED_COMMANDS_MAX: usize = 1_000;
 /// Elements that MEMORY USAGE looks at, however many are asked for.
 pub(crate) const MEMORY_SAMPLES_MAX: u64 = 1_000;
@@ -103,12 +112,13 @@ pub(crate) const ETCD_NESTING_MAX: usize = 16;
 pub(crate) const ETCD_TXN_ITEMS_MAX: usize = 128;
 /// Keys that the compares and deletes of one writing call may visit in the executor. Their ranges may overlap.
 pub(crate) const ETCD_VISITED_KEYS_MAX: usize = 2 * BULK_OPERATIONS_MAX;
-/// Bytes of a value, whatever `--max-value-bytes` allows. A put over an existing key stores the key's counters before it.
+/// Bytes of a value, whatever `--max-value-bytes` allows. A put over an existing key stores the key's counters before
+/// it.
 pub(crate) const ETCD_VALUE_BYTES_MAX: usize = MAX_VALUE - Counters::BYTES;
 /// Bytes of a reply. gRPC clients refuse longer ones.
 pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
-/// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The largest valid
-/// transaction has 384 items and about 5,000 values.
+/// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The
+/// largest valid transaction has 384 items and about 5,000 values.
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
 pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
 /// Fields of a request in protobuf, including unknown and overwritten ones. Decoding millions of them takes a second.
@@ -124,8 +134,8 @@ pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 /// A token has a user's name and secret, encoded.
 pub(crate) const ETCD_TOKEN_BYTES_MAX: usize = 4 << 10;
-/// Resets of streams, after which the client must use another connection. Clients reset each call that they give up, so this is far above
-/// the library's default of 33 per second.
+/// Resets of streams, after which the client must use another connection. Clients reset each call that they give up, so
+/// this is far above the library's default of 33 per second.
 pub(crate) const HTTP2_RESETS_BURST: u64 = 10_000;
 pub(crate) const HTTP2_RESETS_PER_SECOND: u64 = 1_000;
 /// CONTINUATION frames of one request's headers, which fit into a single frame.
@@ -143,7 +153,8 @@ pub(crate) const SCRIPT_MEMORY_MAX: usize = 64 << 20;
 /// Values in the result of a script, and their nesting depth. A Lua table may contain itself.
 pub(crate) const SCRIPT_VALUES_MAX: usize = 1 << 18;
 pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
-/// The nesting depth of JSON and MessagePack: the default of `cjson`. Each open table takes some of the 8,000 references from Rust to Lua.
+/// The nesting depth of JSON and MessagePack: the default of `cjson`. Each open table takes some of the 8,000
+/// references from Rust to Lua.
 pub(crate) const SCRIPT_NESTING_MAX: usize = 1_000;
 /// Bytes of a string pattern. Its compiled form is up to 50 times as large, and lies outside the script's memory.
 pub(crate) const SCRIPT_PATTERN_BYTES_MAX: usize = 32 << 10;
@@ -169,21 +180,24 @@ pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
 /// Both together. Each takes memory on every node until it expires, whoever has asked for it.
 pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
-/// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the leases of locks.
+/// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the
+/// leases of locks.
 pub(crate) const NEW_SESSIONS_BELOW: usize = 900_000;
 
 // The services of the etcd API.
 
-/// The memory that a unary call is charged besides its request. With it, the share of the sessions also bounds the number of calls.
+/// The memory that a unary call is charged besides its request. With it, the share of the sessions also bounds the
+/// number of calls.
 pub(crate) const ETCD_CALL_OVERHEAD: usize = 1 << 10;
-/// The calls of clients that are no users wait for the leader to deny them. They have this part of the session share as a budget of their
-/// own, so that they take no memory from users.
+/// The calls of clients that are no users wait for the leader to deny them. They have this part of the session share as
+/// a budget of their own, so that they take no memory from users.
 pub(crate) const ETCD_UNAUTHENTICATED_PART: usize = 16;
 /// Keep-alives of one stream that run at once. The Go client renews all its leases on one stream.
 pub(crate) const ETCD_KEEP_ALIVES_MAX: usize = 64;
 /// Calls for leases that a node runs at once. Each has a thread while it waits for its entry; further ones queue.
 pub(crate) const ETCD_LEASE_THREADS_MAX: usize = 256;
-/// The bounds of a lease's TTL, in seconds: those of etcd with its default flags. A shorter TTL is raised, a longer one refused.
+/// The bounds of a lease's TTL, in seconds: those of etcd with its default flags. A shorter TTL is raised, a longer one
+/// refused.
 pub(crate) const ETCD_LEASE_TTL_MIN: i64 = 2;
 pub(crate) const ETCD_LEASE_TTL_MAX: i64 = 9_000_000_000;
 
@@ -218,10 +232,12 @@ pub(crate) const BROWSE_AGE_MS_MAX: u64 = 5_000;
 
 // Connections.
 
-/// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of
-/// `--redis-timeout`, because it waits for the whole pipeline and does not retry single commands.
+/// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get
+/// `--request-timeout` instead of `--redis-timeout`, because it waits for the whole pipeline and does not retry single
+/// commands.
 pub(crate) const BULK_BYTES: usize = 64 << 10;
-/// So is a client with a single command or transaction of this size, which can take a healthy cluster most of `--redis-timeout`.
+/// So is a client with a single command or transaction of this size, which can take a healthy cluster most of
+/// `--redis-timeout`.
 pub(crate) const BULK_REQUEST_BYTES: usize = 512 << 10;
 /// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads.
 pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
@@ -233,8 +249,8 @@ pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 pub(crate) const BACKUPS_MAX: usize = 4;
 /// Open exports of a node. Any user may open one, so they do not count as backups.
 pub(crate) const EXPORTS_MAX: usize = 4;
-/// Memory in which an export keeps the old locations of keys that change before it reads them: the index's size divided by the share, or
-/// the minimum, which holds about 400,000 keys. All exports together at most double a large index.
+/// Memory in which an export keeps the old locations of keys that change before it reads them: the index's size divided
+/// by the share, or the minimum, which holds about 400,000 keys. All exports together at most double a large index.
 pub(crate) const EXPORT_UNDO_SHARE: u64 = EXPORTS_MAX as u64;
 pub(crate) const EXPORT_UNDO_BYTES_MIN: u64 = 64 << 20;
 
@@ -253,18 +269,20 @@ pub(crate) struct Limits {
     pub(crate) request_timeout: Duration,
     /// `--redis-timeout`. The default is below one second, after which some libraries give up and resend a write.
     pub(crate) redis_timeout: Duration,
-    /// How long a request may take from its first byte to its last, plus a second for each `frame_bytes_per_second` that have arrived.
+    /// How long a request may take from its first byte to its last, plus a second for each `frame_bytes_per_second`
+    /// that have arrived.
     pub(crate) frame_time: Duration,
     pub(crate) frame_bytes_per_second: usize,
     /// How long to wait for the id of an oversized request. The error reply needs it.
     pub(crate) oversized_time: Duration,
     /// A client that reads none of its replies for this long is closed.
     pub(crate) stall_time: Duration,
-    /// Before a connection is closed after an error, its input is discarded for this long. For a connection over the connection limit, at
-    /// most `linger_bytes` are discarded.
+    /// Before a connection is closed after an error, its input is discarded for this long. For a connection over the
+    /// connection limit, at most `linger_bytes` are discarded.
     pub(crate) linger_time: Duration,
     pub(crate) linger_bytes: usize,
-    /// Backpressure: a connection is not read while it has this many unsent bytes, open requests, or bytes of open requests.
+    /// Backpressure: a connection is not read while it has this many unsent bytes, open requests, or bytes of open
+    /// requests.
     pub(crate) unsent_bytes: usize,
     pub(crate) unanswered_requests: usize,
     pub(crate) unanswered_bytes: usize,

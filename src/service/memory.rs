@@ -8,8 +8,8 @@
 //! | session | MULTI, WATCH and subscriptions | the command is refused |
 //! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
 //!
-//! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding links never wait
-//! for a share.
+//! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding
+//! links never wait for a share.
 
 use crate::replica::admission::AdmissionControl;
 use crate::service::input_budget::InputBudget;
@@ -101,8 +101,8 @@ impl Reservation {
         fits
     }
 
-    /// Adds `bytes` unless the share is exhausted already, and returns whether it did. So any size succeeds in the end, and the limit is
-    /// exceeded by at most one such addition.
+    /// Adds `bytes` unless the share is exhausted already, and returns whether it did. So any size succeeds in the end,
+    /// and the limit is exceeded by at most one such addition.
     pub(crate) fn grow_unless_exhausted(&mut self, bytes: usize) -> bool {
         let Share { limit, used } = &self.share;
         let has_grown = used.try_update(Relaxed, Relaxed, |used| (used <= *limit).then_some(used + bytes)).is_ok();

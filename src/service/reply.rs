@@ -80,7 +80,8 @@ pub(crate) struct Guards {
 }
 
 impl Guards {
-    /// Explains the failed condition of an entry: either its position among the client's operations, or the error of a guard.
+    /// Explains the failed condition of an entry: either its position among the client's operations, or the error of a
+    /// guard.
     pub(crate) fn explain(self, operation: u16, current: u64) -> Result<u16, Fault> {
         let of_session = if self.has_session { 2 } else { 0 };
         let of_leases = operation.checked_sub(of_session).ok_or(Fault::repeated(current))?;
@@ -121,7 +122,9 @@ impl<'a> Reply<'a> {
     /// Adds up `size` over the replies that it contains directly.
     fn sum(&self, size: fn(&Self) -> usize) -> usize {
         match self {
-            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => items.iter().map(size).sum(),
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
+                items.iter().map(size).sum()
+            }
             Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
                 pairs.iter().map(|(name, value)| size(name) + size(value)).sum()
             }
@@ -147,8 +150,12 @@ impl<'a> Reply<'a> {
     }
 
     /// Converts to a reply that borrows nothing. `load` reads each stored value.
-    pub(crate) fn into_owned<E>(self, load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>) -> Result<Reply<'static>, E> {
-        let mut all = |items: Vec<Reply<'a>>| items.into_iter().map(|item| item.into_owned(load)).collect::<Result<Vec<_>, E>>();
+    pub(crate) fn into_owned<E>(
+        self,
+        load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>,
+    ) -> Result<Reply<'static>, E> {
+        let mut all =
+            |items: Vec<Reply<'a>>| items.into_iter().map(|item| item.into_owned(load)).collect::<Result<Vec<_>, E>>();
         Ok(match self {
             Reply::Silent => Reply::Silent,
             Reply::Nil => Reply::Nil,

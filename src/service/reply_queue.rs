@@ -1,12 +1,12 @@
-//! The replies of one client, shared by all threads that answer it. The thread that completes the oldest open request also sends all
-//! replies that are ready, without blocking. That is measurably faster than waking the client's thread.
+//! The replies of one client, shared by all threads that answer it. The thread that completes the oldest open request
+//! also sends all replies that are ready, without blocking. That is measurably faster than waking the client's thread.
 //!
-//! The Raft thread only *tries* the lock. If another thread holds it, the change goes into a backlog, which the holder checks after
-//! unlocking, so no change is lost. The client's thread adds new slots in the same way: the lock is held during a send, and the client's
-//! next request may arrive before that send returns.
+//! The Raft thread only *tries* the lock. If another thread holds it, the change goes into a backlog, which the holder
+//! checks after unlocking, so no change is lost. The client's thread adds new slots in the same way: the lock is held
+//! during a send, and the client's next request may arrive before that send returns.
 //!
-//! The flusher sends whatever the socket does not accept immediately. The client's thread can therefore sleep in a plain blocking receive,
-//! which costs one system call per request instead of two.
+//! The flusher sends whatever the socket does not accept immediately. The client's thread can therefore sleep in a
+//! plain blocking receive, which costs one system call per request instead of two.
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
@@ -26,10 +26,12 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-/// A client that has read nothing for this long while it keeps sending is assumed to send its whole pipeline before it reads.
+/// A client that has read nothing for this long while it keeps sending is assumed to send its whole pipeline before it
+/// reads.
 const SENDS_FIRST_TIME: Duration = Duration::from_millis(100);
 
-/// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must not block.
+/// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must
+/// not block.
 pub(crate) trait ReplySink: Send + Sync {
     /// Writes without blocking. Returns how many bytes were accepted, and whether any byte was actually sent.
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)>;
@@ -39,8 +41,8 @@ pub(crate) trait ReplySink: Send + Sync {
         0
     }
 
-    /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`], and never counts as
-    /// stalled.
+    /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`],
+    /// and never counts as stalled.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
@@ -194,8 +196,8 @@ impl ReplyQueue {
         self.outlet.memory.in_flight.release(cost);
     }
 
-    /// Adds slots, before their requests are submitted, and then calls `inspect`. If another thread holds the lock, the slots go to the
-    /// backlog and `None` is returned. Only for the client's thread.
+    /// Adds slots, before their requests are submitted, and then calls `inspect`. If another thread holds the lock, the
+    /// slots go to the backlog and `None` is returned. Only for the client's thread.
     pub(crate) fn push<T>(
         self: &Arc<Self>,
         slots: impl IntoIterator<Item = ReplySlot>,
@@ -242,10 +244,12 @@ impl ReplyQueue {
         self.next_slot() - 1
     }
 
-    /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still open.
+    /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still
+    /// open.
     pub(crate) fn push_message(self: &Arc<Self>, message: &[u8]) -> bool {
         let is_scarce = self.outlet.memory.output.is_above(2);
-        let pushed = self.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.push_message(message, is_scarce)) });
+        let pushed =
+            self.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.push_message(message, is_scarce)) });
         let Ok(fits) = pushed else { return false };
         if !fits {
             self.evict(format_args!("the subscriber does not read its messages fast enough"));
@@ -253,7 +257,8 @@ impl ReplyQueue {
         fits
     }
 
-    /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not call it.
+    /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not
+    /// call it.
     pub(crate) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut ReplySlots) -> T) -> T {
         self.with_state(|state| change(&mut state.slots))
     }
@@ -272,7 +277,8 @@ impl ReplyQueue {
     pub(crate) fn wait(self: &Arc<Self>, wait: Wait) -> Result<(), Closed> {
         loop {
             let (done, is_blocked) = self.with_state(|state| {
-                // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent replies.
+                // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent
+                // replies.
                 let is_not_reading = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
                 let sends_first = state.slots.sends_first || (is_not_reading && self.sink.has_input());
                 state.slots.sends_first = sends_first && self.may_send_first(state);
@@ -356,8 +362,8 @@ impl ReplyQueue {
     /// Applies the backlog until it is empty or another thread holds the lock.
     fn drain_backlog(self: &Arc<Self>) {
         loop {
-            // Pairs with this fence in the other thread: either the thread that released the lock sees the new change, or the thread that
-            // deferred the change finds the lock free.
+            // Pairs with this fence in the other thread: either the thread that released the lock sees the new change,
+            // or the thread that deferred the change finds the lock free.
             fence(SeqCst);
             if !self.has_backlog.load(Relaxed) {
                 return;
@@ -425,7 +431,8 @@ impl ReplyQueue {
         }
     }
 
-    /// Runs after each change: sends ready replies unless the sink is blocked, and wakes the client's thread if its wait is over.
+    /// Runs after each change: sends ready replies unless the sink is blocked, and wakes the client's thread if its
+    /// wait is over.
     fn after_change(self: &Arc<Self>, state: &mut QueueState) {
         state.slots.advance();
         if state.blocked.is_none() {
@@ -444,7 +451,10 @@ impl ReplyQueue {
         if is_wait_over && let Some((_, thread)) = state.waiter.take() {
             thread.unpark();
         }
-        if state.finishing && state.slots.cost() == 0 && (state.slots.is_closed() || state.slots.satisfies(Wait::Drained)) {
+        if state.finishing
+            && state.slots.cost() == 0
+            && (state.slots.is_closed() || state.slots.satisfies(Wait::Drained))
+        {
             state.finishing = false;
             self.sink.finished();
         }
@@ -482,7 +492,9 @@ impl BlockedClient for ReplyQueue {
 
     fn evict_for_memory(self: Arc<Self>) {
         let unsent = Arc::clone(&self).unsent();
-        self.evict(format_args!("the client had {unsent} bytes of unread replies while the node's reply memory was exhausted"));
+        self.evict(format_args!(
+            "the client had {unsent} bytes of unread replies while the node's reply memory was exhausted"
+        ));
     }
 }
 

@@ -26,7 +26,8 @@ impl Script {
         Script { text: Vec::new(), sha: String::from_utf8_lossy(sha).into_owned() }
     }
 
-    /// Whether the shebang line (`#!lua flags=no-writes`) forbids writes. Fails with an error for the client if that line is invalid.
+    /// Whether the shebang line (`#!lua flags=no-writes`) forbids writes. Fails with an error for the client if that
+    /// line is invalid.
     pub fn only_reads(&self) -> Result<bool, String> {
         let first = String::from_utf8_lossy(self.text.split(|byte| *byte == b'\n').next().unwrap_or_default());
         let Some(first) = first.strip_prefix("#!") else { return Ok(false) };
@@ -55,8 +56,8 @@ pub fn sha1hex(bytes: &[u8]) -> String {
     Sha1::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a leader change just as
-/// the connections do.
+/// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a
+/// leader change just as the connections do.
 #[derive(Debug, Default)]
 pub struct ScriptCache(Mutex<CachedScripts>);
 

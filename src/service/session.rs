@@ -44,8 +44,8 @@ pub(crate) struct SharedState {
     pub(crate) blocked_clients: AtomicUsize,
 }
 
-/// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left in the log do not
-/// come up again.
+/// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left
+/// in the log do not come up again.
 #[derive(Debug)]
 pub(crate) struct CollectionIds(pub(crate) AtomicU64);
 

@@ -1,5 +1,5 @@
-//! The replies of one client in request order: pending ones, ready ones that wait for an earlier request, and unsent bytes. This is plain
-//! data; `reply_queue.rs` adds the lock and the sink.
+//! The replies of one client in request order: pending ones, ready ones that wait for an earlier request, and unsent
+//! bytes. This is plain data; `reply_queue.rs` adds the lock and the sink.
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
@@ -21,7 +21,8 @@ const KEEP_BYTES: usize = 256 << 10;
 /// The buffer is compacted once it starts with this many sent bytes.
 const COMPACT_BYTES: usize = 64 << 10;
 
-/// The memory charged for a pending request in addition to its bytes. With it, the limits on bytes also bound the number of requests.
+/// The memory charged for a pending request in addition to its bytes. With it, the limits on bytes also bound the
+/// number of requests.
 pub(crate) const REQUEST_OVERHEAD: usize = 128;
 
 /// A request that another thread answers.
@@ -71,7 +72,8 @@ pub(crate) enum Wait {
     Front(SlotId),
     /// Unsent bytes, open slots and their cost are all below these limits.
     Capacity { unsent: usize, slots: usize, cost: usize },
-    /// Fewer than this many bytes are ready to send. Replies after an open slot do not count, because they cannot be sent yet.
+    /// Fewer than this many bytes are ready to send. Replies after an open slot do not count, because they cannot be
+    /// sent yet.
     UnsentBelow(usize),
     /// All requests are answered, and the sink has accepted all replies.
     Drained,
@@ -133,7 +135,14 @@ impl ReplySlots {
     }
 
     /// Handles an outcome from the Raft thread. Returns the cost of the request, for the caller to release.
-    pub(crate) fn apply_outcome(&mut self, id: SlotId, outcome: Outcome, now: Instant, cluster: &dyn NodeView, metrics: &Metrics) -> usize {
+    pub(crate) fn apply_outcome(
+        &mut self,
+        id: SlotId,
+        outcome: Outcome,
+        now: Instant,
+        cluster: &dyn NodeView,
+        metrics: &Metrics,
+    ) -> usize {
         let cost = match self.take(id) {
             ReplySlot::Write(pending, format, reply, guards) => {
                 self.writes -= 1;
@@ -141,7 +150,8 @@ impl ReplySlots {
                 if decided.is_some() {
                     self.last_applied = self.last_applied.max(Some(id));
                 }
-                let version = if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
+                let version =
+                    if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
                 pending.record_write(now, version, outcome.failure(), metrics);
                 let reply = match decided {
                     Some(result) => guards.reply(result, reply),
@@ -175,7 +185,8 @@ impl ReplySlots {
             ReplySlot::Polled(pending, promise) => {
                 pending.record_reads(now, 1, outcome.failure(), metrics);
                 self.fill(id, Encoded::default());
-                let confirmed = if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) };
+                let confirmed =
+                    if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) };
                 promise.fulfil(confirmed);
                 pending.cost
             }
@@ -187,8 +198,17 @@ impl ReplySlots {
     }
 
     /// Handles a reply from the executor. Returns the cost of the request, for the caller to release.
-    pub(crate) fn executed(&mut self, id: SlotId, reply: &Reply<'_>, version: Option<u64>, now: Instant, metrics: &Metrics) -> usize {
-        let ReplySlot::Executed(pending, format) = self.take(id) else { panic!("slot {id} does not wait for the executor") };
+    pub(crate) fn executed(
+        &mut self,
+        id: SlotId,
+        reply: &Reply<'_>,
+        version: Option<u64>,
+        now: Instant,
+        metrics: &Metrics,
+    ) -> usize {
+        let ReplySlot::Executed(pending, format) = self.take(id) else {
+            panic!("slot {id} does not wait for the executor")
+        };
         let failure = match reply {
             Reply::Error(Fault { kind: FaultKind::NotLeader, .. }) => Some("this node does not lead"),
             Reply::Error(Fault { kind: FaultKind::Busy(_), .. }) => Some("this node was busy"),
@@ -258,15 +278,18 @@ impl ReplySlots {
                     self.buffer.bytes.extend_from_slice(&message);
                 }
             }
-            let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_))) else { return };
+            let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_)))
+            else {
+                return;
+            };
             self.held -= replies.bytes.len();
             self.append(*replies);
             self.first += 1;
         }
     }
 
-    /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory `is_scarce`. Only
-    /// messages count, because a client may take its time to read a large reply.
+    /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory
+    /// `is_scarce`. Only messages count, because a client may take its time to read a large reply.
     pub(crate) fn push_message(&mut self, message: &[u8], is_scarce: bool) -> bool {
         let unsent = self.unsent();
         let limit = if is_scarce { UNSENT_MESSAGES_BYTES_MAX / 16 } else { UNSENT_MESSAGES_BYTES_MAX + message.len() };
@@ -367,7 +390,9 @@ impl ReplySlots {
         match wait {
             Wait::Writes => self.writes == 0,
             Wait::Front(id) => self.first >= id,
-            Wait::Capacity { unsent, slots, cost } => self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost,
+            Wait::Capacity { unsent, slots, cost } => {
+                self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost
+            }
             Wait::UnsentBelow(unsent) => self.buffer.bytes.len() - self.sent < allowed(unsent),
             Wait::Drained => self.open.is_empty() && !self.has_sendable(),
         }
@@ -375,7 +400,13 @@ impl ReplySlots {
 }
 
 impl PendingRequest {
-    pub(crate) fn record_write(&self, now: Instant, version: Option<u64>, failure: Option<&'static str>, metrics: &Metrics) {
+    pub(crate) fn record_write(
+        &self,
+        now: Instant,
+        version: Option<u64>,
+        failure: Option<&'static str>,
+        metrics: &Metrics,
+    ) {
         let took = now.saturating_duration_since(self.arrived);
         if failure.is_none() {
             metrics.write_duration.observe(took);
@@ -391,7 +422,13 @@ impl PendingRequest {
             metrics.read_duration.observe_many(took, count as u64);
         }
         let kind = SlowRequestKind::Reads { count };
-        slow::answered(took, || slow::SlowRequest { kind, key: self.key, arrived: self.arrived, failure, version: None });
+        slow::answered(took, || slow::SlowRequest {
+            kind,
+            key: self.key,
+            arrived: self.arrived,
+            failure,
+            version: None,
+        });
     }
 }
 
@@ -408,7 +445,8 @@ fn write_result(outcome: &Outcome) -> Option<WriteResult> {
     }
 }
 
-/// Returns the error for a request that the Raft thread did not carry out. The outcome can be unknown only if the request `writes`.
+/// Returns the error for a request that the Raft thread did not carry out. The outcome can be unknown only if the
+/// request `writes`.
 pub(crate) fn fault(outcome: &Outcome, writes: bool, cluster: &dyn NodeView) -> Fault {
     match outcome {
         Outcome::NotLeader { leader } => {

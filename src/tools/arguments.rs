@@ -19,30 +19,36 @@ pub(super) struct CommandLine {
 pub(super) enum Tool {
     /// Back up the data directory of a stopped node, after the cluster has permanently lost its quorum
     ///
-    /// If a majority of the members can still be started, use `apexkv-client backup` instead, which is always complete. This command reads
-    /// the directory of one survivor without changing it, and reports what may be missing. `apexkv restore` creates a new cluster from the
-    /// file. That cluster has a new id, so returning members of the old cluster cannot join it.
+    /// If a majority of the members can still be started, use `apexkv-client backup` instead, which is always complete.
+    /// This command reads the directory of one survivor without changing it, and reports what may be missing.
+    /// `apexkv restore` creates a new cluster from the file. That cluster has a new id, so returning members of the old
+    /// cluster cannot join it.
     ///
-    /// With - as FILE, the backup goes to standard output and the summary to standard error: apexkv backup DIR - | gzip > state.backup.gz
+    /// With - as FILE, the backup goes to standard output and the summary to standard error: apexkv backup DIR - |
+    /// gzip > state.backup.gz
     ///
-    /// Exit codes: 0 written; 2 usage, or the file exists; 7 corrupt, in use, unreadable, without a log, or the file cannot be written.
+    /// Exit codes: 0 written; 2 usage, or the file exists; 7 corrupt, in use, unreadable, without a log, or the file
+    /// cannot be written.
     Backup(OfflineBackupArguments),
     /// Create or renew TLS certificates for nodes and users
     ///
-    /// The first run creates a CA: ca.pem and ca.key. Keep ca.key safe and off the nodes: whoever has it can join the cluster. Certificates
-    /// are valid for a year. Run the same command again to renew them; running nodes load new files within 30 seconds.
+    /// The first run creates a CA: ca.pem and ca.key. Keep ca.key safe and off the nodes: whoever has it can join the
+    /// cluster. Certificates are valid for a year. Run the same command again to renew them; running nodes load new
+    /// files within 30 seconds.
     ///
     /// Exit codes: 0 created; 2 usage; 7 a file cannot be read or written.
     Certs(CertsArguments),
     /// Read every byte of a data directory and report all corruption, or verify a backup
     ///
-    /// Finds the same corruption as startup does, but continues after the first error. Also reports what startup would change: seal off a
-    /// torn write, rewrite a bad copy, remove incomplete files. Changes nothing, and prevents a node from starting on the directory
-    /// meanwhile. Refuses the directory of a running node.
+    /// Finds the same corruption as startup does, but continues after the first error. Also reports what startup would
+    /// change: seal off a torn write, rewrite a bad copy, remove incomplete files. Changes nothing, and prevents a node
+    /// from starting on the directory meanwhile. Refuses the directory of a running node.
     ///
-    /// A file, or - for standard input, is verified as `apexkv restore` would, without restoring it: zcat state.backup.gz | apexkv check -
+    /// A file, or - for standard input, is verified as `apexkv restore` would, without restoring it: zcat
+    /// state.backup.gz | apexkv check -
     ///
-    /// Exit codes: 0 a start or a restore would work; 2 usage; 7 corrupt, in use, unreadable, not a backup, or written by a newer version.
+    /// Exit codes: 0 a start or a restore would work; 2 usage; 7 corrupt, in use, unreadable, not a backup, or written
+    /// by a newer version.
     Check {
         /// The data directory, or a backup; - reads a backup from standard input
         #[arg(value_name = "DIR|FILE")]
@@ -56,33 +62,36 @@ pub(super) enum Tool {
     },
     /// Print the contents of a data directory: its keys, or its log entry by entry
     ///
-    /// A corrupt log is printed up to the corruption; the keys of a corrupt directory are not printed at all. Changes nothing, and prevents
-    /// a node from starting on the directory meanwhile. Refuses the directory of a running node.
+    /// A corrupt log is printed up to the corruption; the keys of a corrupt directory are not printed at all. Changes
+    /// nothing, and prevents a node from starting on the directory meanwhile. Refuses the directory of a running node.
     ///
-    /// Keys, one per line: KEY, TAB, VERSION, TAB, VALUE, escaped with backslashes. Further columns name the expiry, type,
-    /// collection and database, where they apply. They show the state after the last entry that this directory proves to be committed; the
-    /// cluster may have committed more.
+    /// Keys, one per line: KEY, TAB, VERSION, TAB, VALUE, escaped with backslashes. Further columns name the expiry,
+    /// type, collection and database, where they apply. They show the state after the last entry that this directory
+    /// proves to be committed; the cluster may have committed more.
     ///
-    /// Log, one operation per line: INDEX, TERM, KIND, OPERATION, KEY, LENGTH of the value, its first bytes, FILE:OFFSET of the record, and
-    /// `committed` or `open` (not known to be committed), separated by TABs.
+    /// Log, one operation per line: INDEX, TERM, KIND, OPERATION, KEY, LENGTH of the value, its first bytes,
+    /// FILE:OFFSET of the record, and `committed` or `open` (not known to be committed), separated by TABs.
     ///
-    /// Exit codes: 0 everything was printed; 2 usage; 7 corrupt, in use, unreadable, without a log, or written by a newer version.
+    /// Exit codes: 0 everything was printed; 2 usage; 7 corrupt, in use, unreadable, without a log, or written by a
+    /// newer version.
     Dump(DumpArguments),
     /// Check the disk, DNS, network and system limits for problems
     ///
-    /// Takes the server's flags, environment and config file: insert `doctor` after `apexkv` in the command that starts the node. Works
-    /// before the first start and while the node is running. Changes nothing, and finishes within seconds.
+    /// Takes the server's flags, environment and config file: insert `doctor` after `apexkv` in the command that starts
+    /// the node. Works before the first start and while the node is running. Changes nothing, and finishes within
+    /// seconds.
     ///
-    /// Each line starts with [+] (good), [!] (warning) or [-] (must be fixed), and says what to do. The last line is a summary.
+    /// Each line starts with [+] (good), [!] (warning) or [-] (must be fixed), and says what to do. The last line is a
+    /// summary.
     ///
     /// Exit codes: 0 this node can run; 1 there is a [-]; 2 wrong usage.
     #[command(after_help = "")]
     Doctor(Box<NodeFlags>),
     /// Readmit a peer that this node refuses as an old copy
     ///
-    /// Clears the boot count, process and term that the stopped node of DIR has recorded for PEER. Run this on each node that refuses the
-    /// peer after another process has impersonated it. First make sure that the peer runs on its newest data directory: until it
-    /// reconnects, this node cannot recognize an old copy.
+    /// Clears the boot count, process and term that the stopped node of DIR has recorded for PEER. Run this on each
+    /// node that refuses the peer after another process has impersonated it. First make sure that the peer runs on its
+    /// newest data directory: until it reconnects, this node cannot recognize an old copy.
     ///
     /// Exit codes: 0 forgotten; 2 usage, or no such peer; 7 the directory is in use, corrupt, or not that of a member.
     Forget {
@@ -94,22 +103,24 @@ pub(super) enum Tool {
     },
     /// Restore a backup into the data directory of a member of a new cluster
     ///
-    /// FILE is a backup written by `apexkv-client backup FILE` or `apexkv backup DIR FILE`. Takes the server's flags, environment and
-    /// config file: insert `restore FILE` after `apexkv` in the command that starts the node. Run this for each member, with the same FILE,
-    /// the same members and an empty directory, before starting any node. The new cluster's id is derived from the file and the members, so
-    /// the nodes need no contact beforehand.
+    /// FILE is a backup written by `apexkv-client backup FILE` or `apexkv backup DIR FILE`. Takes the server's flags,
+    /// environment and config file: insert `restore FILE` after `apexkv` in the command that starts the node. Run this
+    /// for each member, with the same FILE, the same members and an empty directory, before starting any node. The new
+    /// cluster's id is derived from the file and the members, so the nodes need no contact beforehand.
     ///
-    /// Keys keep their versions. New versions are higher than any that the old cluster can have assigned since the backup. If clients have
-    /// already used a cluster restored from the same FILE, add --again 2 (then --again 3, and so on) on all members.
+    /// Keys keep their versions. New versions are higher than any that the old cluster can have assigned since the
+    /// backup. If clients have already used a cluster restored from the same FILE, add --again 2 (then --again 3, and
+    /// so on) on all members.
     ///
-    /// The whole file is verified before anything is created. Its checksums detect corruption, and --sha256 also detects tampering. The
-    /// data directory must be empty. An interrupted restore leaves a directory that is empty or that a node refuses to start on: empty it
-    /// and restore again.
+    /// The whole file is verified before anything is created. Its checksums detect corruption, and --sha256 also
+    /// detects tampering. The data directory must be empty. An interrupted restore leaves a directory that is empty or
+    /// that a node refuses to start on: empty it and restore again.
     ///
-    /// FILE may be a pipe, or - for standard input. The data directory's disk then also needs space for a temporary copy.
+    /// FILE may be a pipe, or - for standard input. The data directory's disk then also needs space for a temporary
+    /// copy.
     ///
-    /// Never restore a single node of a restored cluster that has served clients since. Restore all nodes, or let that node catch up from
-    /// the others.
+    /// Never restore a single node of a restored cluster that has served clients since. Restore all nodes, or let that
+    /// node catch up from the others.
     ///
     /// Exit codes: 0 restored; 2 usage; 7 a corrupt file, a directory that is not empty or in use, or a disk error.
     #[command(after_help = "")]
@@ -156,7 +167,8 @@ pub(super) struct DumpArguments {
     /// Print every log entry
     #[arg(long)]
     pub(super) log: bool,
-    /// Lines of text, or one JSON object per line; in JSON, bytes that are not UTF-8 are base64-encoded under another name (value_base64)
+    /// Lines of text, or one JSON object per line; in JSON, bytes that are not UTF-8 are base64-encoded under another
+    /// name (value_base64)
     #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
     pub(super) output: OutputFormat,
 }
@@ -169,7 +181,13 @@ pub(super) struct RestoreArguments {
     #[arg(long, value_name = "HEX", value_parser = sha256)]
     pub(super) sha256: Option<String>,
     /// Use N for the Nth cluster restored from FILE, if clients have used an earlier one
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=255), default_value = "1", hide_default_value = true)]
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u64).range(1..=255),
+        default_value = "1",
+        hide_default_value = true
+    )]
     pub(super) again: u64,
     /// Output format
     #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]

@@ -1,5 +1,5 @@
-//! `apexkv backup`: writes the state of a stopped node to a backup, for a cluster that has permanently lost its quorum. Reports which
-//! writes may be missing.
+//! `apexkv backup`: writes the state of a stopped node to a backup, for a cluster that has permanently lost its quorum.
+//! Reports which writes may be missing.
 
 use super::arguments::OfflineBackupArguments;
 use super::backup_reader::{renamed, with_key};
@@ -46,16 +46,24 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
     Ok(())
 }
 
-fn write(arguments: &OfflineBackupArguments, inspected: &Inspected, stream: Option<&mut BackupPipe>) -> Result<BackupSummary> {
+fn write(
+    arguments: &OfflineBackupArguments,
+    inspected: &Inspected,
+    stream: Option<&mut BackupPipe>,
+) -> Result<BackupSummary> {
     let last = inspected.report.log.as_ref().map_or(EntryId::default(), |log| log.last);
     let cluster = inspected.report.founding.as_ref().map_or(0, |bootstrap| bootstrap.cluster);
     if last.index == 0 {
-        return Err(Error::Directory(format!("the log in {} is empty: there is nothing to back up", arguments.dir.display())));
+        return Err(Error::Directory(format!(
+            "the log in {} is empty: there is nothing to back up",
+            arguments.dir.display()
+        )));
     }
     let header = Header { cluster, term: last.term, index: last.index };
     let level_record = inspected.report.level().filter(|level| *level > LEVEL).map(level_record);
     if let Some(stream) = stream {
-        let mut writer = stream.begin(header.encode_before(level_record.as_deref().unwrap_or_default())).map_err(failed)?;
+        let mut writer =
+            stream.begin(header.encode_before(level_record.as_deref().unwrap_or_default())).map_err(failed)?;
         each_record(level_record, inspected, |record| writer.add(record))?;
         return writer.finish().map_err(failed);
     }
@@ -69,7 +77,11 @@ fn failed(source: io::Error) -> Error {
 }
 
 /// Passes the level record, if any, and then a record for each key to `add`.
-fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
+fn each_record(
+    level_record: Option<Vec<u8>>,
+    inspected: &Inspected,
+    mut add: impl FnMut(&[u8]) -> io::Result<()>,
+) -> Result<()> {
     if let Some(record) = level_record {
         add(&record).map_err(failed)?;
     }
@@ -88,17 +100,26 @@ fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: im
     Ok(())
 }
 
-fn summary(arguments: &OfflineBackupArguments, log: &LogReport, voters: &[&str], is_voter: bool, written: &BackupSummary) -> Vec<String> {
+fn summary(
+    arguments: &OfflineBackupArguments,
+    log: &LogReport,
+    voters: &[&str],
+    is_voter: bool,
+    written: &BackupSummary,
+) -> Vec<String> {
     let BackupSummary { records, bytes, sha256 } = written;
     let last = log.last;
     let file = escape(arguments.file.display().to_string().as_bytes());
     let file = if file == "-" { "standard output" } else { &file };
-    let wrote = format!("wrote {file}: {records} records, {bytes} bytes, the state at index {} of term {}", last.index, last.term);
+    let wrote = format!(
+        "wrote {file}: {records} records, {bytes} bytes, the state at index {} of term {}",
+        last.index, last.term
+    );
     [wrote, format!("sha256 {sha256}")].into_iter().chain(caveats(log, voters, is_voter)).collect()
 }
 
-/// Explains which writes the backup may lack, and which of its writes may never have been acknowledged. `is_voter` says whether this node
-/// was one of the `voters`.
+/// Explains which writes the backup may lack, and which of its writes may never have been acknowledged. `is_voter` says
+/// whether this node was one of the `voters`.
 fn caveats(log: &LogReport, voters: &[&str], is_voter: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(floor) = log.floor {
@@ -110,32 +131,51 @@ fn caveats(log: &LogReport, voters: &[&str], is_voter: bool) -> Vec<String> {
     }
     if log.knows_newer {
         lines.push(
-            "INCOMPLETE: this node knows a newer membership than the one in its log. Use the backup of another survivor if there is one"
+            "INCOMPLETE: this node knows a newer membership than the one in its log. Use the backup of another \
+             survivor if there is one"
                 .to_owned(),
         );
     }
     let count = voters.len();
     let majority = quorum::majority(count);
     if !is_voter {
-        lines.push("this node was not a voter, so acknowledged writes may be missing: prefer a voter's backup".to_owned());
+        lines.push(
+            "this node was not a voter, so acknowledged writes may be missing: prefer a voter's backup".to_owned(),
+        );
     } else if count == 1 {
         return lines;
     }
     if log.last.index > log.commit {
         let uncommitted = log.last.index - log.commit;
-        lines.push(format!("the last {uncommitted} entries are included, although this node does not know whether they were acknowledged"));
+        lines.push(format!(
+            "the last {uncommitted} entries are included, although this node does not know whether they were \
+             acknowledged"
+        ));
     }
-    lines.push(format!("the voters were {}; an acknowledged write is on at least {majority} of these {count}", voters.join(", ")));
+    lines.push(format!(
+        "the voters were {}; an acknowledged write is on at least {majority} of these {count}",
+        voters.join(", ")
+    ));
     let needed = count - majority + 1;
     lines.push(
-        "back up all survivors, and restore the file with the highest term; if the terms are equal, the one with the highest index"
+        "back up all survivors, and restore the file with the highest term; if the terms are equal, the one with the \
+         highest index"
             .to_owned(),
     );
-    lines.push(format!("with {needed} or more surviving voters, that file has every acknowledged write; with fewer, some may be missing"));
+    lines.push(format!(
+        "with {needed} or more surviving voters, that file has every acknowledged write; with fewer, some may be \
+         missing"
+    ));
     lines
 }
 
-fn object(arguments: &OfflineBackupArguments, cluster: u128, log: &LogReport, members: &[&str], written: &BackupSummary) -> Value {
+fn object(
+    arguments: &OfflineBackupArguments,
+    cluster: u128,
+    log: &LogReport,
+    members: &[&str],
+    written: &BackupSummary,
+) -> Value {
     json!({
         "ok": true,
         "file": arguments.file.display().to_string(),

@@ -1,14 +1,14 @@
-//! Verifies a backup, then restores it into the data directory of a member of a new cluster. Nothing is created from a corrupt file. It
-//! needs 40 bytes of memory per record, so any machine that can run the node can also restore it.
+//! Verifies a backup, then restores it into the data directory of a member of a new cluster. Nothing is created from a
+//! corrupt file. It needs 40 bytes of memory per record, so any machine that can run the node can also restore it.
 //!
 //! # Identity of the new cluster
 //!
-//! The cluster id and the members' uuids are SHA-256 hashes of the file's records and the sorted member list. The same file and members
-//! therefore yield the same cluster on every machine, and a different file or list yields a different cluster. The uuids prove membership:
-//! computing them requires the file, and the cluster id alone is not enough.
+//! The cluster id and the members' uuids are SHA-256 hashes of the file's records and the sorted member list. The same
+//! file and members therefore yield the same cluster on every machine, and a different file or list yields a different
+//! cluster. The uuids prove membership: computing them requires the file, and the cluster id alone is not enough.
 //!
-//! Restoring the same file for the same members again yields the same identity, unless `--again` is given. In either case all members must
-//! be restored, because the others would refuse a single restored member as an old copy.
+//! Restoring the same file for the same members again yields the same identity, unless `--again` is given. In either
+//! case all members must be restored, because the others would refuse a single restored member as an old copy.
 
 use super::backup_reader::{BackupContents, ProgressFn, RecordReader, hash_key, renamed, verify, with_key};
 use super::streams::BackupInput;
@@ -36,13 +36,20 @@ pub(super) struct VerifiedBackup {
 }
 
 impl VerifiedBackup {
-    /// Verifies every byte of a backup, and its SHA-256 if one is given. A pipe can be read only once, so it is copied to an unnamed file
-    /// on the disk of `data_dir`.
+    /// Verifies every byte of a backup, and its SHA-256 if one is given. A pipe can be read only once, so it is copied
+    /// to an unnamed file on the disk of `data_dir`.
     ///
     /// Fails if [`verify`] does.
-    pub(super) fn open(mut input: BackupInput, data_dir: &Path, sha256: Option<&str>, progress: ProgressFn<'_>) -> Result<VerifiedBackup> {
+    pub(super) fn open(
+        mut input: BackupInput,
+        data_dir: &Path,
+        sha256: Option<&str>,
+        progress: ProgressFn<'_>,
+    ) -> Result<VerifiedBackup> {
         let unrestored = |error| match error {
-            Error::Corrupt { file, offset, reason } => Error::Corrupt { file, offset, reason: format!("{reason}; nothing was restored") },
+            Error::Corrupt { file, offset, reason } => {
+                Error::Corrupt { file, offset, reason: format!("{reason}; nothing was restored") }
+            }
             other => other,
         };
         if input.length.is_some() {
@@ -50,9 +57,13 @@ impl VerifiedBackup {
             return Ok(VerifiedBackup { input, contents, restore_count: 1 });
         }
         let folder = nearest_existing(data_dir);
-        let failed = |source| Error::Io { doing: format!("keep a temporary copy of {} in {}", input.name, folder.display()), source };
+        let failed = |source| Error::Io {
+            doing: format!("keep a temporary copy of {} in {}", input.name, folder.display()),
+            source,
+        };
         let mut spool = BufWriter::with_capacity(1 << 20, unnamed_file(folder).map_err(failed)?);
-        let contents = verify(&input, sha256, &mut |bytes| spool.write_all(bytes).map_err(failed), progress).map_err(unrestored)?;
+        let contents = verify(&input, sha256, &mut |bytes| spool.write_all(bytes).map_err(failed), progress)
+            .map_err(unrestored)?;
         input.file = spool.into_inner().map_err(|error| failed(error.into_error()))?;
         Ok(VerifiedBackup { input, contents, restore_count: 1 })
     }
@@ -101,8 +112,15 @@ impl VerifiedBackup {
         BootstrapRecord { cluster: derive_id("cluster", ""), members: members.iter().map(member).collect() }
     }
 
-    /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves behind.
-    pub(super) fn restore(&self, disk: Arc<dyn Disk>, id: &str, members: &[String], progress: ProgressFn<'_>) -> Result<BootstrapRecord> {
+    /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves
+    /// behind.
+    pub(super) fn restore(
+        &self,
+        disk: Arc<dyn Disk>,
+        id: &str,
+        members: &[String],
+        progress: ProgressFn<'_>,
+    ) -> Result<BootstrapRecord> {
         let bootstrap = self.bootstrap_record(members);
         let goes_on_at = goes_on_after(self.last(), self.restore_count);
         let mut restorer = Restorer::begin(disk, id, bootstrap.clone(), goes_on_at)?.with_level(self.level());
@@ -118,14 +136,17 @@ impl VerifiedBackup {
         let mut records = RecordReader::new(&self.input);
         for location in &self.contents.locations {
             let changed = || {
-                let reason = "the file was changed while it was read; empty the data directory and restore again".to_owned();
+                let reason =
+                    "the file was changed while it was read; empty the data directory and restore again".to_owned();
                 Error::Corrupt { file: name.clone(), offset: location.offset, reason }
             };
             records.skip_to(location.offset)?;
             let (_, bytes) = records.next()?.ok_or_else(changed)?;
             let (record, _) = record::view(bytes);
             let same = |op: &Op<'_>| record.id.index == location.version && hash_key(op.key()) == location.key_hash;
-            let op = only_op(&record).filter(|op| same(op) && op.untyped().change() != Some(Change::Removed)).ok_or_else(changed)?;
+            let op = only_op(&record)
+                .filter(|op| same(op) && op.untyped().change() != Some(Change::Removed))
+                .ok_or_else(changed)?;
             restorer.append_op(record.id, with_key(op, &renamed(op.key(), self.contents.is_legacy)?))?;
             progress(location.offset, self.contents.bytes);
         }

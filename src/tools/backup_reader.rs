@@ -1,5 +1,5 @@
-//! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the input's length, so the
-//! input may be a pipe.
+//! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the
+//! input's length, so the input may be a pipe.
 
 use super::streams::BackupInput;
 use crate::error::{Error, Result};
@@ -20,7 +20,8 @@ use std::io::{BufReader, Read};
 
 /// Size of the read buffer.
 const BUFFER_BYTES: usize = 1 << 20;
-/// Highest accepted term or index. No real cluster reaches it, and a restored cluster that started near `u64::MAX` would overflow.
+/// Highest accepted term or index. No real cluster reaches it, and a restored cluster that started near `u64::MAX`
+/// would overflow.
 const NUMBER_MAX: u64 = 1 << 48;
 const MAGIC: &[u8] = b"ApexKVbk";
 const END_MAGIC: &[u8] = b"ApexKVbe";
@@ -44,7 +45,11 @@ const FOREIGN: [(usize, &[u8], &str); 11] = [
     (0, b"-----BEGIN PGP", "encrypted with PGP; decrypt it first"),
     (0, b"Salted__", "encrypted with openssl; decrypt it first"),
     (0, b"QXBleEtWYm", "encoded in base64; decode it first with base64 -d"),
-    (0, b"\xff\xfeA\0p\0e\0x\0", "converted to UTF-16, as > does in PowerShell; make the backup again, and name its file instead"),
+    (
+        0,
+        b"\xff\xfeA\0p\0e\0x\0",
+        "converted to UTF-16, as > does in PowerShell; make the backup again, and name its file instead",
+    ),
     (0, b"REDIS", "an RDB file from Redis, which ApexKV cannot read; copy the keys with a Redis client"),
     (0, b"ApexKVsg", "a log segment; pass its data directory to `apexkv check` or `apexkv backup`"),
     (0, b"ApexKVdt", "a data file; pass its data directory to `apexkv check` or `apexkv backup`"),
@@ -76,14 +81,15 @@ pub(super) fn hash_key(key: &[u8]) -> [u8; 16] {
     *Sha256::digest(key).first_chunk().expect("SHA-256 has 32 bytes")
 }
 
-/// Returns the name under which a key is restored. It differs only for keys from commit 5e1ee27 whose prefix is now reserved.
+/// Returns the name under which a key is restored. It differs only for keys from commit 5e1ee27 whose prefix is now
+/// reserved.
 pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
     let name = if is_legacy { rename_legacy(key) } else { None };
     let Some(name) = name else { return Ok(Cow::Borrowed(key)) };
     if name.len() > MAX_KEY {
         return Err(Error::Directory(format!(
-            "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; delete or rename it \
-             with the binary of commit 5e1ee27",
+            "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; \
+             delete or rename it with the binary of commit 5e1ee27",
             key.len()
         )));
     }
@@ -138,7 +144,9 @@ impl BackupContents {
     pub(super) fn check_index(&self, name: &str, restore_count: u64) -> Result<()> {
         match goes_on_after(self.last(), restore_count).index {
             ..=NUMBER_MAX => Ok(()),
-            index => Err(corrupt(name, 36, format!("a cluster cannot continue at index {index}: the highest one is 2^48"))),
+            index => {
+                Err(corrupt(name, 36, format!("a cluster cannot continue at index {index}: the highest one is 2^48")))
+            }
         }
     }
 }
@@ -150,7 +158,9 @@ fn corrupt(name: &str, offset: u64, reason: impl Into<String>) -> Error {
 /// Fails if this release does not support the feature level of the backup `name`.
 fn check_level(name: &str, level: u32) -> Result<u32> {
     if level > LEVEL_MAX {
-        let reason = format!("it has feature level {level}, this release supports up to {LEVEL_MAX}: use the release that wrote it");
+        let reason = format!(
+            "it has feature level {level}, this release supports up to {LEVEL_MAX}: use the release that wrote it"
+        );
         return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}")));
     }
     Ok(level)
@@ -169,13 +179,19 @@ pub(super) struct RecordReader<'a> {
 impl<'a> RecordReader<'a> {
     /// The input must be at its beginning.
     pub(super) fn new(input: &'a BackupInput) -> RecordReader<'a> {
-        RecordReader { reader: BufReader::with_capacity(BUFFER_BYTES, &input.file), name: &input.name, bytes: Vec::new(), at: 0 }
+        RecordReader {
+            reader: BufReader::with_capacity(BUFFER_BYTES, &input.file),
+            name: &input.name,
+            bytes: Vec::new(),
+            at: 0,
+        }
     }
 
     /// Reads until the current item has `length` bytes. Returns false if the input ends first.
     fn fill(&mut self, length: usize) -> Result<bool> {
         let read = (&mut self.reader).take((length - self.bytes.len()) as u64).read_to_end(&mut self.bytes);
-        self.at += read.map_err(|source| Error::Io { doing: format!("read {} at {}", self.name, self.at), source })? as u64;
+        self.at +=
+            read.map_err(|source| Error::Io { doing: format!("read {} at {}", self.name, self.at), source })? as u64;
         Ok(self.bytes.len() == length)
     }
 
@@ -191,7 +207,8 @@ impl<'a> RecordReader<'a> {
         self.fill(HEADER_BYTES)?;
         let name = self.name;
         let Some(front) = self.bytes.first_chunk::<HEADER_BYTES>().copied() else {
-            let is_truncated = !self.bytes.is_empty() && self.bytes.iter().zip(MAGIC).all(|(byte, magic)| byte == magic);
+            let is_truncated =
+                !self.bytes.is_empty() && self.bytes.iter().zip(MAGIC).all(|(byte, magic)| byte == magic);
             return Err(if is_truncated { corrupt(name, 0, self.truncation_reason()) } else { self.not_a_backup() });
         };
         let is_intact = crc32fast::hash(&[MAGIC, &front[MAGIC.len()..44]].concat()) == LE::read_u32(&front[44..]);
@@ -208,7 +225,8 @@ impl<'a> RecordReader<'a> {
             Err(reason) => return Err(corrupt(name, 0, reason)),
         };
         if !(1..=NUMBER_MAX).contains(&header.index) || !(1..=NUMBER_MAX).contains(&header.term) {
-            let reason = format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index);
+            let reason =
+                format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index);
             return Err(corrupt(name, 28, reason));
         }
         Ok((header, front))
@@ -224,7 +242,8 @@ impl<'a> RecordReader<'a> {
         } else if let Some((.., what)) = FOREIGN.iter().find(|(at, magic, _)| has(*at, magic)) {
             format!("it is {what}")
         } else {
-            "it does not begin with `ApexKVbk`; name a file that `apexkv-client backup` or `apexkv backup` has written".to_owned()
+            "it does not begin with `ApexKVbk`; name a file that `apexkv-client backup` or `apexkv backup` has written"
+                .to_owned()
         };
         Error::Directory(format!("{} is not an ApexKV backup: {what}", self.name))
     }
@@ -238,7 +257,8 @@ impl<'a> RecordReader<'a> {
         let name = self.name;
         let at = self.at;
         self.bytes.clear();
-        // The two cannot be confused: a trailer is shorter than a record header, and its magic bytes would be a length above the maximum.
+        // The two cannot be confused: a trailer is shorter than a record header, and its magic bytes would be a length
+        // above the maximum.
         let has_header = self.fill(record::HEADER_BYTES)?;
         if self.bytes.len() >= TRAILER_BYTES && self.bytes.starts_with(END_MAGIC) {
             return Ok(None);
@@ -246,7 +266,8 @@ impl<'a> RecordReader<'a> {
         if !has_header {
             return Err(corrupt(name, at, self.truncation_reason()));
         }
-        let (length, _) = record::parse_header(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record header: {bad:?}")))?;
+        let (length, _) = record::parse_header(&self.bytes)
+            .map_err(|bad| corrupt(name, at, format!("invalid record header: {bad:?}")))?;
         let is_complete = self.fill(length)?;
         if !is_complete {
             return Err(corrupt(name, at, self.truncation_reason()));
@@ -256,10 +277,11 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-/// Verifies a backup to its end, passing all its bytes to `copy`. The file's checksums detect corruption; only `sha256` detects tampering.
+/// Verifies a backup to its end, passing all its bytes to `copy`. The file's checksums detect corruption; only `sha256`
+/// detects tampering.
 ///
-/// Fails with [`Error::Corrupt`] and the offset, with [`Error::Directory`] if the input is not a backup or has a newer format, or with
-/// [`Error::Io`].
+/// Fails with [`Error::Corrupt`] and the offset, with [`Error::Directory`] if the input is not a backup or has a newer
+/// format, or with [`Error::Io`].
 pub(super) fn verify(
     input: &BackupInput,
     sha256: Option<&str>,
@@ -312,7 +334,11 @@ pub(super) fn verify(
     }
     let bytes = end + TRAILER_BYTES as u64;
     if records.at > bytes {
-        return Err(corrupt(name, bytes, "the backup ends here, and more bytes follow; check whether other output was appended to it"));
+        return Err(corrupt(
+            name,
+            bytes,
+            "the backup ends here, and more bytes follow; check whether other output was appended to it",
+        ));
     }
     copy(&records.bytes)?;
     let found = hex(&sum.chain_update(&records.bytes).finalize());

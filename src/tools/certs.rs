@@ -1,4 +1,5 @@
-//! `apexkv certs`: maintains a directory with a CA and the root secret, and one subdirectory of TLS files per node or user.
+//! `apexkv certs`: maintains a directory with a CA and the root secret, and one subdirectory of TLS files per node or
+//! user.
 
 use super::output::{EarlyExit, ToolOutput};
 use crate::config::{CLIENT_PORT_OFFSET, ROOT_SECRET, folder_name, members};
@@ -35,7 +36,12 @@ enum CertsOwner {
     /// Create node certificates: one directory per node, to be copied to that node
     Nodes {
         /// The ids of the nodes, as in --id and --peers
-        #[arg(value_name = "HOST:PORT", required = true, value_delimiter = ',', value_parser = apexkv_client::input::address)]
+        #[arg(
+            value_name = "HOST:PORT",
+            required = true,
+            value_delimiter = ',',
+            value_parser = apexkv_client::input::address
+        )]
         ids: Vec<String>,
         /// Additional host name or address that clients connect to, such as a load balancer; may be repeated
         #[arg(long, value_name = "HOST", value_parser = host)]
@@ -58,7 +64,10 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
     }
     let (ca, certificate, is_new) = load_or_create_ca(dir)?;
     if is_new {
-        output.line(&format!("{}: the key of the new CA; keep it safe, and do not copy it to any node", dir.join("ca.key").display()))?;
+        output.line(&format!(
+            "{}: the key of the new CA; keep it safe, and do not copy it to any node",
+            dir.join("ca.key").display()
+        ))?;
     }
     let earlier = existing_nodes(dir)?;
     let (ids, also) = match &arguments.owner {
@@ -71,12 +80,16 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
             let advice = if is_renewal {
                 "restart these applications; the old certificate stays valid until it expires".to_owned()
             } else {
-                format!("create the user, if it is new: {} user add {name} --no-secret", root_client(dir, earlier.keys().next()))
+                format!(
+                    "create the user, if it is new: {} user add {name} --no-secret",
+                    root_client(dir, earlier.keys().next())
+                )
             };
             return output.line(&advice);
         }
     };
-    // The first run for nodes creates the root secret, so that file reveals an earlier run even if the nodes' directories were moved away.
+    // The first run for nodes creates the root secret, so that file reveals an earlier run even if the nodes'
+    // directories were moved away.
     let is_first = earlier.is_empty() && !dir.join(ROOT_SECRET).exists();
     let secret = root_secret(&dir.join(ROOT_SECRET))?;
     for id in ids {
@@ -89,8 +102,9 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
         let dropped = earlier.get(id).into_iter().flatten().filter(|host| !hosts.contains(host));
         let flags: String = dropped.map(|host| format!(" --also {host}")).collect();
         if !flags.is_empty() {
-            output
-                .line(&format!("warning: the old certificate of {id} had more names; if clients use them, run this again with{flags}"))?;
+            output.line(&format!(
+                "warning: the old certificate of {id} had more names; if clients use them, run this again with{flags}"
+            ))?;
         }
     }
     let advice = if is_first { bootstrap_advice(dir, ids) } else { later_advice(dir, ids, &earlier) };
@@ -102,7 +116,8 @@ type ExistingNodes = BTreeMap<String, Vec<String>>;
 
 fn existing_nodes(dir: &Path) -> Result<ExistingNodes> {
     let folders = fs::read_dir(dir).map_err(Error::io(format!("list {}", dir.display())))?;
-    let certificates = folders.flatten().filter_map(|folder| CertificateDer::from_pem_file(folder.path().join("node.pem")).ok());
+    let certificates =
+        folders.flatten().filter_map(|folder| CertificateDer::from_pem_file(folder.path().join("node.pem")).ok());
     Ok(certificates.filter_map(|certificate| Some((nodes_of(&certificate).pop()?, hosts_of(&certificate)))).collect())
 }
 
@@ -112,17 +127,23 @@ fn bootstrap_advice(dir: &Path, ids: &[String]) -> Vec<String> {
     let mut lines = vec!["for a new cluster, start each node with its directory:".to_owned()];
     lines.extend(ids.iter().map(|id| start_command(dir, id, &voters.join(","))));
     if !others.is_empty() {
-        lines.push(format!("at most {VOTERS_MAX} nodes bootstrap a cluster; add the others: {}", add_command(dir, ids.first(), others)));
+        lines.push(format!(
+            "at most {VOTERS_MAX} nodes bootstrap a cluster; add the others: {}",
+            add_command(dir, ids.first(), others)
+        ));
     }
     lines.push("to move a running cluster to TLS or to a new CA, follow the steps in docs/security.md".to_owned());
     lines.push(format!("{}: copy it to a directory on each client, for --tls-dir", dir.join("ca.pem").display()));
     let client = root_client(dir, ids.first());
-    lines.push(format!("{}: grants access to all data; use it to create users: {client} user add NAME", dir.join(ROOT_SECRET).display()));
+    lines.push(format!(
+        "{}: grants access to all data; use it to create users: {client} user add NAME",
+        dir.join(ROOT_SECRET).display()
+    ));
     lines
 }
 
-/// Returns the instructions for renewed certificates and for additional nodes. New nodes must list an existing member in `--peers`, or they
-/// would bootstrap a second cluster.
+/// Returns the instructions for renewed certificates and for additional nodes. New nodes must list an existing member
+/// in `--peers`, or they would bootstrap a second cluster.
 fn later_advice(dir: &Path, ids: &[String], earlier: &ExistingNodes) -> Vec<String> {
     let (renewed, new): (Vec<String>, Vec<String>) = ids.iter().cloned().partition(|id| earlier.contains_key(id));
     let mut lines = Vec::new();
@@ -133,17 +154,27 @@ fn later_advice(dir: &Path, ids: &[String], earlier: &ExistingNodes) -> Vec<Stri
     if !new.is_empty() {
         let known: Vec<&str> = earlier.keys().map(String::as_str).take(VOTERS_MAX).collect();
         let peers = if known.is_empty() { "MEMBER".to_owned() } else { known.join(",") };
-        lines.push("to grow the running cluster, start each new node with its certificates and an empty data directory:".to_owned());
+        lines.push(
+            "to grow the running cluster, start each new node with its certificates and an empty data directory:"
+                .to_owned(),
+        );
         lines.extend(new.iter().map(|id| start_command(dir, id, &peers)));
         lines.push(format!("then add the new nodes: {}", add_command(dir, earlier.keys().next(), &new)));
         lines.push("--peers must list an existing member, or the new nodes bootstrap a second cluster".to_owned());
-        lines.push("if no node has been started yet, give all nodes the same --peers, with all ids, and add none".to_owned());
+        lines.push(
+            "if no node has been started yet, give all nodes the same --peers, with all ids, and add none".to_owned(),
+        );
     }
     lines
 }
 
 fn start_command(dir: &Path, id: &str, peers: &str) -> String {
-    format!("  apexkv --id {} --peers {} --tls-dir {}", quote(id), quote(peers), quote(dir.join(folder_name(id)).display()))
+    format!(
+        "  apexkv --id {} --peers {} --tls-dir {}",
+        quote(id),
+        quote(peers),
+        quote(dir.join(folder_name(id)).display())
+    )
 }
 
 fn add_command(dir: &Path, member: Option<&String>, ids: &[String]) -> String {
@@ -205,8 +236,10 @@ fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)>
             return Err(Error::Config(format!("{}: {error}; {remedy}", key_path.display())));
         }
     };
-    let certificate = fs::read_to_string(&certificate_path).map_err(Error::io(format!("read {}", certificate_path.display())))?;
-    let ca = CertificateAuthority::of_key(&key).map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
+    let certificate =
+        fs::read_to_string(&certificate_path).map_err(Error::io(format!("read {}", certificate_path.display())))?;
+    let ca = CertificateAuthority::of_key(&key)
+        .map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
     check_trusted(&ca, dir)?;
     Ok((ca, certificate, false))
 }
@@ -220,8 +253,8 @@ fn check_trusted(ca: &CertificateAuthority, dir: &Path) -> Result<()> {
         return Ok(());
     }
     Err(Error::Config(format!(
-        "{}: ca.key and ca.pem are not a CA created by `apexkv certs`. Restore both, or use another --dir; with a CA of your own, \
-         issue certificates with its own tools",
+        "{}: ca.key and ca.pem are not a CA created by `apexkv certs`. Restore both, or use another --dir; with a CA \
+         of your own, issue certificates with its own tools",
         dir.display()
     )))
 }
@@ -237,7 +270,8 @@ fn store(folder: &Path, ca_certificate: &str, signed: &Signed, key_file: &str, c
 /// Everybody may read the CA's certificate: it is no secret, and the clients that need it often run as other users.
 fn write_ca_certificate(path: &Path, text: &str) -> Result<()> {
     write(path, text)?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o644)).map_err(Error::io(format!("make {} readable", path.display())))
+    fs::set_permissions(path, fs::Permissions::from_mode(0o644))
+        .map_err(Error::io(format!("make {} readable", path.display())))
 }
 
 /// Writes a file that only its owner may read.

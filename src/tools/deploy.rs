@@ -8,15 +8,36 @@ use std::path::Path;
 /// Name, purpose and text of each file.
 const FILES: [(&str, &str, &str); 7] = [
     ("config", "Sample config file for /etc/apexkv/apexkv.toml", include_str!("../deploy/apexkv.toml")),
-    ("docker", "Dockerfile that builds an image with server and client from the source", include_str!("../deploy/Dockerfile")),
-    ("kubernetes", "Manifest for three nodes in Kubernetes, with certificates", include_str!("../deploy/kubernetes.yaml")),
-    ("kubernetes-backup", "Manifest for daily backups of these nodes", include_str!("../deploy/kubernetes-backup.yaml")),
+    (
+        "docker",
+        "Dockerfile that builds an image with server and client from the source",
+        include_str!("../deploy/Dockerfile"),
+    ),
+    (
+        "kubernetes",
+        "Manifest for three nodes in Kubernetes, with certificates",
+        include_str!("../deploy/kubernetes.yaml"),
+    ),
+    (
+        "kubernetes-backup",
+        "Manifest for daily backups of these nodes",
+        include_str!("../deploy/kubernetes-backup.yaml"),
+    ),
     ("systemd", "Unit for /etc/systemd/system/apexkv.service", include_str!("../deploy/apexkv.service")),
-    ("systemd-backup", "Unit for /etc/systemd/system/apexkv-backup.service", include_str!("../deploy/apexkv-backup.service")),
-    ("systemd-backup-timer", "Unit for /etc/systemd/system/apexkv-backup.timer", include_str!("../deploy/apexkv-backup.timer")),
+    (
+        "systemd-backup",
+        "Unit for /etc/systemd/system/apexkv-backup.service",
+        include_str!("../deploy/apexkv-backup.service"),
+    ),
+    (
+        "systemd-backup-timer",
+        "Unit for /etc/systemd/system/apexkv-backup.timer",
+        include_str!("../deploy/apexkv-backup.timer"),
+    ),
 ];
 
-/// The path of the server binary in the templates. That of the client begins with it, so the client is expected beside the server.
+/// The path of the server binary in the templates. That of the client begins with it, so the client is expected beside
+/// the server.
 const TEMPLATE_PATH: &str = "/usr/bin/apexkv";
 
 /// Directories that the systemd unit hides from the server. A binary in one of them must be copied to `INSTALLED`.

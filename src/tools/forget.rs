@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 /// Rewrites the peer watermarks and prints what was cleared.
 pub(super) fn run(dir: &Path, peer: &str, output: &mut ToolOutput) -> Result<(), EarlyExit> {
-    let no_member = || Error::Directory(format!("data directory {} does not belong to a cluster member", dir.display()));
+    let no_member =
+        || Error::Directory(format!("data directory {} does not belong to a cluster member", dir.display()));
     // Check read-only first, because opening the directory for writing changes it.
     let (id, _) = owner(&RealDisk::open_read_only(dir)?)?.ok_or_else(no_member)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(dir)?);
@@ -23,6 +24,8 @@ pub(super) fn run(dir: &Path, peer: &str, output: &mut ToolOutput) -> Result<(),
     let (mut file, payload) = directory.take_marks();
     let (payload, watermark) = watermarks::forget(&payload, &known_members, admission.number, peer)?;
     file.write(&payload)?;
-    output
-        .line(&format!("{id} forgot start {} and term {} of {peer}, and will treat it as newly seen", watermark.boot, watermark.term_seen))
+    output.line(&format!(
+        "{id} forgot start {} and term {} of {peer}, and will treat it as newly seen",
+        watermark.boot, watermark.term_seen
+    ))
 }

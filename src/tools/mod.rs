@@ -1,5 +1,5 @@
-//! The subcommands of `apexkv`, most of which work on the data directory of a stopped node. This module has their command lines, output and
-//! exit codes. The checks themselves are shared with the server.
+//! The subcommands of `apexkv`, most of which work on the data directory of a stopped node. This module has their
+//! command lines, output and exit codes. The checks themselves are shared with the server.
 //!
 //! | file | tool | uses |
 //! |---|---|---|

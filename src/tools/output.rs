@@ -74,7 +74,8 @@ fn write_failed(error: io::Error) -> EarlyExit {
     }
 }
 
-/// Returns a progress bar and a callback that takes the bytes done and the total. The bar is hidden unless standard error is a terminal.
+/// Returns a progress bar and a callback that takes the bytes done and the total. The bar is hidden unless standard
+/// error is a terminal.
 pub(super) fn terminal_bar() -> (ProgressBar, impl Fn(u64, u64)) {
     let bar = if io::stderr().is_terminal() { ProgressBar::new(0) } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{msg} {bar:40} {bytes} of {total_bytes}, {eta} left");
@@ -108,8 +109,8 @@ pub(super) fn warn_renamed(count: usize) {
     if count > 0 {
         let prefix = escape(reserved::PREFIX);
         note(&format!(
-            "apexkv: warning: the prefix {prefix} is now reserved for the system, so keys of commit 5e1ee27 that have it get `{}` before \
-             their names; renamed keys: {count}",
+            "apexkv: warning: the prefix {prefix} is now reserved for the system, so keys of commit 5e1ee27 that have \
+             it get `{}` before their names; renamed keys: {count}",
             reserved::RENAMED
         ));
     }

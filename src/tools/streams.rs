@@ -1,4 +1,5 @@
-//! Backups in shell pipelines: opens an input given as a path or `-`, and writes a backup to standard output or a named pipe.
+//! Backups in shell pipelines: opens an input given as a path or `-`, and writes a backup to standard output or a named
+//! pipe.
 
 use super::output::note;
 use crate::error::{Error, Result};
@@ -13,7 +14,8 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-/// For these paths the existing descriptor is used, because they cannot be opened if it is a socket or another user's pipe.
+/// For these paths the existing descriptor is used, because they cannot be opened if it is a socket or another user's
+/// pipe.
 const STANDARD_INPUT: [&str; 3] = ["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"];
 const STANDARD_OUTPUT: [&str; 4] = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
 
@@ -45,11 +47,15 @@ impl BackupInput {
         }
         let mut file = opened.map_err(Error::io(format!("open {name}")))?;
         if file.is_terminal() {
-            return Err(Error::Config(format!("{name} is a terminal; pipe a backup into this command, or name its file")));
+            return Err(Error::Config(format!(
+                "{name} is a terminal; pipe a backup into this command, or name its file"
+            )));
         }
         let found = file.metadata().map_err(Error::io(format!("stat {name}")))?;
         if found.is_dir() {
-            return Err(Error::Directory(format!("{name} is a directory; `apexkv backup {name} FILE` makes a backup of a data directory")));
+            return Err(Error::Directory(format!(
+                "{name} is a directory; `apexkv backup {name} FILE` makes a backup of a data directory"
+            )));
         }
         let length = (found.is_file() && file.stream_position().is_ok_and(|at| at == 0)).then_some(found.len());
         Ok(BackupInput { file, name, length })
@@ -71,7 +77,9 @@ impl BackupPipe {
         };
         let file = opened.map_err(Error::io(format!("open {}", path.display())))?;
         if file.is_terminal() {
-            return Err(Error::Config("standard output is a terminal, and a backup is binary; redirect it, or name a file".to_owned()));
+            return Err(Error::Config(
+                "standard output is a terminal, and a backup is binary; redirect it, or name a file".to_owned(),
+            ));
         }
         Ok(Some(BackupPipe(file)))
     }
@@ -84,7 +92,8 @@ impl BackupPipe {
     }
 }
 
-/// A backup being written to a [`BackupPipe`]. Until [`StreamWriter::finish`] is called it has no trailer, so every reader rejects it.
+/// A backup being written to a [`BackupPipe`]. Until [`StreamWriter::finish`] is called it has no trailer, so every
+/// reader rejects it.
 pub(super) struct StreamWriter<'a> {
     out: BufWriter<&'a File>,
     sum: Sha256,

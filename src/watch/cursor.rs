@@ -21,10 +21,11 @@ const ITEM_BYTES: usize = 64;
 /// A state in progress may use this much memory without being charged.
 const FREE_STATE_BYTES: usize = 512;
 
-const STALE: &str = "this node's data is incomplete, or has not been up to date for 5 s; watch at another node, or try again";
+const STALE: &str =
+    "this node's data is incomplete, or has not been up to date for 5 s; watch at another node, or try again";
 const BEHIND: &str = "this node has not caught up with the client within 5 s; watch at another node, or try again";
-const TOO_SLOW: &str =
-    "the keys changed faster than their state could be sent; read faster, watch a longer prefix, or raise --history-bytes";
+const TOO_SLOW: &str = "the keys changed faster than their state could be sent; read faster, watch a longer prefix, or \
+                        raise --history-bytes";
 
 /// Whether the watcher has a permission, according to the applied state.
 pub(crate) type Permits<'a> = &'a dyn Fn(Need<'_>) -> bool;
@@ -111,7 +112,12 @@ impl Cursor {
         // The state covers the backlog.
         watches.take_backlog(&self.request.range, self.slot);
         let range = RangeAt::new(watches.values.store.applied());
-        self.phase = Phase::State(Box::new(StateTransfer { range, is_first: true, memory: watches.memory.reservation(), failed_attempts }));
+        self.phase = Phase::State(Box::new(StateTransfer {
+            range,
+            is_first: true,
+            memory: watches.memory.reservation(),
+            failed_attempts,
+        }));
         self.next_page(watches)
     }
 
@@ -123,10 +129,13 @@ impl Cursor {
         }
         let limits = &watches.limits;
         let WatchRequest { range, keys_only, .. } = &self.request;
-        let Ok((page, end)) = state.range.peek(&watches.values.store, range, limits.page_keys, limits.message_bytes, *keys_only) else {
+        let Ok((page, end)) =
+            state.range.peek(&watches.values.store, range, limits.page_keys, limits.message_bytes, *keys_only)
+        else {
             return self.restart_state(watches);
         };
-        let found = |(key, value): (_, Located)| Found { key, revision: value.version, value: Some(value), previous: None };
+        let found =
+            |(key, value): (_, Located)| Found { key, revision: value.version, value: Some(value), previous: None };
         let found: Vec<Found> = page.entries.into_iter().map(found).collect();
         let memory = reserve(watches, found.iter().map(|found| item_bytes(found, *keys_only)).sum());
         if memory.is_some() {
@@ -148,12 +157,19 @@ impl Cursor {
             self.request.seen = revision;
             self.reports_progress = false;
         }
-        Step::Send(WatchMessage { id: self.id, revision, body: Body::State { is_first, is_last, items }, _memory: memory })
+        Step::Send(WatchMessage {
+            id: self.id,
+            revision,
+            body: Body::State { is_first, is_last, items },
+            _memory: memory,
+        })
     }
 
     fn restart_state(&mut self, watches: &Watches) -> Step {
         match &self.phase {
-            Phase::State(state) if state.failed_attempts + 1 < STATE_ATTEMPTS_MAX => self.begin_state(watches, state.failed_attempts + 1),
+            Phase::State(state) if state.failed_attempts + 1 < STATE_ATTEMPTS_MAX => {
+                self.begin_state(watches, state.failed_attempts + 1)
+            }
             _ => self.fail(Fault::overload(TOO_SLOW)),
         }
     }
@@ -191,14 +207,19 @@ impl Cursor {
         found.into_iter().map(|found| self.copy_item(watches, found)).collect()
     }
 
-    fn copy_item(&self, watches: &Watches, Found { key, revision, value, previous }: Found) -> Result<WatchItem, Fault> {
+    fn copy_item(
+        &self,
+        watches: &Watches,
+        Found { key, revision, value, previous }: Found,
+    ) -> Result<WatchItem, Fault> {
         let mut item = WatchItem { key, revision, created: revision, value: None, previous: None };
         if let Some(value) = value {
             item.created = watches.values.counters(&item.key, &value).map_err(|error| unreadable(&error))?.created;
             item.value = Some(self.copy_value(watches, &item.key, &value)?);
         }
         if let Some(previous) = previous {
-            item.previous = Some(Value { version: previous.version, bytes: self.copy_value(watches, &item.key, &previous)? });
+            item.previous =
+                Some(Value { version: previous.version, bytes: self.copy_value(watches, &item.key, &previous)? });
         }
         Ok(item)
     }
@@ -206,7 +227,10 @@ impl Cursor {
     fn copy_value(&self, watches: &Watches, key: &[u8], located: &Located) -> Result<Vec<u8>, Fault> {
         let mut bytes = Vec::new();
         if !self.request.keys_only {
-            watches.values.read(key, located, 0..located.value_bytes, &mut bytes).map_err(|error| unreadable(&error))?;
+            watches
+                .values
+                .read(key, located, 0..located.value_bytes, &mut bytes)
+                .map_err(|error| unreadable(&error))?;
         }
         Ok(bytes)
     }

@@ -39,12 +39,16 @@ impl Node {
         let mut directory = Directory::open(disk.boot(), "n:1").expect("the disk works");
         let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
         directory.found(&BootstrapRecord { cluster: CLUSTER, members }).expect("the disk works");
-        let opened = directory.open_log(&Options { segment_bytes: 2 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+        let opened = directory
+            .open_log(&Options { segment_bytes: 2 << 20, reserve_bytes: 0 })
+            .and_then(OpenOutcome::or_quarantine);
         let mut storage = opened.expect("the disk works");
         let segment = storage.workers.preparer.prepare(0).expect("space on the disk");
         let writer = &mut storage.workers.writer;
         writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
-        let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
+        let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else {
+            panic!("the segment is not listed")
+        };
         storage.log.add_prepared(segment);
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {}));
         let memory = Share::new(memory, Arc::default());

@@ -1,5 +1,6 @@
 //! Keyspace notifications. While `notify-keyspace-events` is set, a thread of the leader reads the
-//! [history](crate::storage::index::history) and publishes its changes. The history does not know commands, so these are all the events:
+//! [history](crate::storage::index::history) and publishes its changes. The history does not know commands, so these
+//! are all the events:
 //!
 //! | change | event | class |
 //! |---|---|---|
@@ -8,9 +9,11 @@
 //! | a key is removed after its expiry time | `expired` | `x` |
 //! | any other removal | `del` | `g` |
 //!
-//! An entry changes a key once, so commands that share an entry give one event, or none if they create and remove the key.
+//! An entry changes a key once, so commands that share an entry give one event, or none if they create and remove the
+//! key.
 //!
-//! A leader publishes only the entries of its own term, so no event is sent twice. Those that a leader had not sent when it died are lost.
+//! A leader publishes only the entries of its own term, so no event is sent twice. Those that a leader had not sent
+//! when it died are lost.
 
 use crate::error::Result;
 use crate::runtime::threads::{join_thread, spawn};
@@ -29,7 +32,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// How often the thread looks at the setting while nothing wakes it. The events since the setting's own entry are late, but not lost.
+/// How often the thread looks at the setting while nothing wakes it. The events since the setting's own entry are late,
+/// but not lost.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How far this node has come as the leader of a term.
@@ -71,7 +75,8 @@ impl KeyspaceEvents {
         Ok(KeyspaceEvents { signals, thread: Some(spawn("keyspace-events", move || publisher.run())?) })
     }
 
-    /// For the Raft thread, after it has applied entries as the leader. Wakes the thread only while notifications are enabled.
+    /// For the Raft thread, after it has applied entries as the leader. Wakes the thread only while notifications are
+    /// enabled.
     pub(crate) fn advance(&self, now: Leadership) {
         let mut known = self.signals.leadership.lock();
         let time = if now.time == 0 && now.term == known.term { known.time } else { now.time };
@@ -125,7 +130,9 @@ impl Publisher {
         if self.position >= applied {
             return;
         }
-        if let Some(setting) = self.values.store.lookup(setting_key).filter(|setting| setting.version != self.setting_version) {
+        if let Some(setting) =
+            self.values.store.lookup(setting_key).filter(|setting| setting.version != self.setting_version)
+        {
             // The Raft thread is about to report that entry.
             if setting.version > applied {
                 return;
@@ -158,7 +165,10 @@ impl Publisher {
             if read.is_ok() {
                 break;
             }
-            log::warn!(target: "notifications_lost", "keyspace notifications are lost: the history has dropped their changes");
+            log::warn!(
+                target: "notifications_lost",
+                "keyspace notifications are lost: the history has dropped their changes"
+            );
             self.position = done.max(history.oldest() - 1);
         }
         self.position = self.position.max(last);
@@ -174,7 +184,9 @@ impl Publisher {
             Some(ValueType::Hash) => ('h', "hash"),
             Some(ValueType::SortedSet) => ('z', "zset"),
             Some(ValueType::Stream) => ('t', "stream"),
-            None if change.before().is_some_and(|before| (1..=self.leadership.time).contains(&before.life)) => ('x', "expired"),
+            None if change.before().is_some_and(|before| (1..=self.leadership.time).contains(&before.life)) => {
+                ('x', "expired")
+            }
             None => ('g', "del"),
         };
         if !self.classes.contains(class) {

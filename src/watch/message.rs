@@ -26,7 +26,15 @@ pub(crate) struct WatchRequest {
 impl WatchRequest {
     /// A watch that sends the state of `range`, and then its events.
     pub(crate) fn new(range: KeyRange) -> WatchRequest {
-        WatchRequest { range, cluster: 0, seen: 0, keys_only: false, with_previous: false, with_state: false, state_only: false }
+        WatchRequest {
+            range,
+            cluster: 0,
+            seen: 0,
+            keys_only: false,
+            with_previous: false,
+            with_state: false,
+            state_only: false,
+        }
     }
 
     /// The permission that the watcher needs.

@@ -1,9 +1,10 @@
-//! Watches: clients learn of every change to a key or a prefix, in revision order and once. Nothing here knows a protocol or a socket, and
-//! only `notifier` and `keyspace_events` have a thread or a clock.
+//! Watches: clients learn of every change to a key or a prefix, in revision order and once. Nothing here knows a
+//! protocol or a socket, and only `notifier` and `keyspace_events` have a thread or a clock.
 //!
-//! A watch is a range of keys and a position in the [history](crate::storage::index::history); it has no queue of events. The *notifier*
-//! reads each change once, marks the watches that it concerns as *pending*, and wakes their connections. Each connection's thread then
-//! reads the history at its client's pace. A watch that the history has left behind gets the state of its range instead.
+//! A watch is a range of keys and a position in the [history](crate::storage::index::history); it has no queue of
+//! events. The *notifier* reads each change once, marks the watches that it concerns as *pending*, and wakes their
+//! connections. Each connection's thread then reads the history at its client's pace. A watch that the history has left
+//! behind gets the state of its range instead.
 //!
 //! | file | contents |
 //! |---|---|

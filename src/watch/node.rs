@@ -1,5 +1,5 @@
-//! What the watches of a node share: the registry, the freshness of the node's state, their limits and their memory. All times are
-//! milliseconds of one monotonic clock.
+//! What the watches of a node share: the registry, the freshness of the node's state, their limits and their memory.
+//! All times are milliseconds of one monotonic clock.
 
 use crate::runtime::metrics::Counter;
 use crate::service::fault::Fault;
@@ -119,12 +119,14 @@ impl Watches {
 
     /// Whether [`Watches::notify`] has work. Takes no lock, so the Raft thread may call it.
     pub(crate) fn has_unread(&self) -> bool {
-        // Pairs with the fence in `register`: either this thread sees the first watch, or that watch starts after the applied entries.
+        // Pairs with the fence in `register`: either this thread sees the first watch, or that watch starts after the
+        // applied entries.
         fence(SeqCst);
         self.count() > 0 && self.position.load(SeqCst) < self.values.store.applied()
     }
 
-    /// The notifier's step: marks the watches that the next changes concern, and wakes their connections. Returns whether there were any.
+    /// The notifier's step: marks the watches that the next changes concern, and wakes their connections. Returns
+    /// whether there were any.
     pub(crate) fn notify(&self) -> bool {
         let store = &self.values.store;
         let mut registered = self.registered.lock();
@@ -140,8 +142,8 @@ impl Watches {
         marks.has_marked
     }
 
-    /// Records the age of the node's state: the result of [`age_at`](crate::replica::age::age_at). An unknown age does not erase what was
-    /// known before, so a leader whose Raft thread pauses for a moment keeps its watches.
+    /// Records the age of the node's state: the result of [`age_at`](crate::replica::age::age_at). An unknown age does
+    /// not erase what was known before, so a leader whose Raft thread pauses for a moment keeps its watches.
     pub(crate) fn note_age(&self, now: u64, age: Option<u64>) {
         let Some(age) = age else {
             self.fresh_before.store(0, SeqCst);
@@ -163,8 +165,8 @@ impl Watches {
         self.is_fresh_at(now.saturating_sub(AGE_MAX_MS))
     }
 
-    /// Does what no change triggers; to be called several times per second. Wakes all connections if they may have to end watches, and
-    /// evicts the slowest ones while memory is exhausted.
+    /// Does what no change triggers; to be called several times per second. Wakes all connections if they may have to
+    /// end watches, and evicts the slowest ones while memory is exhausted.
     pub(crate) fn supervise(&self, now: u64) {
         let users = self.values.store.users();
         let users_before = self.users.swap(users, SeqCst);
@@ -178,7 +180,8 @@ impl Watches {
                 watcher.wake();
             }
         }
-        let mut blocked: Vec<_> = watchers.iter().filter_map(|watcher| Some((watcher.blocked_since()?, watcher))).collect();
+        let mut blocked: Vec<_> =
+            watchers.iter().filter_map(|watcher| Some((watcher.blocked_since()?, watcher))).collect();
         blocked.sort_by_key(|(since, _)| *since);
         for (since, watcher) in blocked {
             if now < since + BLOCKED_MIN_MS || !self.memory.is_exhausted() {
@@ -207,12 +210,20 @@ impl Watches {
     }
 
     /// Registers a watch that has everything up to `seen`.
-    pub(crate) fn register(&self, range: &KeyRange, seen: u64, mailbox: &Arc<Mailbox>, id: u64) -> Result<SlotId, Fault> {
+    pub(crate) fn register(
+        &self,
+        range: &KeyRange,
+        seen: u64,
+        mailbox: &Arc<Mailbox>,
+        id: u64,
+    ) -> Result<SlotId, Fault> {
         let Registered { registry, memory } = &mut *self.registered.lock();
         let bytes = memory.bytes() + bytes_of(range);
         let limit = self.limits.per_node;
         if registry.len() >= limit {
-            return Err(Fault::overload(format!("this node has its maximum of {limit} watches; use another node, or shorter prefixes")));
+            return Err(Fault::overload(format!(
+                "this node has its maximum of {limit} watches; use another node, or shorter prefixes"
+            )));
         }
         // The other half is for messages, so that they never wait for memory that no eviction frees.
         if bytes > self.memory.limit() / 2 {

@@ -1,5 +1,5 @@
-//! The notifier's thread. It runs [`Watches::notify`] after entries are applied, so that the Raft thread's work does not depend on the
-//! number of watches.
+//! The notifier's thread. It runs [`Watches::notify`] after entries are applied, so that the Raft thread's work does
+//! not depend on the number of watches.
 
 use crate::error::Result;
 use crate::runtime::threads::{join_thread, spawn};
@@ -12,7 +12,8 @@ use std::time::Duration;
 
 /// How often [`Watches::supervise`] runs, in milliseconds.
 const SUPERVISE_MS: u64 = 100;
-/// The pause after changes that nobody watches. Without it, idle watches would cost a context switch for each group of writes.
+/// The pause after changes that nobody watches. Without it, idle watches would cost a context switch for each group of
+/// writes.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// The running thread. Dropping it stops it.

@@ -1,7 +1,9 @@
-//! Finds the watches that a change concerns, and remembers from which revision on each is pending. Plain data under the notifier's lock.
+//! Finds the watches that a change concerns, and remembers from which revision on each is pending. Plain data under the
+//! notifier's lock.
 //!
-//! Watches with the same range form a group. A change costs one hash lookup per prefix length in use, and touches only those watches of its
-//! groups that are not pending yet. So the cost of a write does not grow with the number of watchers that are still busy with earlier ones.
+//! Watches with the same range form a group. A change costs one hash lookup per prefix length in use, and touches only
+//! those watches of its groups that are not pending yet. So the cost of a write does not grow with the number of
+//! watchers that are still busy with earlier ones.
 
 use crate::storage::index::history::History;
 use crate::storage::index::history_range::KeyRange;
@@ -129,7 +131,8 @@ impl Group {
     }
 }
 
-/// What a watch has yet to read: up to `position`, its events can only be in the revisions `first ..= last`. These may be none.
+/// What a watch has yet to read: up to `position`, its events can only be in the revisions `first ..= last`. These may
+/// be none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backlog {
     pub(crate) first: u64,
@@ -220,7 +223,9 @@ impl Registry {
     /// Hands a watch what it has yet to read. The next change after the returned position marks it again.
     pub(super) fn take(&mut self, range: &KeyRange, slot: SlotId) -> Backlog {
         let position = self.position;
-        let Mark::Pending(first) = self.slots.get(slot).mark else { return Backlog { first: position + 1, last: position, position } };
+        let Mark::Pending(first) = self.slots.get(slot).mark else {
+            return Backlog { first: position + 1, last: position, position };
+        };
         let (groups, slots) = self.groups_of(range);
         let group = groups.get_mut(indexed(range.prefix())).expect("a watch has a group");
         slots.get(slot).mark = Mark::Idle(group.idle.len());
@@ -228,7 +233,8 @@ impl Registry {
         Backlog { first, last: group.last_change, position }
     }
 
-    /// The notifier's step: marks the watches for about `max_changes` more changes. `applied` returns the store's applied index.
+    /// The notifier's step: marks the watches for about `max_changes` more changes. `applied` returns the store's
+    /// applied index.
     pub(super) fn advance(&mut self, history: &History, applied: impl Fn() -> u64, max_changes: usize) -> Marks {
         let Registry { position, keys, prefixes, lengths, slots } = self;
         let lengths: SmallVec<[usize; 8]> = lengths.keys().copied().collect();

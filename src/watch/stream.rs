@@ -27,8 +27,8 @@ enum Turn {
 
 /// The watches of one connection. Only one thread at a time uses it.
 ///
-/// That thread calls [`WatchStream::next`] whenever the client can take more: after opening a watch, after [`Watcher::wake`], and at
-/// [`WatchStream::deadline`].
+/// That thread calls [`WatchStream::next`] whenever the client can take more: after opening a watch, after
+/// [`Watcher::wake`], and at [`WatchStream::deadline`].
 pub(crate) struct WatchStream {
     watches: Arc<Watches>,
     number: u64,
@@ -70,7 +70,10 @@ impl WatchStream {
         }
         let limit = self.watches.limits.per_connection;
         if self.cursors.len() >= limit {
-            return Err(format!("a connection may have {limit} watches; open another connection, or watch shorter prefixes").into());
+            return Err(format!(
+                "a connection may have {limit} watches; open another connection, or watch shorter prefixes"
+            )
+            .into());
         }
         if request.cluster != 0 && request.cluster != self.watches.cluster {
             request.seen = 0;

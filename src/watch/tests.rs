@@ -101,8 +101,11 @@ impl Mirror {
             Body::Events(items) => {
                 let mut expected = Vec::new();
                 for revision in self.revision + 1..=revision {
-                    for key in in_range(revision - 1).chain(in_range(revision)).map(|(key, _)| key).collect::<BTreeSet<_>>() {
-                        let [before, after] = [revision - 1, revision].map(|revision| states[revision as usize].get(key).cloned());
+                    for key in
+                        in_range(revision - 1).chain(in_range(revision)).map(|(key, _)| key).collect::<BTreeSet<_>>()
+                    {
+                        let [before, after] =
+                            [revision - 1, revision].map(|revision| states[revision as usize].get(key).cloned());
                         if before != after {
                             let previous = before.map(|(version, bytes)| Value { version, bytes });
                             expected.push(WatchItem {
@@ -124,7 +127,8 @@ impl Mirror {
                 }
                 self.pages.extend(items);
                 if is_last {
-                    let expected: Vec<WatchItem> = in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
+                    let expected: Vec<WatchItem> =
+                        in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
                     assert_eq!(self.pages, expected, "{:?} at {revision}", self.range);
                     self.revision = revision;
                 }
@@ -166,7 +170,8 @@ impl MirroredStream {
     }
 }
 
-/// Writes, the notifier and the watchers take turns at random. A watcher runs only if it was woken, so a lost wake-up shows at the end.
+/// Writes, the notifier and the watchers take turns at random. A watcher runs only if it was woken, so a lost wake-up
+/// shows at the end.
 #[test]
 fn every_watch_gets_each_change_once_or_the_state() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
@@ -175,7 +180,8 @@ fn every_watch_gets_each_change_once_or_the_state() {
         format!("{}{:padding$}/{}", random.random_range(0..3), "", random.random_range(0..5)).into_bytes()
     };
     for round in 0..rounds(20, 1_000) {
-        let mut node = Node::with(WatchLimits { message_bytes: 200, page_keys: 3, notify_changes: 4, ..WatchLimits::default() });
+        let mut node =
+            Node::with(WatchLimits { message_bytes: 200, page_keys: 3, notify_changes: 4, ..WatchLimits::default() });
         node.storage.store.history().set_limit([1 << 20, 6_000, 1_500, 0][round as usize % 4]);
         let mut states = vec![State::new()];
         let mut clients: Vec<_> = (0..3).map(|_| MirroredStream::new(&node)).collect();
@@ -230,12 +236,21 @@ fn every_watch_gets_each_change_once_or_the_state() {
         for mirrored in &mut clients {
             while mirrored.run(&states, NOW) {}
             for Mirror { range, revision, .. } in mirrored.mirrors.values() {
-                let in_range = |state: &State| state.clone().into_iter().filter(|(key, _)| range.contains(key)).collect::<Vec<_>>();
-                assert_eq!(in_range(&states[*revision as usize]), in_range(&states[states.len() - 1]), "{range:?} rests at {revision}");
+                let in_range = |state: &State| {
+                    state.clone().into_iter().filter(|(key, _)| range.contains(key)).collect::<Vec<_>>()
+                };
+                assert_eq!(
+                    in_range(&states[*revision as usize]),
+                    in_range(&states[states.len() - 1]),
+                    "{range:?} rests at {revision}"
+                );
             }
             mirrored.client.wake();
             while mirrored.run(&states, NOW + 5_000) {}
-            assert!(mirrored.mirrors.values().all(|mirror| mirror.revision == states.len() as u64 - 1), "each watch reports its progress");
+            assert!(
+                mirrored.mirrors.values().all(|mirror| mirror.revision == states.len() as u64 - 1),
+                "each watch reports its progress"
+            );
         }
         drop(clients);
         assert!(node.watches.count() == 0 && node.watches.connections() == 0 && !node.memory.is_above(usize::MAX));
@@ -294,16 +309,28 @@ fn the_flags_and_the_cluster_decide_how_a_watch_starts() {
     let first_messages = |request| {
         let (mut stream, _) = node.connect();
         stream.open(1, request, NOW).expect("within the limits");
-        drain(&mut stream, NOW).into_iter().map(|(revision, body)| (revision == last).then_some(body)).collect::<Option<Vec<_>>>()
+        drain(&mut stream, NOW)
+            .into_iter()
+            .map(|(revision, body)| (revision == last).then_some(body))
+            .collect::<Option<Vec<_>>>()
     };
     let request = || WatchRequest { seen, ..prefix(b"a") };
     let all = || state(vec![put(b"a", seen, b"1"), put(b"ab", last, b"2")]);
-    assert_eq!(first_messages(WatchRequest { cluster: CLUSTER, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"2")])]));
-    assert_eq!(first_messages(WatchRequest { keys_only: true, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"")])]));
+    assert_eq!(
+        first_messages(WatchRequest { cluster: CLUSTER, ..request() }),
+        Some(vec![Body::Events(vec![put(b"ab", last, b"2")])])
+    );
+    assert_eq!(
+        first_messages(WatchRequest { keys_only: true, ..request() }),
+        Some(vec![Body::Events(vec![put(b"ab", last, b"")])])
+    );
     assert_eq!(first_messages(WatchRequest { cluster: CLUSTER + 1, seen: u64::MAX, ..request() }), Some(vec![all()]));
     assert_eq!(first_messages(WatchRequest { with_state: true, ..request() }), Some(vec![all()]));
     assert_eq!(first_messages(WatchRequest { state_only: true, ..request() }), Some(vec![all(), Body::Ended]));
-    assert_eq!(first_messages(WatchRequest::new(KeyRange::Key((*b"a").into()))), Some(vec![state(vec![put(b"a", seen, b"1")])]));
+    assert_eq!(
+        first_messages(WatchRequest::new(KeyRange::Key((*b"a").into()))),
+        Some(vec![state(vec![put(b"a", seen, b"1")])])
+    );
 }
 
 #[test]
@@ -328,7 +355,10 @@ fn a_node_with_old_or_partial_data_ends_its_watches() {
         let (mut stream, client) = node.watch(prefix(b"a"));
         node.watches.note_age(NOW + 1, Some(u64::MAX));
         node.watches.supervise(NOW + 1);
-        assert!(drain(&mut stream, NOW + 1).is_empty() && !client.is_woken.load(SeqCst), "the state was up to date a moment ago");
+        assert!(
+            drain(&mut stream, NOW + 1).is_empty() && !client.is_woken.load(SeqCst),
+            "the state was up to date a moment ago"
+        );
         node.watches.note_age(now, age);
         node.watches.supervise(now);
         assert!(client.is_woken.load(SeqCst));
@@ -366,8 +396,10 @@ fn an_unreadable_value_ends_the_watch() {
     while let Some((job, _)) = log.next_job(revision) {
         log.completed(&workers.writer.run(job).expect("the disk works"));
     }
-    let file = node.disk.list().expect("the disk works").into_iter().find(|name| name.ends_with(".log")).expect("a segment");
-    let offset = node.disk.durable(&file).expect("the disk works").windows(value.len()).position(|bytes| bytes == value);
+    let file =
+        node.disk.list().expect("the disk works").into_iter().find(|name| name.ends_with(".log")).expect("a segment");
+    let offset =
+        node.disk.durable(&file).expect("the disk works").windows(value.len()).position(|bytes| bytes == value);
     node.disk.rot(&file, offset.expect("the value is written") as u64, 1).expect("the disk works");
     assert_eq!(failure(&mut stream, NOW, "cannot read the value"), FaultKind::Failed);
 }
@@ -377,8 +409,9 @@ fn the_number_and_the_memory_of_watches_are_limited() {
     let node = Node::with(WatchLimits { per_connection: 2, per_node: 3, ..WatchLimits::default() });
     let (mut one, _) = node.connect();
     let (mut other, _) = node.connect();
-    let refusal =
-        |stream: &mut WatchStream, id, key: &[u8]| stream.open(id, prefix(key), NOW).map_or_else(|fault| fault.text, |()| "".into());
+    let refusal = |stream: &mut WatchStream, id, key: &[u8]| {
+        stream.open(id, prefix(key), NOW).map_or_else(|fault| fault.text, |()| "".into())
+    };
     assert!(refusal(&mut one, 1, &[0; MEMORY / 4]).contains("no memory left"));
     assert_eq!([refusal(&mut one, 1, b"a"), refusal(&mut one, 2, b"a"), refusal(&mut other, 1, b"a")], ["", "", ""]);
     assert!(refusal(&mut one, 3, b"a").contains("a connection may have 2 watches"));

@@ -1,8 +1,9 @@
-//! Clients that wait in a blocking command, like BLPOP. Those that wait for the same key form a queue, which holds one watch. They read no
-//! events: a change only makes waiters *due*, and a due waiter looks at its keys.
+//! Clients that wait in a blocking command, like BLPOP. Those that wait for the same key form a queue, which holds one
+//! watch. They read no events: a change only makes waiters *due*, and a due waiter looks at its keys.
 //!
-//! A change makes only the first waiter of a queue due, and a first waiter that leaves makes the next one due. So the waiters are served
-//! one at a time, in order. A stream is not consumed by reading, so its changes make all waiters due.
+//! A change makes only the first waiter of a queue due, and a first waiter that leaves makes the next one due. So the
+//! waiters are served one at a time, in order. A stream is not consumed by reading, so its changes make all waiters
+//! due.
 
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
@@ -26,7 +27,8 @@ impl Signal {
     }
 }
 
-/// The waiters for one key and one type. With one queue for all types, a waiter for a list would hold up those for a sorted set.
+/// The waiters for one key and one type. With one queue for all types, a waiter for a list would hold up those for a
+/// sorted set.
 pub(super) struct Queue {
     pub(super) range: KeyRange,
     pub(super) value_type: ValueType,
@@ -71,7 +73,8 @@ impl Default for WaitQueues {
 }
 
 impl WaitQueues {
-    /// Part of the notifier's step: wakes waiters for the keys that have changed. `rearm` has the next change mark a watch again.
+    /// Part of the notifier's step: wakes waiters for the keys that have changed. `rearm` has the next change mark a
+    /// watch again.
     pub(super) fn notify(&self, rearm: impl Fn(&KeyRange, SlotId)) {
         for id in self.mailbox.take() {
             if let Some(queue) = self.queues.lock().by_id.get(&id) {

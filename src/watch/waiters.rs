@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-/// A connection that can wait. Like a connection with watches, it is also woken when users change, and while the node's state is stale.
+/// A connection that can wait. Like a connection with watches, it is also woken when users change, and while the node's
+/// state is stale.
 pub(crate) struct Waiter {
     watches: Arc<Watches>,
     number: u64,
@@ -23,8 +24,13 @@ impl Waiter {
         Waiter { watches, number, signal: Arc::new(Signal { watcher, is_due: AtomicBool::new(false) }) }
     }
 
-    /// Joins the queues of these stored keys. Where no other waiter is responsible for earlier changes, it is due immediately.
-    pub(crate) fn enqueue(&self, keys: impl Iterator<Item = Box<[u8]>>, value_type: ValueType) -> Result<Ticket<'_>, Fault> {
+    /// Joins the queues of these stored keys. Where no other waiter is responsible for earlier changes, it is due
+    /// immediately.
+    pub(crate) fn enqueue(
+        &self,
+        keys: impl Iterator<Item = Box<[u8]>>,
+        value_type: ValueType,
+    ) -> Result<Ticket<'_>, Fault> {
         let watches = &*self.watches;
         let mut ticket = Ticket { waiter: self, number: 0, queues: Vec::new() };
         // Declared after the ticket, so that an error releases the lock before the ticket leaves its queues.
@@ -85,7 +91,9 @@ impl Drop for Ticket<'_> {
             let queue = by_id.get_mut(id).expect("a queue lasts while it has waiters");
             queue.waiters.remove(&self.number);
             match queue.waiters.first_key_value() {
-                Some((next, signal)) if *next > self.number && queue.value_type != ValueType::Stream => signal.make_due(),
+                Some((next, signal)) if *next > self.number && queue.value_type != ValueType::Stream => {
+                    signal.make_due()
+                }
                 Some(_) => {}
                 None => {
                     watches.unregister(&queue.range, queue.slot);

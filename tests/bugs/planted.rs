@@ -1,4 +1,5 @@
-//! Selects the injected bug. Only the copy of the project that `tests/bugbank.py` makes has this file, as `src/bugbank.rs`.
+//! Selects the injected bug. Only the copy of the project that `tests/bugbank.py` makes has this file, as
+//! `src/bugbank.rs`.
 
 /// Whether the environment names this bug in `APEXKV_BUG`.
 pub(crate) fn planted(number: u32) -> bool {

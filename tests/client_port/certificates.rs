@@ -35,7 +35,9 @@ impl Certificates {
     /// Reissues the node's certificate for another node id.
     pub(crate) fn node_as(&self, id: &str, expires_at: SystemTime) {
         let signed = self.ca.sign_node(id, &[], expires_at).expect("a certificate");
-        for (name, text) in [("ca.pem", &self.certificate), ("node.pem", &signed.certificate), ("node.key", &signed.key)] {
+        for (name, text) in
+            [("ca.pem", &self.certificate), ("node.pem", &signed.certificate), ("node.key", &signed.key)]
+        {
             std::fs::write(self.folder().join(name), text).expect("the scratch directory is writable");
         }
     }

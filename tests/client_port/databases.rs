@@ -34,7 +34,8 @@ fn at_level_1_select_names_the_upgrade_and_changes_nothing() {
 
 #[test]
 fn a_node_without_a_leader_accepts_select_and_never_relays_its_commands() {
-    let (leader, follower) = (server(), TestServer::with(ClientLimits { redis_timeout: Duration::from_millis(500), ..Default::default() }));
+    let (leader, follower) =
+        (server(), TestServer::with(ClientLimits { redis_timeout: Duration::from_millis(500), ..Default::default() }));
     let mut client = follower.connect();
     assert_eq!(client.redis("SELECT 1"), OK);
     follower.follow(Some(leader.address));

@@ -1,4 +1,5 @@
-//! Guarantees for Redis clients that need a specific order of events to test: atomic reads, WATCH, expiry, and late messages.
+//! Guarantees for Redis clients that need a specific order of events to test: atomic reads, WATCH, expiry, and late
+//! messages.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -113,8 +114,14 @@ fn a_long_run_of_plain_writes_leaves_the_executor() {
 fn exec_does_nothing_if_one_of_its_scripts_is_missing() {
     let server = server();
     let mut client = server.connect();
-    let replies = pipeline(&mut client, &["MULTI", "SET before 1", &format!("EVALSHA {} 0", "0".repeat(40)), "SET after 1", "EXEC"]);
-    assert!(replies.starts_with(&format!("+OK\r\n{}-EXECABORT ", "+QUEUED\r\n".repeat(3))) && replies.contains("NOSCRIPT"), "{replies}");
+    let replies = pipeline(
+        &mut client,
+        &["MULTI", "SET before 1", &format!("EVALSHA {} 0", "0".repeat(40)), "SET after 1", "EXEC"],
+    );
+    assert!(
+        replies.starts_with(&format!("+OK\r\n{}-EXECABORT ", "+QUEUED\r\n".repeat(3))) && replies.contains("NOSCRIPT"),
+        "{replies}"
+    );
     assert_eq!(client.redis("EXISTS before after"), r":0\r\n");
 }
 
@@ -160,7 +167,8 @@ fn a_key_that_is_watched_again_counts_once_and_from_its_first_watch() {
     assert!(!commits(&mut client));
 }
 
-/// If the removal were lost in a failover, the next leader might serve the key again, because its leader time may be behind.
+/// If the removal were lost in a failover, the next leader might serve the key again, because its leader time may be
+/// behind.
 #[test]
 fn an_expired_key_is_absent_only_once_its_removal_has_committed() {
     let server = server();
@@ -171,7 +179,11 @@ fn an_expired_key_is_absent_only_once_its_removal_has_committed() {
     let (held, confirmed) = (server.batches_received(), server.confirmed());
     client.queue_bytes(&["MULTI", "GET k", "EXEC"].map(command).concat()).flush();
     wait_until("the transaction has run", || (server.batches_received(), server.confirmed()) != (held, confirmed));
-    assert_eq!((server.batches_received(), server.confirmed()), (held + 1, confirmed), "it needs an entry, not ReadIndex");
+    assert_eq!(
+        (server.batches_received(), server.confirmed()),
+        (held + 1, confirmed),
+        "it needs an entry, not ReadIndex"
+    );
     assert_eq!(pipeline(&mut other, &["GET k", "MGET k"]), "$1\r\nv\r\n*1\r\n$1\r\nv\r\n");
     server.mode(RaftMode::Prompt);
     expect(&mut client, "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
@@ -201,14 +213,20 @@ fn a_script_cannot_store_more_than_the_longest_value() {
         assert!(reply.contains("--max-value-bytes"), "{call}: {reply}");
     }
     assert_eq!(client.redis("EXISTS k"), r":0\r\n");
-    assert_eq!(pipeline(&mut client, &["EVAL redis.call('SET','k',string.rep('x',1024)) 0", "STRLEN k"]), "$-1\r\n:1024\r\n");
+    assert_eq!(
+        pipeline(&mut client, &["EVAL redis.call('SET','k',string.rep('x',1024)) 0", "STRLEN k"]),
+        "$-1\r\n:1024\r\n"
+    );
 }
 
-/// A script releases a lock and notifies the waiters. They must get the message even if the script's own client has timed out.
+/// A script releases a lock and notifies the waiters. They must get the message even if the script's own client has
+/// timed out.
 #[test]
 fn a_transaction_that_commits_after_its_timeout_still_publishes() {
-    for (end, expected) in [(RaftMode::Prompt, "late"), (RaftMode::Refuse(Outcome::NotLeader { leader: None }), "next")] {
-        let server = TestServer::with(ClientLimits { redis_timeout: Duration::from_secs(1), ..ClientLimits::default() });
+    for (end, expected) in [(RaftMode::Prompt, "late"), (RaftMode::Refuse(Outcome::NotLeader { leader: None }), "next")]
+    {
+        let server =
+            TestServer::with(ClientLimits { redis_timeout: Duration::from_secs(1), ..ClientLimits::default() });
         server.serve_early();
         let (mut subscriber, mut client) = (server.connect(), server.connect());
         subscriber.redis("SUBSCRIBE c");
@@ -224,7 +242,9 @@ fn a_transaction_that_commits_after_its_timeout_still_publishes() {
         client.redis("INCR k");
         server.next_batch();
         server.mode(RaftMode::Prompt);
-        wait_until("a later message is sent", || client.redis("EVAL return(redis.call('publish','c','next')) 0") == r":1\r\n");
+        wait_until("a later message is sent", || {
+            client.redis("EVAL return(redis.call('publish','c','next')) 0") == r":1\r\n"
+        });
         expect(&mut subscriber, &format!("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$4\r\n{expected}\r\n"));
     }
 }

@@ -1,4 +1,5 @@
-//! Black-box tests of the client port, with real sockets and a scripted Raft thread. They need no cluster and no real disk.
+//! Black-box tests of the client port, with real sockets and a scripted Raft thread. They need no cluster and no real
+//! disk.
 //!
 //! | file | contents |
 //! |---|---|

@@ -84,7 +84,10 @@ fn random_pipelines_answer_like_a_map() {
                     _ => {
                         client.queue(Get, &[key], b"");
                         let value = model.get(&key).cloned();
-                        expected.push((if value.is_some() { Status::Ok } else { Status::NotFound }, Some(value.unwrap_or_default())));
+                        expected.push((
+                            if value.is_some() { Status::Ok } else { Status::NotFound },
+                            Some(value.unwrap_or_default()),
+                        ));
                     }
                 }
             }
@@ -93,12 +96,18 @@ fn random_pipelines_answer_like_a_map() {
             for key in 0..random.random_range(0..4) {
                 client.queue(Get, &[key], b"").flush();
                 let value = model.get(&key).cloned();
-                expected.push((if value.is_some() { Status::Ok } else { Status::NotFound }, Some(value.unwrap_or_default())));
+                expected.push((
+                    if value.is_some() { Status::Ok } else { Status::NotFound },
+                    Some(value.unwrap_or_default()),
+                ));
             }
             for (at, (status, payload)) in expected.into_iter().enumerate() {
                 let response = client.receive();
                 assert_eq!(response.0, status, "seed {seed}, round {round}, response {at}");
-                assert!(payload.is_none_or(|payload| payload == response.1), "seed {seed}, round {round}, response {at}");
+                assert!(
+                    payload.is_none_or(|payload| payload == response.1),
+                    "seed {seed}, round {round}, response {at}"
+                );
             }
         }
     }
@@ -120,7 +129,11 @@ fn a_scan_shows_nothing_of_the_writes_after_it() {
     for round in 0..50u8 {
         version(&client.receive());
         let (status, page) = client.receive();
-        assert_eq!((status, page.len(), page.last()), (Status::Ok, 1 + 16 + 8 + 1, Some(&round)), "one pair, written right before");
+        assert_eq!(
+            (status, page.len(), page.last()),
+            (Status::Ok, 1 + 16 + 8 + 1, Some(&round)),
+            "one pair, written right before"
+        );
         for _ in 0..3 {
             version(&client.receive());
         }
@@ -165,7 +178,13 @@ fn writes_are_pipelined_while_earlier_ones_wait() {
 fn one_read_of_the_socket_becomes_one_batch() {
     let server = TestServer::start();
     let mut client = server.connect();
-    client.queue(Set, b"a", b"").queue(Get, b"a", b"").queue(Set, b"b", b"").queue(Get, b"b", b"").queue(Get, b"a", b"").flush();
+    client
+        .queue(Set, b"a", b"")
+        .queue(Get, b"a", b"")
+        .queue(Set, b"b", b"")
+        .queue(Get, b"b", b"")
+        .queue(Get, b"a", b"")
+        .flush();
     (0..5).for_each(|_| assert_eq!(client.receive().0, Status::Ok));
     let batch = server.next_batch();
     assert_eq!((batch.requests, batch.barrier), (3, false), "two writes and the read between them");
@@ -195,7 +214,11 @@ fn requests_that_arrive_byte_by_byte_are_answered() {
     let server = TestServer::start();
     let mut client = server.connect();
     let extension = apexkv_client::protocol::Extension { request_id: 77, ..Default::default() };
-    client.queue(Set, b"slow", b"motion").queue_extended(Get, b"slow", b"", extension).queue(Ping, b"", b"!").flush_slowly();
+    client
+        .queue(Set, b"slow", b"motion")
+        .queue_extended(Get, b"slow", b"", extension)
+        .queue(Ping, b"", b"!")
+        .flush_slowly();
     version(&client.receive());
     assert_eq!(client.receive_extended(), (ok(b"motion"), 77));
     assert_eq!(client.receive(), ok(b"!"));
@@ -215,7 +238,8 @@ fn a_half_closed_socket_still_gets_its_answers() {
     client.expect_end();
 }
 
-/// The Raft thread and the connection's thread update the reply queue concurrently. A lost reply would block all later ones.
+/// The Raft thread and the connection's thread update the reply queue concurrently. A lost reply would block all later
+/// ones.
 #[test]
 fn no_answer_is_lost_when_two_threads_answer() {
     let server = TestServer::start();

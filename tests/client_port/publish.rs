@@ -13,7 +13,11 @@ impl RawClient {
     fn expect(&mut self, expected: &str) {
         let mut found = vec![0; expected.len()];
         let received = self.socket.read_exact(&mut found);
-        assert!(received.is_ok() && found == expected.as_bytes(), "{received:?}: {} instead of {expected:?}", found.escape_ascii());
+        assert!(
+            received.is_ok() && found == expected.as_bytes(),
+            "{received:?}: {} instead of {expected:?}",
+            found.escape_ascii()
+        );
     }
 
     fn send(&mut self, line: &str) -> &mut RawClient {
@@ -35,16 +39,22 @@ fn at_both(test: impl Fn(&TestServer, &dyn Fn() -> RawClient)) {
 fn messages_reach_their_subscribers() {
     at_both(|_, connect| {
         let (mut listener, mut other) = (connect(), connect());
-        listener.send("SUBSCRIBE c d").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nd\r\n:2\r\n");
+        listener
+            .send("SUBSCRIBE c d")
+            .expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nd\r\n:2\r\n");
         listener.send("PSUBSCRIBE c*").expect("*3\r\n$10\r\npsubscribe\r\n$2\r\nc*\r\n:3\r\n");
         wait_until("both subscriptions have begun", || other.redis("PUBSUB NUMPAT") == r":1\r\n");
         assert_eq!(other.redis("PUBLISH c m"), r":2\r\n");
-        listener.expect("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n*4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n$1\r\nm\r\n");
+        listener.expect(
+            "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n*4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n$1\r\nm\r\n",
+        );
         assert_eq!(other.redis("PUBSUB CHANNELS d*"), r"*1\r\n$1\r\nd\r\n");
         assert_eq!(other.redis("PUBSUB NUMSUB c x"), r"*4\r\n$1\r\nc\r\n:1\r\n$1\r\nx\r\n:0\r\n");
         assert_eq!(other.redis("PUBSUB NUMPAT"), r":1\r\n");
         listener.send("PING").expect("*2\r\n$4\r\npong\r\n$0\r\n\r\n");
-        listener.send("GET k").expect("-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed");
+        listener.send("GET k").expect(
+            "-ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed",
+        );
         listener.expect(" in this context\r\n");
         listener.send("PUNSUBSCRIBE").expect("*3\r\n$12\r\npunsubscribe\r\n$2\r\nc*\r\n:2\r\n");
         listener.send("UNSUBSCRIBE x").expect("*3\r\n$11\r\nunsubscribe\r\n$1\r\nx\r\n:2\r\n");
@@ -60,7 +70,10 @@ fn a_subscriber_of_version_3_may_send_everything() {
         let mut client = connect();
         client.redis("HELLO 3");
         client.queue_bytes(&["SET k v", "SUBSCRIBE c", "GET k", "PUBLISH c m"].map(command).concat()).flush();
-        client.expect("+OK\r\n>3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n$1\r\nv\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n");
+        client.expect(
+            "+OK\r\n>3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n$1\r\nv\r\n:1\r\n>3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\n\
+             m\r\n",
+        );
     });
 }
 
@@ -176,7 +189,8 @@ fn a_message_does_not_evict_a_client_that_is_reading_a_large_reply() {
     listener.queue_bytes(&["MULTI", "GET k", "GET k", "GET k", "EXEC"].map(command).concat()).flush();
     wait_until("the reply waits for the client", || server.metrics.client_sends_blocked.get() > 0);
     assert_eq!(sender.redis("PUBLISH c m"), r":1\r\n");
-    let mut reply = vec![0; "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n".len() + 3 * (6_000_000 + "$6000000\r\n\r\n".len())];
+    let mut reply =
+        vec![0; "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n".len() + 3 * (6_000_000 + "$6000000\r\n\r\n".len())];
     listener.socket.read_exact(&mut reply).expect("the whole reply");
     listener.expect(">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n");
 }
@@ -187,6 +201,8 @@ fn a_subscriber_that_reads_nothing_blocks_no_publisher() {
     let (mut listener, mut sender) = (server.connect(), server.connect());
     listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     let message = vec![7; 500_000];
-    wait_until("the subscriber is closed", || sender.exchange(&array(&[b"PUBLISH", b"c", &message]), false) == b":0\r\n");
+    wait_until("the subscriber is closed", || {
+        sender.exchange(&array(&[b"PUBLISH", b"c", &message]), false) == b":0\r\n"
+    });
     listener.wait_for_end();
 }

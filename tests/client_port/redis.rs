@@ -38,7 +38,10 @@ pub(crate) fn command(line: &str) -> Vec<u8> {
     let mut letters = line.chars();
     while let Some(letter) = letters.next() {
         match letter {
-            '\\' => args.last_mut().expect("it has one").extend(letters.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })),
+            '\\' => args
+                .last_mut()
+                .expect("it has one")
+                .extend(letters.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })),
             '"' => quoted = !quoted,
             ' ' if !quoted => args.push(String::new()),
             other => args.last_mut().expect("it has one").push(other),
@@ -106,10 +109,16 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
             continue;
         }
         let replies = lines[at + 1..].iter().take_while(|line| line.starts_with("  "));
-        let reply = |of: &[char]| replies.clone().find_map(|line| line.strip_prefix("  ")?.strip_prefix(of)?.strip_prefix(['=', version]));
+        let reply = |of: &[char]| {
+            replies.clone().find_map(|line| line.strip_prefix("  ")?.strip_prefix(of)?.strip_prefix(['=', version]))
+        };
         let (of_redis, known) = (reply(&['a', 'b']).expect("a reply"), reply(&['k']));
         assert_ne!(known, Some(of_redis), "{line} is no difference");
-        assert_eq!(replies.clone().any(|line| line.starts_with("  k")), replies.clone().any(|line| line.starts_with("  # ")), "{line}");
+        assert_eq!(
+            replies.clone().any(|line| line.starts_with("  k")),
+            replies.clone().any(|line| line.starts_with("  # ")),
+            "{line}"
+        );
         let expected = known.unwrap_or(of_redis);
         let (expected, ends) = expected.strip_suffix("<closed>").map_or((expected, false), |expected| (expected, true));
         let expected = bytes(expected.strip_prefix(' ').unwrap_or(expected));
@@ -123,7 +132,11 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
                 client.exchange(&command(&format!("HELLO {version}")), false);
                 client
             });
-            if ends { client.exchange(&command(command_line), true) } else { client.request_reply(&command(command_line)) }
+            if ends {
+                client.exchange(&command(command_line), true)
+            } else {
+                client.request_reply(&command(command_line))
+            }
         };
         count += 1;
         if if by_kind { found.first() != expected.first() } else { found != expected } {
@@ -162,7 +175,9 @@ fn commands_for_tools_answer_as_in_redis_except_for_the_known_differences() {
 fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     let server = server();
     let mut client = server.connect();
-    for (line, reason) in [("HEXPIRE h 1 FIELDS 1 f", "no TTL"), ("geoadd g 1 1 m", "no GEO"), ("BGSAVE", "apexkv-client backup FILE")] {
+    for (line, reason) in
+        [("HEXPIRE h 1 FIELDS 1 f", "no TTL"), ("geoadd g 1 1 m", "no GEO"), ("BGSAVE", "apexkv-client backup FILE")]
+    {
         let reply = client.redis(line);
         assert!(reply.starts_with("-ERR unknown command ") && reply.contains(reason), "{reply}");
     }
@@ -200,7 +215,9 @@ fn the_bits_of_a_large_string_are_read_whole_and_in_part() {
     let server = server();
     let mut client = server.connect();
     assert_eq!(client.redis("SETBIT k 16000001 1"), r":0\r\n");
-    for (line, number) in [("BITCOUNT k", 1), ("BITPOS k 1", 16_000_001), ("BITPOS k 1 -1", 16_000_001), ("GETBIT k 16000001", 1)] {
+    for (line, number) in
+        [("BITCOUNT k", 1), ("BITPOS k 1", 16_000_001), ("BITPOS k 1 -1", 16_000_001), ("GETBIT k 16000001", 1)]
+    {
         assert_eq!(client.redis(line), format!(r":{number}\r\n"), "{line}");
     }
     assert_eq!(client.redis("BITFIELD_RO k GET u2 16000000"), r"*1\r\n:1\r\n");
@@ -211,7 +228,11 @@ fn the_bits_of_a_large_string_are_read_whole_and_in_part() {
 fn a_value_over_the_limit_is_read_to_its_end_and_refused_with_the_limit() {
     let server = TestServer::with(ClientLimits { value_bytes_max: 1 << 20, ..ClientLimits::default() });
     let found = server.connect().exchange(&array(&[b"SET", b"k", &vec![7; 10 << 20]]), true);
-    assert!(found.starts_with(b"-ERR ") && found.ends_with(b" limit of 1048576 (--max-value-bytes)\r\n"), "{}", found.escape_ascii());
+    assert!(
+        found.starts_with(b"-ERR ") && found.ends_with(b" limit of 1048576 (--max-value-bytes)\r\n"),
+        "{}",
+        found.escape_ascii()
+    );
 }
 
 #[test]
@@ -240,7 +261,8 @@ fn pipelined_commands_are_answered_in_their_order_on_all_paths() {
     let server = server();
     for mode in [RaftMode::Prompt, RaftMode::Shuffled(7)] {
         server.mode(mode);
-        let lines = ["SET n 5", "INCR n", "GET n", "PING", "MGET n none", "SET n 1 XX GET", "TTL n", "DEL n none", "EXISTS n"];
+        let lines =
+            ["SET n 5", "INCR n", "GET n", "PING", "MGET n none", "SET n 1 XX GET", "TTL n", "DEL n none", "EXISTS n"];
         let sent: Vec<u8> = lines.iter().cycle().take(90).flat_map(|line| command(line)).collect();
         let one = "+OK\r\n:6\r\n$1\r\n6\r\n+PONG\r\n*2\r\n$1\r\n6\r\n$-1\r\n$1\r\n6\r\n:-1\r\n:1\r\n:0\r\n";
         let found = server.connect().exchange(&sent, false);
@@ -251,7 +273,8 @@ fn pipelined_commands_are_answered_in_their_order_on_all_paths() {
 #[test]
 fn blind_writes_and_executor_commands_of_a_pipeline_share_batches() {
     let server = server();
-    let sent: Vec<u8> = (0..100).flat_map(|n| [command(&format!("SET k{n} v")), command(&format!("EXPIRE k{n} 9"))].concat()).collect();
+    let sent: Vec<u8> =
+        (0..100).flat_map(|n| [command(&format!("SET k{n} v")), command(&format!("EXPIRE k{n} 9"))].concat()).collect();
     assert_eq!(server.connect().exchange(&sent, false), b"+OK\r\n:1\r\n".repeat(100));
     assert!(server.metrics.client_batches.get() < 50, "each batch may cost a sync");
 }
@@ -293,10 +316,16 @@ fn commands_after_an_executor_command_reply_the_same_as_alone() {
     let page = client.exchange(&command("SCAN 0 COUNT 100"), false);
     let cursor = String::from_utf8_lossy(&page).lines().nth(2).expect("a cursor").to_owned();
     let keys: String = (0..2_500).map(|n| format!(" k{n}")).collect();
-    for line in [format!("SCAN {cursor} COUNT 9999"), format!("EXISTS{keys}"), "PUBSUB CHANNELS".to_owned(), "GET k1".to_owned()] {
+    for line in [
+        format!("SCAN {cursor} COUNT 9999"),
+        format!("EXISTS{keys}"),
+        "PUBSUB CHANNELS".to_owned(),
+        "GET k1".to_owned(),
+    ] {
         let alone = client.exchange(&command(&line), false);
         let pipelined = client.exchange(&[command("INCR n"), command(&line)].concat(), false);
-        let (number, reply) = pipelined.split_at(pipelined.iter().position(|byte| *byte == b'\n').expect("a number") + 1);
+        let (number, reply) =
+            pipelined.split_at(pipelined.iter().position(|byte| *byte == b'\n').expect("a number") + 1);
         assert!(number.starts_with(b":"));
         assert_eq!(reply.escape_ascii().to_string(), alone.escape_ascii().to_string(), "{line:.30}");
     }
@@ -348,12 +377,21 @@ fn many_names_arrive_whole() {
     let mut client = server.connect();
     for part in 0..20 {
         let name = |number: usize| format!("{part}:{number:0>100}");
-        assert_eq!(client.redis(&(0..1000).fold("MSET".to_owned(), |line, number| format!("{line} {} v", name(number)))), r"+OK\r\n");
+        assert_eq!(
+            client.redis(&(0..1000).fold("MSET".to_owned(), |line, number| format!("{line} {} v", name(number)))),
+            r"+OK\r\n"
+        );
     }
     let names = client.redis("KEYS *");
-    assert!(names.starts_with(r"*20000\r\n$102\r\n0:") && names.matches('$').count() == 20_000, "{}: {}", names.len(), &names[..40]);
+    assert!(
+        names.starts_with(r"*20000\r\n$102\r\n0:") && names.matches('$').count() == 20_000,
+        "{}: {}",
+        names.len(),
+        &names[..40]
+    );
     for part in 0..5 {
-        let line = (0..16).fold("MSET".to_owned(), |line, number| format!("{line} {part}:{number}{} v", "a".repeat(65_000)));
+        let line =
+            (0..16).fold("MSET".to_owned(), |line, number| format!("{line} {part}:{number}{} v", "a".repeat(65_000)));
         assert_eq!(client.redis(&line), r"+OK\r\n");
     }
     let refused = client.redis("KEYS *a*");
@@ -381,7 +419,8 @@ fn each_outcome_has_its_own_error() {
             let found = client.redis(line);
             assert!(found.starts_with(error), "{line}: {found} instead of {error}");
             // Libraries resend a whole pipeline on these codes, which would run its successful commands twice.
-            let repeated = ["LOADING", "TRYAGAIN", "NOREPLICAS", "READONLY", "CLUSTERDOWN", "MASTERDOWN", "MOVED", "ASK"];
+            let repeated =
+                ["LOADING", "TRYAGAIN", "NOREPLICAS", "READONLY", "CLUSTERDOWN", "MASTERDOWN", "MOVED", "ASK"];
             assert!(!repeated.iter().any(|code| found[1..].starts_with(code)), "{found}");
         }
     }
@@ -394,7 +433,8 @@ fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_stays_open() 
     let server = server();
     let mut client = server.connect();
     let long = "k".repeat(70_000);
-    let many = |command: &str, count: usize| (0..count).fold(command.to_owned(), |line, number| format!("{line} {number}"));
+    let many =
+        |command: &str, count: usize| (0..count).fold(command.to_owned(), |line, number| format!("{line} {number}"));
     let halves = format!("MSET a {0} b {0}", "v".repeat(2 << 20));
     client.redis("SET 0 kept");
     for (line, limit) in [
@@ -413,7 +453,8 @@ fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_stays_open() 
     assert_eq!(client.redis(&many("MSET", 8_000)), r"+OK\r\n");
     assert_eq!(client.redis(&many("DEL", 4_000)), r":2000\r\n", "the keys are the even numbers");
     let long = "x".repeat(20_000);
-    let commands = ["ECHO", "PING", "CLIENT SETNAME", "CLIENT SETINFO LIB-NAME", "EXPIRE k 1", "KEYS", "SCAN 0 MATCH", "SELECT 0"];
+    let commands =
+        ["ECHO", "PING", "CLIENT SETNAME", "CLIENT SETINFO LIB-NAME", "EXPIRE k 1", "KEYS", "SCAN 0 MATCH", "SELECT 0"];
     for found in commands.map(|command| client.redis(&format!("{command} {long}"))) {
         assert!(found.starts_with("-ERR ") && found.len() < 2_000, "{found}");
     }
@@ -432,8 +473,8 @@ fn a_write_that_cannot_read_its_reply_has_no_effect() {
     assert_eq!(client.redis("DEL job"), r":1\r\n");
 }
 
-/// Stalls the first command of a pipeline beyond its timeout, and then lets the Raft thread continue in `mode`. Returns the replies, and
-/// how many batches reached that thread.
+/// Stalls the first command of a pipeline beyond its timeout, and then lets the Raft thread continue in `mode`. Returns
+/// the replies, and how many batches reached that thread.
 fn replies_after_a_stall(mode: RaftMode) -> (Vec<String>, u64) {
     let server = server();
     server.mode(RaftMode::Hold);
@@ -444,7 +485,10 @@ fn replies_after_a_stall(mode: RaftMode) -> (Vec<String>, u64) {
     server.next_batch();
     std::thread::sleep(ClientLimits::default().redis_timeout);
     server.mode(mode);
-    (String::from_utf8_lossy(&client.exchange(b"", false)).lines().map(str::to_owned).collect(), server.batches_received())
+    (
+        String::from_utf8_lossy(&client.exchange(b"", false)).lines().map(str::to_owned).collect(),
+        server.batches_received(),
+    )
 }
 
 #[test]
@@ -466,25 +510,43 @@ fn libraries_find_what_they_look_for_when_they_connect() {
     let mut client = server.connect();
     client.redis("SET k v EX 100");
     let hello = client.redis("HELLO 3 AUTH default any SETNAME me");
-    assert!(hello.starts_with(r"%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.4\r\n$5\r\nproto\r\n:3\r\n"), "{hello}");
+    assert!(
+        hello
+            .starts_with(r"%7\r\n$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.2.4\r\n$5\r\nproto\r\n:3\r\n"),
+        "{hello}"
+    );
     assert!(hello.contains(r"$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n"), "{hello}");
     assert_eq!(client.redis("CLIENT SETINFO LIB-NAME redis-py"), r"+OK\r\n");
     let info = client.redis("CLIENT INFO");
-    assert!([" name=me ", " db=0 ", " lib-name=redis-py ", " addr=127.0.0.1:"].iter().all(|field| info.contains(field)), "{info}");
+    assert!(
+        [" name=me ", " db=0 ", " lib-name=redis-py ", " addr=127.0.0.1:"].iter().all(|field| info.contains(field)),
+        "{info}"
+    );
     let info = client.redis("INFO");
     let port = format!(r"tcp_port:{}\r\n", server.address.port());
-    for line in ["redis_version:7.2.4", "loading:0", "maxmemory_policy:noeviction", "role:master", "connected_slaves:1", &port] {
+    for line in
+        ["redis_version:7.2.4", "loading:0", "maxmemory_policy:noeviction", "role:master", "connected_slaves:1", &port]
+    {
         assert!(info.contains(line), "{line} is missing: {info}");
     }
     assert!(info.contains("slave0:ip=follower.example,port=9001,state=online,offset=7,lag=0"), "{info}");
-    assert!(client.redis("INFO replication").starts_with(r"=") && !client.redis("INFO replication").contains("redis_version"));
-    assert_eq!(client.redis("ROLE"), r"*3\r\n$6\r\nmaster\r\n:9\r\n*1\r\n*3\r\n$16\r\nfollower.example\r\n$4\r\n9001\r\n$1\r\n7\r\n");
+    assert!(
+        client.redis("INFO replication").starts_with(r"=")
+            && !client.redis("INFO replication").contains("redis_version")
+    );
+    assert_eq!(
+        client.redis("ROLE"),
+        r"*3\r\n$6\r\nmaster\r\n:9\r\n*1\r\n*3\r\n$16\r\nfollower.example\r\n$4\r\n9001\r\n$1\r\n7\r\n"
+    );
     assert_eq!(client.redis("WAIT 5 0"), r":1\r\n");
     let docs = client.redis("COMMAND DOCS");
     assert!(docs.starts_with(&client.redis("COMMAND COUNT").replace(':', "%")), "each command has a document");
     for name in ["ZADD", "xgroup|create"] {
         let one = client.redis(&format!("COMMAND DOCS {name} nosuch {name}"));
-        assert!(one.contains("arguments") && docs.contains(one.strip_prefix(r"%1\r\n").expect("one document")), "{one}");
+        assert!(
+            one.contains("arguments") && docs.contains(one.strip_prefix(r"%1\r\n").expect("one document")),
+            "{one}"
+        );
     }
     assert!(client.redis("CONFIG GET maxmemory*").starts_with("%2"));
 }
@@ -499,7 +561,9 @@ fn a_reported_ttl_is_never_longer_than_the_one_that_was_set() {
         let left: u64 = left.trim_start_matches(':').trim_end_matches(r"\r\n").parse().expect("a number");
         assert!((4_000..=5_000).contains(&left), "{left}");
     }
-    for line in ["SET k v PXAT 9223372036854775807", "PEXPIREAT k 9223372036854775807", "SET k v PX 9223370000000000000"] {
+    for line in
+        ["SET k v PXAT 9223372036854775807", "PEXPIREAT k 9223372036854775807", "SET k v PX 9223370000000000000"]
+    {
         client.redis(line);
         for reply in ["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"].map(|told| client.redis(&format!("{told} k"))) {
             assert!(reply.starts_with(':') && reply.len() > 15, "{line}: {reply}");
@@ -521,7 +585,11 @@ fn replies_are_counted_by_their_status() {
 
 #[test]
 fn a_client_over_the_connection_limit_is_told_in_its_own_protocol() {
-    let server = TestServer::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits {
+        connections_max: 1,
+        idle_time: Duration::from_secs(60),
+        ..ClientLimits::default()
+    });
     let mut first = server.connect();
     assert_eq!(first.redis("PING"), r"+PONG\r\n");
     let mut second = server.connect();

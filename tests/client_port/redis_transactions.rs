@@ -1,4 +1,5 @@
-//! Transactions and scripts of Redis clients: what libraries rely on beyond single replies, and the limits of the Lua sandbox.
+//! Transactions and scripts of Redis clients: what libraries rely on beyond single replies, and the limits of the Lua
+//! sandbox.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -43,10 +44,13 @@ fn watch_detects_a_key_that_was_set_and_removed_again() {
 #[test]
 fn a_transaction_may_be_anywhere_in_a_pipeline() {
     let server = server();
-    let lines =
-        ["SET a 1", "WATCH a", "GET a", "MULTI", "INCR a", "EXEC", "GET a", "INCR b", "WATCH b", "MULTI", "INCR b", "EXEC", "FLUSHDB"];
+    let lines = [
+        "SET a 1", "WATCH a", "GET a", "MULTI", "INCR a", "EXEC", "GET a", "INCR b", "WATCH b", "MULTI", "INCR b",
+        "EXEC", "FLUSHDB",
+    ];
     let sent: Vec<u8> = lines.iter().cycle().take(130).flat_map(|line| command(line)).collect();
-    let one = "+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n$1\r\n2\r\n:1\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n+OK\r\n";
+    let one = "+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n$1\r\n2\r\n:1\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n\
+               :2\r\n+OK\r\n";
     assert_eq!(String::from_utf8_lossy(&server.connect().exchange(&sent, false)), one.repeat(10));
 }
 
@@ -121,12 +125,16 @@ fn a_transaction_takes_effect_as_a_whole_or_not_at_all() {
     let sent = [command("MULTI"), many, command("EXEC")].concat();
     let found = String::from_utf8_lossy(&client.exchange(&sent, false)).into_owned();
     let reply = found.lines().last().expect("replies");
-    assert!(reply.starts_with("-ERR too many keys for one transaction") && reply.ends_with("; nothing was done"), "{reply:.200}");
+    assert!(
+        reply.starts_with("-ERR too many keys for one transaction") && reply.ends_with("; nothing was done"),
+        "{reply:.200}"
+    );
     assert_eq!(client.redis("DBSIZE"), r":0\r\n");
-    let mixed: Vec<u8> = ["MULTI", "SET a 5 EX 100", "INCR a", "RENAME a b", "TTL b", "MGET a b", "DEL b", "DBSIZE", "KEYS *", "EXEC"]
-        .iter()
-        .flat_map(|line| command(line))
-        .collect();
+    let mixed: Vec<u8> =
+        ["MULTI", "SET a 5 EX 100", "INCR a", "RENAME a b", "TTL b", "MGET a b", "DEL b", "DBSIZE", "KEYS *", "EXEC"]
+            .iter()
+            .flat_map(|line| command(line))
+            .collect();
     let found = String::from_utf8_lossy(&client.exchange(&mixed, false)).into_owned();
     assert!(found.ends_with("*8\r\n+OK\r\n:6\r\n+OK\r\n:100\r\n*2\r\n$-1\r\n$1\r\n6\r\n:1\r\n:0\r\n*0\r\n"), "{found}");
 }
@@ -151,7 +159,8 @@ fn the_scripts_of_lock_and_rate_limit_libraries_run() {
     assert_eq!(client.eval(unlock, &["lock"], &["token"]), r":1\r\n");
     assert_eq!(client.redis("EXISTS lock"), r":0\r\n");
     // A fixed window, and a bucket of tokens with the time of the server.
-    let window = "local current = redis.call('incr', KEYS[1]) if current == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end
+    let window =
+        "local current = redis.call('incr', KEYS[1]) if current == 1 then redis.call('pexpire', KEYS[1], ARGV[1]) end
         return {current, redis.call('pttl', KEYS[1])}";
     assert!(client.eval(window, &["w"], &["60000"]).starts_with(r"*2\r\n:1\r\n:"));
     assert!(client.eval(window, &["w"], &["60000"]).starts_with(r"*2\r\n:2\r\n:"));
@@ -184,7 +193,10 @@ fn a_script_that_times_out_has_no_effect_and_cannot_continue() {
     wait_until("memory ends a script", || {
         client.eval("local s = 'x' while true do s = s .. s end", &[], &[]).starts_with("-ERR not enough memory")
     });
-    assert_eq!(client.eval("local t = {} t[1] = t return t", &[], &[]), r"-ERR the result of the script is too large\r\n");
+    assert_eq!(
+        client.eval("local t = {} t[1] = t return t", &[], &[]),
+        r"-ERR the result of the script is too large\r\n"
+    );
 }
 
 const FULL: &str = r"-ERR not enough memory; nothing was written\r\n";
@@ -204,7 +216,8 @@ fn no_function_of_the_library_takes_long() {
         end
         table.foreach(level[1], call)";
     // When memory is exhausted, the time limit cannot be checked.
-    let full = "local t, k, pcall, set, sub = {}, 0, pcall, redis.setresp, string.sub for i = 1, 20000 do t[i] = false end
+    let full =
+        "local t, k, pcall, set, sub = {}, 0, pcall, redis.setresp, string.sub for i = 1, 20000 do t[i] = false end
         local function add(n) k = k + 1 t[k] = sub(s, 1, n) .. k end
         local function spin() while true do end end
         local n = 2 ^ 20 while n >= 1 do while pcall(add, n) do end n = n / 2 end
@@ -237,8 +250,12 @@ fn no_function_of_the_library_takes_long() {
     }
     assert_eq!(client.eval("return string.rep('x', -3e9)", &[], &[]), r"$0\r\n\r\n");
     assert_eq!(client.eval("return #ARGV", &[], &["x"; 10_000]), r":10000\r\n");
-    let full = client.eval("redis.call('set', KEYS[1], 'v') local s = 'x' while true do s = s .. s end", &["full"], &[]);
-    assert_eq!((full.as_str(), client.eval("return redis.call('exists', KEYS[1])", &["full"], &[]).as_str()), (FULL, r":0\r\n"));
+    let full =
+        client.eval("redis.call('set', KEYS[1], 'v') local s = 'x' while true do s = s .. s end", &["full"], &[]);
+    assert_eq!(
+        (full.as_str(), client.eval("return redis.call('exists', KEYS[1])", &["full"], &[]).as_str()),
+        (FULL, r":0\r\n")
+    );
     let script = format!("return 1 --{}", "x".repeat(64 << 10));
     assert!(client.eval(&script, &[], &[]).starts_with("-ERR the script has "));
     assert_eq!(client.eval("return {unpack(KEYS, 2)}", &["a", "b", "c"], &[]), r"*2\r\n$1\r\nb\r\n$1\r\nc\r\n");
@@ -287,7 +304,10 @@ fn queued_commands_are_charged_with_all_their_memory() {
     for _ in 0..3 {
         assert_eq!(client.request_reply(&request), b"+QUEUED\r\n");
     }
-    assert!(client.request_reply(&request).starts_with(b"-ERR a transaction has at most "), "empty arguments take memory, too");
+    assert!(
+        client.request_reply(&request).starts_with(b"-ERR a transaction has at most "),
+        "empty arguments take memory, too"
+    );
     assert!(client.redis("EXEC").starts_with("-EXECABORT "));
 }
 
@@ -298,7 +318,8 @@ fn every_part_of_a_scripts_result_counts() {
     // Converting the result up to its limit takes many seconds in a debug build on a busy machine.
     client.socket.set_read_timeout(Some(Duration::from_secs(300))).expect("an option");
     for name in ["ok", "err"] {
-        let script = format!("local t, r = {{{name} = string.rep('x', 1048576)}}, {{}} for i = 1, 100 do r[i] = t end return r");
+        let script =
+            format!("local t, r = {{{name} = string.rep('x', 1048576)}}, {{}} for i = 1, 100 do r[i] = t end return r");
         assert_eq!(client.eval(&script, &[], &[]), r"-ERR the result of the script is too large\r\n");
     }
 }

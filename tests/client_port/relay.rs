@@ -32,7 +32,19 @@ fn a_follower_answers_as_the_leader_does() {
     let leader = server();
     let follower = follower_of(&leader);
     let mut client = follower.connect();
-    let lines = ["SET n 5", "INCR n", "PING", "GET n", "CLIENT ID", "HELLO 3", "MGET n none", "TTL none", "NOSUCH", "DEL n none", "GET n"];
+    let lines = [
+        "SET n 5",
+        "INCR n",
+        "PING",
+        "GET n",
+        "CLIENT ID",
+        "HELLO 3",
+        "MGET n none",
+        "TTL none",
+        "NOSUCH",
+        "DEL n none",
+        "GET n",
+    ];
     let sent: Vec<u8> = lines.iter().flat_map(|line| command(line)).collect();
     let found = client.exchange(&sent, false);
     let one = r"+OK\r\n:6\r\n+PONG\r\n$1\r\n6\r\n:1\r\n%7\r\n";
@@ -58,7 +70,10 @@ fn transactions_and_scripts_pass_as_one() {
     let queued = "+OK\r\n+QUEUED\r\n+QUEUED\r\n";
     expect(&["MULTI", "INCR n", "GET n", "EXEC"], &format!("{queued}*2\r\n:1\r\n$1\r\n1\r\n"));
     expect(&["EVAL \"return redis.call('incrby', KEYS[1], ARGV[1])\" 1 n 5"], ":6\r\n");
-    expect(&["WATCH n", "GET n", "MULTI", "INCR n", "GET n", "EXEC"], &format!("+OK\r\n$1\r\n6\r\n{queued}*2\r\n:7\r\n$1\r\n7\r\n"));
+    expect(
+        &["WATCH n", "GET n", "MULTI", "INCR n", "GET n", "EXEC"],
+        &format!("+OK\r\n$1\r\n6\r\n{queued}*2\r\n:7\r\n$1\r\n7\r\n"),
+    );
     // Another client changes the key.
     expect(&["WATCH n"], "+OK\r\n");
     assert_eq!(leader.connect().redis("SET n 1"), r"+OK\r\n");
@@ -105,12 +120,16 @@ fn many_and_large_commands_pass_in_both_directions() {
     let value: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
     let bulk = [format!("${}\r\n", value.len()).as_bytes(), &value, b"\r\n"].concat();
     assert_eq!(client.exchange(&array(&[b"SET", b"k", &value]), false), b"+OK\r\n");
-    let sent: Vec<u8> = ["STRLEN k", "GET k", "GET k", "GETRANGE k 0 0"].iter().flat_map(|line| command(line)).collect();
+    let sent: Vec<u8> =
+        ["STRLEN k", "GET k", "GET k", "GETRANGE k 0 0"].iter().flat_map(|line| command(line)).collect();
     assert!(client.exchange(&sent, false) == [b":3000000\r\n", &bulk[..], &bulk, b"$1\r\n\0\r\n"].concat());
     let sent: Vec<u8> = (0..20_000).flat_map(|_| command("INCR n")).collect();
     let counted = |first: u32| (first..first + 20_000).map(|number| format!(":{number}\r\n")).collect::<String>();
     assert!(client.exchange(&sent, false) == counted(1).as_bytes());
-    assert!(client.exchange("INCR n\r\n".repeat(20_000).as_bytes(), false) == counted(20_001).as_bytes(), "inline commands");
+    assert!(
+        client.exchange("INCR n\r\n".repeat(20_000).as_bytes(), false) == counted(20_001).as_bytes(),
+        "inline commands"
+    );
 }
 
 #[test]
@@ -152,7 +171,10 @@ fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
         let replies = replies(&mut client, "STRLEN n");
         let replies: Vec<&str> = replies.split_inclusive(r"\r\n").collect();
         assert_eq!(replies.len(), expected.len() + 1, "{commands:?}: {replies:?}");
-        assert!(replies.iter().zip(expected).all(|(reply, expected)| reply.starts_with(expected)), "{commands:?}: {replies:?}");
+        assert!(
+            replies.iter().zip(expected).all(|(reply, expected)| reply.starts_with(expected)),
+            "{commands:?}: {replies:?}"
+        );
         assert_eq!(replies[expected.len()], r":0\r\n", "the next leader has got no write");
         old.mode(RaftMode::Prompt);
     }
@@ -165,7 +187,8 @@ fn a_silent_leader_leaves_the_outcome_of_writes_unknown() {
     let mut client = follower.connect();
     assert_eq!(client.redis("INCR n"), r":1\r\n");
     leader.mode(RaftMode::Hold);
-    let replies = String::from_utf8_lossy(&client.exchange(&["INCR n", "GET n"].map(command).concat(), false)).into_owned();
+    let replies =
+        String::from_utf8_lossy(&client.exchange(&["INCR n", "GET n"].map(command).concat(), false)).into_owned();
     let codes: Vec<&str> = replies.lines().filter_map(|reply| reply.split(' ').next()).collect();
     // The read's error depends on whose timeout ends first.
     assert!(matches!(codes[..], ["-UNKNOWN", "-OVERLOAD" | "-NOLEADER"]), "{replies}");
@@ -227,7 +250,11 @@ fn two_nodes_that_take_each_other_for_the_leader_do_not_talk_for_ever() {
 
 #[test]
 fn a_client_learns_that_the_leader_is_at_its_connection_limit() {
-    let leader = TestServer::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
+    let leader = TestServer::with(ClientLimits {
+        connections_max: 1,
+        idle_time: Duration::from_secs(60),
+        ..ClientLimits::default()
+    });
     leader.serve_early();
     let mut first = leader.connect();
     assert_eq!(first.redis("PING"), r"+PONG\r\n");
@@ -261,7 +288,8 @@ fn a_large_reply_to_a_write_that_breaks_off_keeps_the_connection_open() {
     let mut client = follower.connect();
     client.queue_bytes(&command("GETDEL k")).flush();
     let (mut upstream, _) = leader.accept().expect("the follower connects");
-    let mut receive = |size: usize| upstream.read_exact(&mut vec![0; size]).map(|()| upstream.try_clone().expect("a descriptor"));
+    let mut receive =
+        |size: usize| upstream.read_exact(&mut vec![0; size]).map(|()| upstream.try_clone().expect("a descriptor"));
     receive(command("APEXKV RELAY 2").len()).expect("the greeting").write_all(b"+OK\r\n").expect("sent");
     let mut upstream = receive(command("GETDEL k").len()).expect("the command");
     upstream.write_all(&[b"$1000000\r\n", &[7; 500_000][..]].concat()).expect("sent");
@@ -279,20 +307,29 @@ fn a_command_that_the_leader_lacks_names_the_upgrade() {
     follower.follow(Some(leader.local_addr().expect("bound")));
     let unknown = "-ERR unknown command 'SETBIT', with args beginning with: 'k' '1' '1' \r\n";
     let aborted = format!("+OK\r\n{unknown}-EXECABORT Transaction discarded because of previous errors.\r\n");
-    let immutable = "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - can't set immutable config\r\n";
+    let immutable = "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - can't set \
+                     immutable config\r\n";
     let cases: [(&[&str], &str, bool); 5] = [
         (&["SETBIT k 1 1"], unknown, true),
         (&["MULTI", "SETBIT k 1 1", "EXEC"], &aborted, true),
         (&["CONFIG SET notify-keyspace-events AK"], immutable, true),
-        (&["CONFIG SET pop-redelivery yes"], "-ERR Unknown option or number of arguments for CONFIG SET - 'pop-redelivery'\r\n", true),
+        (
+            &["CONFIG SET pop-redelivery yes"],
+            "-ERR Unknown option or number of arguments for CONFIG SET - 'pop-redelivery'\r\n",
+            true,
+        ),
         (&["EVAL script 0"], unknown, false),
     ];
     for (lines, answer, names_upgrade) in cases {
-        let (mut client, sent): (_, Vec<u8>) = (follower.connect(), lines.iter().flat_map(|line| command(line)).collect());
+        let (mut client, sent): (_, Vec<u8>) =
+            (follower.connect(), lines.iter().flat_map(|line| command(line)).collect());
         client.queue_bytes(&sent).flush();
         let (mut upstream, _) = leader.accept().expect("the follower connects");
         for (request, reply) in [(command("APEXKV RELAY 2"), "+OK\r\n"), (sent, answer)] {
-            upstream.read_exact(&mut vec![0; request.len()]).and_then(|()| upstream.write_all(reply.as_bytes())).expect("it is open");
+            upstream
+                .read_exact(&mut vec![0; request.len()])
+                .and_then(|()| upstream.write_all(reply.as_bytes()))
+                .expect("it is open");
         }
         let found = replies(&mut client, "PING");
         assert_eq!(found.ends_with(r"run `apexkv-client upgrade`\r\n+PONG\r\n"), names_upgrade, "{lines:?}: {found}");
@@ -310,7 +347,10 @@ fn a_script_cannot_say_that_it_was_not_run() {
     ];
     for (number, text) in (1..).zip(not_done) {
         let script = format!("redis.call('incr', 'n') return redis.error_reply('{text}')");
-        assert_eq!(client.exchange(&array(&[b"EVAL", script.as_bytes(), b"0"]), false), format!("-ERR {text}\r\n").as_bytes());
+        assert_eq!(
+            client.exchange(&array(&[b"EVAL", script.as_bytes(), b"0"]), false),
+            format!("-ERR {text}\r\n").as_bytes()
+        );
         assert_eq!(client.redis("GET n"), format!(r"$1\r\n{number}\r\n"));
     }
 }

@@ -7,8 +7,10 @@ use apexkv_kit::wait_until;
 use std::io::Read;
 
 fn sentinel() -> TestServer {
-    let server =
-        TestServer::with(ClientLimits { sentinel: Some(SentinelPort { port: 0, name: "kv".to_owned() }), ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits {
+        sentinel: Some(SentinelPort { port: 0, name: "kv".to_owned() }),
+        ..ClientLimits::default()
+    });
     server.follow(Some("127.0.0.1:9001".parse().expect("an address")));
     server
 }
@@ -21,7 +23,9 @@ fn it_names_the_leader_and_tells_subscribers_of_the_next_one() {
     assert_eq!(client.redis("SENTINEL get-master-addr-by-name other"), r"*-1\r\n");
     let masters = client.redis("SENTINEL masters");
     assert!(
-        masters.starts_with(r"*1\r\n*40\r\n$4\r\nname\r\n$2\r\nkv\r\n$2\r\nip\r\n$9\r\n127.0.0.1\r\n$4\r\nport\r\n$4\r\n9001\r\n"),
+        masters.starts_with(
+            r"*1\r\n*40\r\n$4\r\nname\r\n$2\r\nkv\r\n$2\r\nip\r\n$9\r\n127.0.0.1\r\n$4\r\nport\r\n$4\r\n9001\r\n"
+        ),
         "{masters}"
     );
     assert!(masters.contains(r"$5\r\nflags\r\n$6\r\nmaster\r\n"), "{masters}");

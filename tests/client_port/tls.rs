@@ -1,5 +1,5 @@
-//! TLS connections: failing handshakes, and certificates. Tests of plain connections are repeated over TLS in their own files, with
-//! `once_more_with_tls`.
+//! TLS connections: failing handshakes, and certificates. Tests of plain connections are repeated over TLS in their own
+//! files, with `once_more_with_tls`.
 
 use super::certificates::Certificates;
 use super::harness::*;
@@ -135,7 +135,9 @@ fn a_handshake_must_be_complete_in_time_however_it_trickles() {
     assert!(!is_taken, "the server closes the connection before the first message is complete");
     silent.set_read_timeout(Some(TIMEOUT)).expect("an option");
     // Both a close and a reset are acceptable.
-    assert!(silent.read(&mut [0; 100]).is_ok_and(|received| received == 0) || server.metrics.connections_open.get() == 0);
+    assert!(
+        silent.read(&mut [0; 100]).is_ok_and(|received| received == 0) || server.metrics.connections_open.get() == 0
+    );
     wait_until("both connections are closed", || server.metrics.connections_open.get() == 0);
     assert_eq!(server.metrics.handshakes_failed.get(), 2);
 }
@@ -219,7 +221,8 @@ fn reloaded_files_apply_to_new_sessions_unless_they_are_invalid() {
     let certificates = Arc::new(Certificates::new());
     let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     let tls = server.tls.as_ref().expect("it speaks TLS");
-    let shown = || almost_connected(&server, &certificates).0.peer_certificates().expect("the node shows one")[0].clone();
+    let shown =
+        || almost_connected(&server, &certificates).0.peer_certificates().expect("the node shows one")[0].clone();
     let (first, hour) = (shown(), Duration::from_secs(3600));
     assert!(!tls.reload().expect("valid files"), "nothing has changed");
     let mut open = server.connect();

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 fn transact(client: &mut RawClient, transaction: &Transaction) -> Transacted {
     let response = client.call(Txn, b"", &transaction.encode());
-    decode_transacted(response.0, &response.1).unwrap_or_else(|error| panic!("{error}: {:?}", String::from_utf8_lossy(&response.1)))
+    decode_transacted(response.0, &response.1)
+        .unwrap_or_else(|error| panic!("{error}: {:?}", String::from_utf8_lossy(&response.1)))
 }
 
 fn existing(version: u64, value: &[u8]) -> KeyState {
@@ -25,11 +26,18 @@ fn a_transaction_takes_effect_whole_or_not_at_all_and_tells_what_it_saw() {
     let server = TestServer::start();
     let mut client = server.connect();
     let first = version(&client.call(Set, b"a", b"one"));
-    let transfer =
-        Transaction::new().check(b"a", first).check(b"b", 0).replace(b"a", b"two").set(b"b", b"three").read(b"b").otherwise(b"a");
+    let transfer = Transaction::new()
+        .check(b"a", first)
+        .check(b"b", 0)
+        .replace(b"a", b"two")
+        .set(b"b", b"three")
+        .read(b"b")
+        .otherwise(b"a");
     let observed = || server.metrics.write_duration.get().count();
     let before = observed();
-    let Transacted::Done { version: second, keys } = transact(&mut client, &transfer) else { panic!("no condition fails") };
+    let Transacted::Done { version: second, keys } = transact(&mut client, &transfer) else {
+        panic!("no condition fails")
+    };
     assert_eq!(observed(), before + 1, "its time is in the histogram");
     assert_eq!(keys, [existing(first, b"one"), existing(second, b"three")]);
     let refused = Transacted::Refused { condition: 0, current: second, keys: vec![existing(second, b"two")] };
@@ -38,7 +46,8 @@ fn a_transaction_takes_effect_whole_or_not_at_all_and_tells_what_it_saw() {
     let plain = Transaction::new().present(b"gone").remove(b"a").remove(b"b");
     assert_eq!(transact(&mut client, &plain), Transacted::Refused { condition: 0, current: 0, keys: vec![] });
     assert_eq!(client.call(Get, b"a", b""), ok(b"two"));
-    let Transacted::Done { version, keys } = transact(&mut client, &Transaction::new().take(b"a").remove(b"gone").look(b"b").read(b"a"))
+    let Transacted::Done { version, keys } =
+        transact(&mut client, &Transaction::new().take(b"a").remove(b"gone").look(b"b").read(b"a"))
     else {
         panic!("there is no condition")
     };
@@ -55,7 +64,8 @@ fn a_transaction_without_writes_sees_one_state() {
         }
         let mut client = server.connect();
         let versions = [b"a", b"b"].map(|key| version(&client.call(Set, key, key)));
-        let reads = Transaction::new().check(b"a", versions[0]).present(b"b").read(b"a").look(b"b").read(b"c").otherwise(b"b");
+        let reads =
+            Transaction::new().check(b"a", versions[0]).present(b"b").read(b"a").look(b"b").read(b"c").otherwise(b"b");
         let look = KeyState { value: None, ..existing(versions[1], b"") };
         let seen = Transacted::Done { version: versions[1], keys: vec![existing(versions[0], b"a"), look, ABSENT] };
         assert_eq!(transact(&mut client, &reads), seen, "early: {early}");
@@ -79,7 +89,9 @@ fn transactions_keep_their_order_in_a_pipeline() {
     let mut before = version(&client.receive());
     for number in 1..100 {
         let response = client.receive();
-        let Ok(Transacted::Done { version, keys }) = decode_transacted(response.0, &response.1) else { panic!("{response:?}") };
+        let Ok(Transacted::Done { version, keys }) = decode_transacted(response.0, &response.1) else {
+            panic!("{response:?}")
+        };
         assert_eq!(keys, [existing(before, &[number - 1])]);
         assert_eq!(client.receive(), ok(&[number]));
         before = version;
@@ -92,14 +104,17 @@ fn large_values_are_streamed_and_corrupt_ones_omitted() {
     let mut client = server.connect();
     let values = [vec![1; 300_000], vec![2; 100], vec![3; 70_000]];
     let versions = [0, 1, 2].map(|at| version(&client.call(Set, &[at as u8], &values[at])));
-    let states: Vec<KeyState> = versions.iter().zip(&values).map(|(version, value)| existing(*version, value)).collect();
+    let states: Vec<KeyState> =
+        versions.iter().zip(&values).map(|(version, value)| existing(*version, value)).collect();
     let reads = Transaction::new().set(b"other", b"x").read(&[0]).read(&[1]).read(&[2]);
     let Transacted::Done { keys, .. } = transact(&mut client, &reads) else { panic!("there is no condition") };
     assert_eq!(keys, states);
     server.corrupt(&[3; 1000]);
     let Transacted::Done { keys, .. } = transact(&mut client, &reads) else { panic!("the write has happened") };
     assert_eq!(keys, [states[0].clone(), states[1].clone(), KeyState { value: None, ..states[2].clone() }]);
-    let Transacted::Done { keys, .. } = transact(&mut client, &Transaction::new().set(b"other", b"x").read(&[1]).read(&[2])) else {
+    let Transacted::Done { keys, .. } =
+        transact(&mut client, &Transaction::new().set(b"other", b"x").read(&[1]).read(&[2]))
+    else {
         panic!("the write has happened")
     };
     assert_eq!(keys[1].value, None);
@@ -113,7 +128,11 @@ fn an_unknown_outcome_stays_unknown() {
     for transaction in [Transaction::new().set(b"a", b"1"), Transaction::new().set(b"a", b"1").read(b"a")] {
         assert_eq!(client.call(Txn, b"", &transaction.encode()).0, Status::Unknown);
     }
-    assert_eq!(client.call(Txn, b"", &Transaction::new().read(b"a").encode()).0, Status::Busy, "a read changes nothing");
+    assert_eq!(
+        client.call(Txn, b"", &Transaction::new().read(b"a").encode()).0,
+        Status::Busy,
+        "a read changes nothing"
+    );
 }
 
 #[test]
@@ -128,7 +147,9 @@ fn while_reply_memory_is_exhausted_reads_are_refused_and_writes_keep_their_outco
         client.queue_extended(command, key, value, Extension { deadline_ms: 20, ..Extension::default() }).flush();
         client.receive_extended().0
     };
-    let is_refused = |(status, text): Response| status == Status::Busy && String::from_utf8_lossy(&text).contains("do not read them");
+    let is_refused = |(status, text): Response| {
+        status == Status::Busy && String::from_utf8_lossy(&text).contains("do not read them")
+    };
     wait_until("a TXN that only reads is refused at its deadline", || is_refused(briefly(Txn, b"", &read)));
     // The reply of an executor command may be as long as a value.
     assert!(is_refused(briefly(Update, b"n", b"\x02x")));
@@ -171,7 +192,10 @@ fn transactions_over_the_limits_are_refused_and_the_connection_stays_open() {
     for (command, key) in [(Set, &reserved[..]), (Get, reserved)] {
         assert_eq!(client.call(command, key, b"").0, Status::BadRequest);
     }
-    assert!(matches!(transact(&mut client, &Transaction::new().set(b"a", &[0; 2_000_000])), Transacted::Done { .. }), "one large value");
+    assert!(
+        matches!(transact(&mut client, &Transaction::new().set(b"a", &[0; 2_000_000])), Transacted::Done { .. }),
+        "one large value"
+    );
 }
 
 #[test]
@@ -199,7 +223,8 @@ fn a_ttl_is_counted_from_the_leader_time_and_reported_as_the_time_left() {
     let left = keys[0].life.expect("it has a TTL");
     assert!(left > hour - Duration::from_secs(20) && left <= hour + Duration::from_millis(1), "{left:?}");
     assert_eq!(keys[1].life, None);
-    let endless = [&[0, 0, 1, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0][..], &(1_u64 << 63).to_le_bytes(), b"a"].concat();
+    let endless =
+        [&[0, 0, 1, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0][..], &(1_u64 << 63).to_le_bytes(), b"a"].concat();
     assert_eq!(client.call(Txn, b"", &endless).0, Status::BadRequest, "a TTL above 2^62");
 }
 

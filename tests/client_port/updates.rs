@@ -43,8 +43,16 @@ fn updates_keep_their_order_among_the_requests_of_a_connection() {
     let server = TestServer::start();
     let mut client = server.connect();
     for round in 0..20 {
-        client.queue(Set, b"n", b"5").queue(Update, b"n", &add(1)).queue(Update, b"other", &[2, b'x']).queue(Ping, b"", b"p");
-        client.queue(Update, b"n", &add(-10)).queue(Get, b"n", b"").queue(Update, b"n", &[4, b'7']).queue(Getv, b"n", b"");
+        client
+            .queue(Set, b"n", b"5")
+            .queue(Update, b"n", &add(1))
+            .queue(Update, b"other", &[2, b'x'])
+            .queue(Ping, b"", b"p");
+        client
+            .queue(Update, b"n", &add(-10))
+            .queue(Get, b"n", b"")
+            .queue(Update, b"n", &[4, b'7'])
+            .queue(Getv, b"n", b"");
         client.flush();
         client.receive();
         assert_eq!(computed(&client.receive()).1, 6);

@@ -30,7 +30,9 @@ fn server() -> TestServer {
 }
 
 fn grants(grants: &[&str]) -> User {
-    let grant = |text: &&str| text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes())).expect("a permission");
+    let grant = |text: &&str| {
+        text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes())).expect("a permission")
+    };
     User { grants: grants.iter().map(grant).collect(), secrets: vec![Hash::of(SECRET)], ..User::default() }
 }
 
@@ -41,7 +43,8 @@ fn library(server: &TestServer, name: &str, secret: &[u8]) -> Library {
 /// Stores a user, replacing its current record.
 fn put(server: &TestServer, name: &str, user: &User) {
     let mut root = library(server, "root", ROOT);
-    let version = root.users().expect("root may").iter().find(|known| known.name == name).map_or(0, |known| known.version);
+    let version =
+        root.users().expect("root may").iter().find(|known| known.name == name).map_or(0, |known| known.version);
     root.put_user(name, version, user).expect("root may");
 }
 
@@ -58,8 +61,8 @@ fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Refused { status: Status::Denied, .. })
 }
 
-/// The test users, with their grants and what these allow: `u` is logged in, `r` reads and `w` writes the key `a/k`, `l` lists the keys
-/// under `a/`, `a` lists all keys. `!` stands for admin.
+/// The test users, with their grants and what these allow: `u` is logged in, `r` reads and `w` writes the key `a/k`,
+/// `l` lists the keys under `a/`, `a` lists all keys. `!` stands for admin.
 const USERS: [(&str, &[&str], &str); 7] = [
     ("anonymous", &[], ""),
     ("nothing", &["read-write:b/"], "u"),
@@ -81,7 +84,10 @@ fn with_users() -> TestServer {
 
 /// Returns each user with what it may do.
 fn users() -> impl Iterator<Item = (&'static str, &'static str)> {
-    USERS.iter().map(|(name, _, may)| (if *name == "anonymous" { "" } else { *name }, *may)).chain([("admin", "urwla!")])
+    USERS
+        .iter()
+        .map(|(name, _, may)| (if *name == "anonymous" { "" } else { *name }, *may))
+        .chain([("admin", "urwla!")])
 }
 
 #[test]
@@ -129,13 +135,18 @@ fn each_command_needs_its_permissions() {
         for (command, key, value, needs) in &table {
             let (status, text) = client.call(*command, key, value);
             let allowed = needs.chars().all(|need| may.contains(need));
-            assert_eq!(status != Status::Denied, allowed, "{name:?} {command:?} {value:?}: {status:?} {}", String::from_utf8_lossy(&text));
+            assert_eq!(
+                status != Status::Denied,
+                allowed,
+                "{name:?} {command:?} {value:?}: {status:?} {}",
+                String::from_utf8_lossy(&text)
+            );
         }
     }
 }
 
-/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be here, because it
-/// has to check permissions itself.
+/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be
+/// here, because it has to check permissions itself.
 const REDIS: &str = "
     r: get a/k| mget a/k a/l| exists a/k| exists a/k a/l| ttl a/k| pttl a/k| strlen a/k| getrange a/k 0 1| substr a/k 0 1| touch a/k
     r: type a/k| expiretime a/k| pexpiretime a/k| getex a/k| watch a/k| subscribe a/k| eval \"return redis.call('get', KEYS[1])\" 1 a/k
@@ -158,7 +169,8 @@ fn only_an_admin_lists_or_kills_the_connections_of_other_users() {
     let server = with_users();
     let [mut reader, _other_reader, mut writer, mut admin] = ["reader", "reader", "writer", "admin"].map(|name| {
         let mut client = server.connect();
-        let hello = client.redis(&format!("HELLO 2 AUTH {name} \"{}\" SETNAME {name}", String::from_utf8_lossy(SECRET)));
+        let hello =
+            client.redis(&format!("HELLO 2 AUTH {name} \"{}\" SETNAME {name}", String::from_utf8_lossy(SECRET)));
         assert!(hello.starts_with('*'), "{hello}");
         client
     });
@@ -172,8 +184,11 @@ fn only_an_admin_lists_or_kills_the_connections_of_other_users() {
 #[test]
 fn each_redis_command_needs_its_permissions() {
     let server = with_users();
-    let lines = REDIS.lines().filter_map(|line| line.trim().split_once(": ").or(line.trim().strip_prefix(": ").map(|rest| ("", rest))));
-    let table: Vec<(&str, &str)> = lines.flat_map(|(needs, lines)| lines.split('|').map(move |line| (needs, line.trim()))).collect();
+    let lines = REDIS
+        .lines()
+        .filter_map(|line| line.trim().split_once(": ").or(line.trim().strip_prefix(": ").map(|rest| ("", rest))));
+    let table: Vec<(&str, &str)> =
+        lines.flat_map(|(needs, lines)| lines.split('|').map(move |line| (needs, line.trim()))).collect();
     let mut names: Vec<&str> = table.iter().map(|(_, line)| line.split(' ').next().expect("a name")).collect();
     names.sort_unstable();
     names.dedup();
@@ -185,7 +200,10 @@ fn each_redis_command_needs_its_permissions() {
     let known: Vec<&str> = listed.split(r"\r\n").skip(2).step_by(2).collect();
     assert!(names.iter().all(|name| known.contains(name)), "the table has an unknown command: {listed}");
     for name in known.iter().filter(|name| !names.contains(name)) {
-        assert!(!admin.redis(&format!("COMMAND GETKEYS {name} x")).contains("no key arguments"), "{name} is missing in the table");
+        assert!(
+            !admin.redis(&format!("COMMAND GETKEYS {name} x")).contains("no key arguments"),
+            "{name} is missing in the table"
+        );
     }
     for (name, may) in users() {
         for (needs, line) in &table {
@@ -235,7 +253,11 @@ fn an_open_connection_loses_its_permissions_immediately() {
             assert!(redis.redis(line).starts_with("-NO"), "{what}: {line}");
         }
         put(&server, "user", &full);
-        assert_eq!(apex.call(Get, b"a/k", b""), ok(b"2"), "{what}: the permissions are back, and nothing was written without them");
+        assert_eq!(
+            apex.call(Get, b"a/k", b""),
+            ok(b"2"),
+            "{what}: the permissions are back, and nothing was written without them"
+        );
     }
     let mut root = library(&server, "root", ROOT);
     let mut open = connect(&server, "user");
@@ -360,7 +382,8 @@ fn clients_that_log_in_at_the_same_time_do_not_evict_each_other() {
     let (mut login, logged_in) = (Vec::new(), |stream: &mut TcpStream| stream.read_exact(&mut [0; 5]).is_ok());
     encode_request(&mut login, Auth, b"all", &[&[AUTH_LOGIN], SECRET]);
     wait_until("all of them are in", || {
-        let mut together: Vec<TcpStream> = (0..8).map(|_| TcpStream::connect(server.address).expect("it listens")).collect();
+        let mut together: Vec<TcpStream> =
+            (0..8).map(|_| TcpStream::connect(server.address).expect("it listens")).collect();
         // Ignore errors: the users may not count as idle yet.
         together.iter_mut().for_each(|stream| drop(stream.write_all(&login)));
         together.iter_mut().all(logged_in)
@@ -371,11 +394,13 @@ fn clients_that_log_in_at_the_same_time_do_not_evict_each_other() {
 fn many_clients_without_a_login_do_not_fill_the_memory_for_responses() {
     const ANONYMOUS_CLIENTS: usize = 40;
     let (users, stall_time) = (Arc::new(Users::new(Some(Hash::of(ROOT)), false)), Duration::from_secs(3600));
-    let server = TestServer::with(ClientLimits { users, stall_time, unsent_bytes_total: 1 << 20, ..ClientLimits::default() });
+    let server =
+        TestServer::with(ClientLimits { users, stall_time, unsent_bytes_total: 1 << 20, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
     let (mut user, mut ping) = (connect(&server, "all"), Vec::new());
     encode_request(&mut ping, Ping, b"", &[&[0; 1_000]]);
-    let mut anonymous: Vec<(TcpStream, usize)> = (0..ANONYMOUS_CLIENTS).map(|_| (server.connect_plain().socket, 0)).collect();
+    let mut anonymous: Vec<(TcpStream, usize)> =
+        (0..ANONYMOUS_CLIENTS).map(|_| (server.connect_plain().socket, 0)).collect();
     anonymous.iter().for_each(|(stream, _)| stream.set_nonblocking(true).expect("an option"));
     // If they were users, only one per second would be evicted.
     wait_until("most of them are evicted", || {
@@ -395,7 +420,11 @@ fn later_requests_of_a_pipeline_belong_to_the_new_user() {
     let mut client = server.connect();
     let login = |name: &str| (name.to_owned(), [&[AUTH_LOGIN], SECRET].concat());
     let (reader, writer) = (login("reader"), login("writer"));
-    client.queue(Set, b"a/k", b"0").queue(Auth, writer.0.as_bytes(), &writer.1).queue(Set, b"a/k", b"1").queue(Get, b"a/k", b"");
+    client
+        .queue(Set, b"a/k", b"0")
+        .queue(Auth, writer.0.as_bytes(), &writer.1)
+        .queue(Set, b"a/k", b"1")
+        .queue(Get, b"a/k", b"");
     client.queue(Auth, reader.0.as_bytes(), &reader.1).queue(Get, b"a/k", b"").queue(Set, b"a/k", b"2").flush();
     let statuses: Vec<Status> = (0..7).map(|_| client.receive().0).collect();
     use Status::{Denied, Ok};
@@ -432,7 +461,8 @@ fn a_command_runs_as_the_user_that_was_logged_in_when_it_arrived() {
 #[test]
 fn a_waiting_script_keeps_the_permissions_of_its_client() {
     let server = with_users();
-    let (mut other, mut client, before) = (connect(&server, "admin"), server.connect(), server.metrics.requests_auth.get());
+    let (mut other, mut client, before) =
+        (connect(&server, "admin"), server.connect(), server.metrics.requests_auth.get());
     let held = server.batches_received();
     server.mode(RaftMode::Hold);
     other.queue(Update, b"a/k", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
@@ -484,13 +514,22 @@ fn an_open_cluster_gets_users_while_its_applications_keep_running() {
     first.put_user("default", 0, &User { admin: true, ..User::default() }).expect("all may do everything");
     assert_eq!(application.call(Set, b"k", b"v").0, Status::Ok, "it is the user default");
     let mut redis = server.connect();
-    assert_eq!((redis.redis("AUTH default any"), redis.redis("GET k")), (r"+OK\r\n".to_owned(), r"$1\r\nv\r\n".to_owned()));
+    assert_eq!(
+        (redis.redis("AUTH default any"), redis.redis("GET k")),
+        (r"+OK\r\n".to_owned(), r"$1\r\nv\r\n".to_owned())
+    );
     first.put_user("shop", 0, &grants(&["read-write:"])).expect("default is an admin");
     let mut shop = library(&server, "shop", SECRET);
     shop.set(b"k", b"w").expect("it may write");
     let admin = User { admin: true, ..grants(&[]) };
     first.put_user("admin", 0, &admin).expect("default is an admin");
-    let version = first.users().expect("default is an admin").iter().find(|known| known.name == "default").expect("it is there").version;
+    let version = first
+        .users()
+        .expect("default is an admin")
+        .iter()
+        .find(|known| known.name == "default")
+        .expect("it is there")
+        .version;
     library(&server, "admin", SECRET).remove_user("default", version).expect("an admin may");
     assert_eq!(application.call(Get, b"k", b"").0, Status::Denied);
     assert_eq!(shop.get(b"k").expect("it may read"), Some(b"w".to_vec()));
@@ -533,7 +572,8 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
     assert_eq!(client.redis("SUBSCRIBE a/c")[..2], *"*3");
     assert_eq!((client.redis("RESET"), client.redis("GET a/k")), (r"+RESET\r\n".to_owned(), r"$-1\r\n".to_owned()));
     let mut client = follower.connect_as("reader");
-    let denial = |what| format!(r"-NOPERM this user has no permissions to access one of the {what} used as arguments\r\n");
+    let denial =
+        |what| format!(r"-NOPERM this user has no permissions to access one of the {what} used as arguments\r\n");
     assert_eq!(client.redis("SUBSCRIBE x"), denial("channels"));
     for (command, what) in [("PUBLISH x m", "channels"), ("GET x", "keys")] {
         let mut client = leader.connect_as("reader");
@@ -562,7 +602,11 @@ fn a_follower_has_the_leader_authorize_its_clients() {
     assert_eq!(client.redis("INFO")[..7], *"-NOAUTH");
     assert_eq!(client.redis(&format!("AUTH reader \"{secret}\"")), r"+OK\r\n");
     for wrong in ["AUTH reader wrong", "HELLO 3 AUTH reader wrong"] {
-        assert_eq!((&client.redis(wrong)[..10], client.redis("GET a/k")), ("-WRONGPASS", r"$-1\r\n".to_owned()), "nothing has changed");
+        assert_eq!(
+            (&client.redis(wrong)[..10], client.redis("GET a/k")),
+            ("-WRONGPASS", r"$-1\r\n".to_owned()),
+            "nothing has changed"
+        );
     }
     assert_eq!((client.redis("GET a/k"), &client.redis("SET a/k v")[..7]), (r"$-1\r\n".to_owned(), "-NOPERM"));
     assert_eq!(client.redis(&format!("HELLO 3 AUTH writer \"{secret}\""))[..2], *"%7");

@@ -1,5 +1,5 @@
-//! End-to-end tests of the server with real processes, sockets and files, under realistic faults. Everything is observed from outside:
-//! through the ports, the exit code and standard error.
+//! End-to-end tests of the server with real processes, sockets and files, under realistic faults. Everything is
+//! observed from outside: through the ports, the exit code and standard error.
 //!
 //! | folder | covers |
 //! |---|---|

@@ -43,7 +43,8 @@ fn an_abandoned_removal_that_arrives_after_the_import_changes_nothing() {
     imports::copy_a_vanishing_stream(&Cluster::for_redis(1, &[]), &play("vanishing_stream"));
 }
 
-/// Plays the source of an import for one client, and returns its address. A request that differs from the recording ends the connection.
+/// Plays the source of an import for one client, and returns its address. A request that differs from the recording
+/// ends the connection.
 fn play(name: &str) -> String {
     let path = path_of(&format!("import/{name}.txt"));
     let lines = lines_of(&path);
@@ -56,13 +57,19 @@ fn play(name: &str) -> String {
             let text = line[2..].replace(SOURCE_ADDRESS, &own_address);
             let (recorded, _) = unescape(&text).expect("the line is escaped");
             let mut request = vec![0; recorded.len()];
-            let result = if line.starts_with('>') { client.read_exact(&mut request) } else { client.write_all(&recorded) };
+            let result =
+                if line.starts_with('>') { client.read_exact(&mut request) } else { client.write_all(&recorded) };
             // The client may have all it needs before the end, and the test looks at its result.
             if result.is_err() {
                 return;
             }
             let is_expected = line.starts_with('<') || request == recorded;
-            assert!(is_expected, "{}:{number}: run `make record`\nrecorded: {text}\nreceived: {}", path.display(), escape(&request));
+            assert!(
+                is_expected,
+                "{}:{number}: run `make record`\nrecorded: {text}\nreceived: {}",
+                path.display(),
+                escape(&request)
+            );
         }
         // Closing a socket with unread input would destroy the last reply.
         let _ = client.read_to_end(&mut Vec::new());

@@ -1,4 +1,5 @@
-//! The server keeps the interface of all releases: command line, exit codes, routes, JSON keys, metrics, INFO fields and log events.
+//! The server keeps the interface of all releases: command line, exit codes, routes, JSON keys, metrics, INFO fields
+//! and log events.
 
 #[path = "../compatibility/interface.rs"]
 mod interface;
@@ -14,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_apexkv");
-const TOOLS: [&str; 10] = ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "restore"];
+const TOOLS: [&str; 10] =
+    ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "restore"];
 const ROUTES: [&str; 11] = [
     "/",
     "/livez",
@@ -75,16 +77,26 @@ fn with_tls(program: &Path) -> Cluster {
     }
     cluster.certify(program);
     cluster.start_all();
-    cluster.client(TIMEOUT).put_user("default", 0, &User { admin: true, ..User::default() }).expect("the cluster serves");
+    cluster
+        .client(TIMEOUT)
+        .put_user("default", 0, &User { admin: true, ..User::default() })
+        .expect("the cluster serves");
     cluster
 }
 
 fn of_node(node: &Node) -> Facts {
-    // Round trips are known once the nodes have exchanged their statistics, and `default` once its record is applied here.
-    wait_for("both round trips", TIMEOUT, || (node.http_get("/metrics").1.matches("peer_round_trip_seconds{").count() == 2).then_some(()));
+    // Round trips are known once the nodes have exchanged their statistics, and `default` once its record is applied
+    // here.
+    wait_for("both round trips", TIMEOUT, || {
+        (node.http_get("/metrics").1.matches("peer_round_trip_seconds{").count() == 2).then_some(())
+    });
     let mut facts: Facts = ROUTES.iter().map(|route| format!("GET {route} is {}", node.http_get(route).0)).collect();
     for route in ["/status", "/cluster"] {
-        keys(&format!("{route} has "), &serde_json::from_str(&node.http_get(route).1).expect("the answer is JSON"), &mut facts);
+        keys(
+            &format!("{route} has "),
+            &serde_json::from_str(&node.http_get(route).1).expect("the answer is JSON"),
+            &mut facts,
+        );
     }
     facts.extend(node.http_get("/metrics").1.lines().filter_map(metric));
     let mut redis = Redis::connect(&node.client_address).expect("the node listens");
@@ -121,15 +133,24 @@ fn metric(line: &str) -> Option<String> {
     Some(format!("series {name} {}", labels.split(',').map(label).collect::<Vec<_>>().join(" ")))
 }
 
-/// Provokes each exit code, and stops the running `node`. Code 75 needs a failing `exec`; `storage::disk::mapping` tests it.
+/// Provokes each exit code, and stops the running `node`. Code 75 needs a failing `exec`; `storage::disk::mapping`
+/// tests it.
 fn exit_codes(node: &mut Node) -> Facts {
     let program = node.binary.clone();
     let code = |arguments: &[&str]| run(Command::new(&program).args(arguments)).code;
     let server = |id: &str, data: &Path| {
         let mut command = Command::new(&program);
-        command.env_clear().args(["--id", id, "--data-dir"]).arg(data).output().expect("the program starts").status.code()
+        command
+            .env_clear()
+            .args(["--id", id, "--data-dir"])
+            .arg(data)
+            .output()
+            .expect("the program starts")
+            .status
+            .code()
     };
-    let doctor = Command::new(&program).env_clear().args(["doctor", "--id", &node.id, "--data-dir", "/dev/null/data"]).output();
+    let doctor =
+        Command::new(&program).env_clear().args(["doctor", "--id", &node.id, "--data-dir", "/dev/null/data"]).output();
     let data = node.data.display().to_string();
     let mut codes = vec![
         ("an unknown flag", code(&["--no-such-flag"])),

@@ -27,27 +27,53 @@ fn a_paused_export_shows_one_state_and_only_what_its_user_may_read() {
         lines.iter_mut().for_each(|line| line["ttl_ms"] = json!(line["ttl_ms"].is_u64()));
         lines
     };
-    let before = without_ttls(key_lines(&expect(output_of(&mut client(&cluster, &["export"])), 0, "exported 1210 keys")));
-    assert_eq!(before.last(), Some(&json!({"key": "d/leased", "type": "string", "ttl_ms": true, "leased": true, "value": ""})));
+    let before =
+        without_ttls(key_lines(&expect(output_of(&mut client(&cluster, &["export"])), 0, "exported 1210 keys")));
+    assert_eq!(
+        before.last(),
+        Some(&json!({"key": "d/leased", "type": "string", "ttl_ms": true, "leased": true, "value": ""}))
+    );
 
     let mut paused = client(&cluster, &["export"]).stdout(Stdio::piped()).spawn().expect("the client can be started");
-    let mut lines = BufReader::new(paused.stdout.take().expect("it is piped")).lines().map(|line| line.expect("it is text") + "\n");
+    let mut lines =
+        BufReader::new(paused.stdout.take().expect("it is piped")).lines().map(|line| line.expect("it is text") + "\n");
     lines.next().expect("the header shows that the state is pinned");
-    let change = |number| [format!("SET b/{number:04} new"), format!("DEL b/{:04}", number + 1), format!("SET b/{number:04}+ new")];
-    redis.pipeline(&(0..1_200).step_by(3).flat_map(change).chain(["LPOP c/list 5", "DEL c/list"].map(str::to_owned)).collect::<Vec<_>>());
+    let change = |number| {
+        [format!("SET b/{number:04} new"), format!("DEL b/{:04}", number + 1), format!("SET b/{number:04}+ new")]
+    };
+    redis.pipeline(
+        &(0..1_200)
+            .step_by(3)
+            .flat_map(change)
+            .chain(["LPOP c/list 5", "DEL c/list"].map(str::to_owned))
+            .collect::<Vec<_>>(),
+    );
     expect(output_of(&mut client(&cluster, &["lease", "revoke", lease.trim()])), 0, "");
     assert!(without_ttls(key_lines(&lines.collect::<String>())) == before, "the export shows later writes");
     assert!(paused.wait().expect("it was started").success());
 
     let user = User { secrets: vec![Hash::of(SECRET.as_bytes())], ..User::default() };
-    let grants = [("read", "b/000"), ("read", "b/0002"), ("write", "a/")].map(|(may, prefix)| Grant::named(may, prefix.as_bytes()));
-    cluster.client(TIMEOUT).put_user("admin", 0, &User { admin: true, ..user.clone() }).expect("there are no users yet");
+    let grants = [("read", "b/000"), ("read", "b/0002"), ("write", "a/")]
+        .map(|(may, prefix)| Grant::named(may, prefix.as_bytes()));
+    cluster
+        .client(TIMEOUT)
+        .put_user("admin", 0, &User { admin: true, ..user.clone() })
+        .expect("there are no users yet");
     let admin = apexkv_client::Client::builder().endpoints([&cluster.nodes[0].client_address]).timeout(TIMEOUT);
     let reader = User { grants: grants.into_iter().flatten().collect(), ..user };
-    admin.login("admin", SECRET.as_bytes()).build().and_then(|mut admin| admin.put_user("reader", 0, &reader)).expect("an admin may");
-    let as_reader = |arguments: &[&str]| output_of(client(&cluster, arguments).args(["--user", "reader"]).env("APEXKV_SECRET", SECRET));
+    admin
+        .login("admin", SECRET.as_bytes())
+        .build()
+        .and_then(|mut admin| admin.put_user("reader", 0, &reader))
+        .expect("an admin may");
+    let as_reader = |arguments: &[&str]| {
+        output_of(client(&cluster, arguments).args(["--user", "reader"]).env("APEXKV_SECRET", SECRET))
+    };
     let visible = key_lines(&expect(as_reader(&["export"]), 0, "any others are left out: 'b/000'\n"));
-    assert!(visible.len() == 11 && visible.iter().all(|line| line["key"].as_str().is_some_and(|key| key.starts_with("b/000"))));
+    assert!(
+        visible.len() == 11
+            && visible.iter().all(|line| line["key"].as_str().is_some_and(|key| key.starts_with("b/000")))
+    );
     assert_eq!(expect(as_reader(&["export", "a/"]), 5, "lacks the permission"), "");
     assert_eq!(expect(output_of(&mut client(&cluster, &["export"])), 5, "log in first"), "");
     expect(import(&cluster, "{\"key\":\"a/1\",\"value\":\"\"}\n{\"key\":\"b/1\",\"value\":\"\"}"), 5, "log in first");
@@ -59,10 +85,15 @@ fn a_list_and_a_stream_from_a_pipe_arrive_once_across_a_failover() {
     let mut cluster = Cluster::for_redis(3, &[]);
     for (kind, length) in [("list", "LLEN"), ("stream", "XLEN")] {
         let line = |part: u64| {
-            let value = if kind == "list" { json!([part]) } else { json!({"entries": [{"id": part.to_string(), "fields": ["f", "v"]}]}) };
+            let value = if kind == "list" {
+                json!([part])
+            } else {
+                json!({"entries": [{"id": part.to_string(), "fields": ["f", "v"]}]})
+            };
             format!("{}\n", json!({"key": kind, "type": kind, "part": part, "more": part < 200, "value": value}))
         };
-        let mut import = client(&cluster, &["import", "-"]).stdin(Stdio::piped()).spawn().expect("the client can be started");
+        let mut import =
+            client(&cluster, &["import", "-"]).stdin(Stdio::piped()).spawn().expect("the client can be started");
         let mut input = import.stdin.take().expect("it is piped");
         input.write_all((1..200).map(line).collect::<String>().as_bytes()).expect("the client reads");
         let count = |cluster: &Cluster| cluster.nodes[cluster.wait_leader().0].redis().run(&format!("{length} {kind}"));
@@ -81,14 +112,24 @@ fn an_abandoned_part_that_arrives_after_the_import_changes_nothing() {
     let cluster = Cluster::for_redis(1, &[]);
     let node = &cluster.nodes[0];
     for (kind, late, length) in [("set", &b"item-1"[..], "SCARD"), ("list", &b"item-2"[..], "LLEN")] {
-        let line = |part| json!({"key": kind, "type": kind, "part": part, "more": part < 3, "value": [format!("item-{part}")]});
+        let line = |part| {
+            json!({
+                "key": kind,
+                "type": kind,
+                "part": part,
+                "more": part < 3,
+                "value": [format!("item-{part}")],
+            })
+        };
         let text = format!("{}\n{}\n{}\n", line(1), line(2), line(3));
         std::fs::write(cluster.scratch().join("lines"), text).expect("the scratch directory is writable");
         let (proxy, held) = hold_back(node, late);
         expect(output_of(&mut client_of(&cluster, &proxy, &["import", "lines"])), 0, "imported 1 key");
         let (request, mut upstream) = held.try_recv().expect("a part was held back");
         upstream.write_all(&[&request[..], b"SET arrived yes\r\n"].concat()).expect("the node reads");
-        wait_for("the late part has run", TIMEOUT, || (node.redis().run("DEL arrived") == Reply::Number(1)).then_some(()));
+        wait_for("the late part has run", TIMEOUT, || {
+            (node.redis().run("DEL arrived") == Reply::Number(1)).then_some(())
+        });
         assert_eq!(node.redis().run(&format!("{length} {kind}")), Reply::Number(3));
     }
     let reserved = r#"{"key_base64":"/2FwZXhrdgB4","type":"list","more":true,"value":["a"]}"#;
@@ -103,7 +144,9 @@ fn headers_of_a_source_that_end_within_a_field_are_an_error() {
         let (listener, address) = listen();
         let source = thread::spawn(move || {
             let (mut socket, _) = listener.accept().expect("the client connects");
-            socket.write_all(&[&[0, 0, block.len() as u8, 1, 5, 0, 0, 0, 1], block].concat()).expect("the client reads");
+            socket
+                .write_all(&[&[0, 0, block.len() as u8, 1, 5, 0, 0, 0, 1], block].concat())
+                .expect("the client reads");
             socket
         });
         let result = output_of(&mut client(&cluster, &["import", "--from", &format!("etcd://{address}")]));
@@ -116,8 +159,10 @@ fn headers_of_a_source_that_end_within_a_field_are_an_error() {
 fn files_import_as_people_save_them_and_a_bad_line_is_named() {
     let cluster = Cluster::for_redis(1, &[]);
     // In UTF-16, the value has the byte of a line feed in both places.
-    let text = "\u{feff}{\"key\":\"a\",\"value\":\"\u{10a}\u{a05}\"}\r\n\r\n  {\"key\":\"b\",\"value\":7,\"value_base64\":null,\"ttl_ms\":90000.0}";
-    let utf16 = |swap: fn(u16) -> u16| text.encode_utf16().flat_map(|unit| swap(unit).to_le_bytes()).collect::<Vec<u8>>();
+    let text = "\u{feff}{\"key\":\"a\",\"value\":\"\u{10a}\u{a05}\"}\r\n\r\n  \
+                {\"key\":\"b\",\"value\":7,\"value_base64\":null,\"ttl_ms\":90000.0}";
+    let utf16 =
+        |swap: fn(u16) -> u16| text.encode_utf16().flat_map(|unit| swap(unit).to_le_bytes()).collect::<Vec<u8>>();
     for file in [text.as_bytes().to_vec(), utf16(|unit| unit), utf16(u16::swap_bytes)] {
         expect(import(&cluster, file), 0, "imported 2 keys");
         let replies = cluster.nodes[0].redis().pipeline(&["GETDEL a", "GETDEL b"]);

@@ -28,12 +28,15 @@ fn commands_that_change_nothing_do_not_abort_a_watch() {
     let node = MemoryNode::start();
     let mut redis = node.redis();
     let mut watcher = node.redis();
-    let unchanging = "HSETNX h f w;HDEL h x;LPOP l 0;LREM l 0 x;LTRIM l 0 -1;LINSERT l BEFORE x y;LPUSHX none x;LMOVE none l LEFT LEFT;\
-        SADD s m;SREM s x;SPOP s 0;SMOVE s s m;SMOVE s none x;ZADD z 1 m;ZADD z NX 2 m;ZADD z XX 1 x;ZADD z GT 0 m;ZINCRBY z 0 m;ZREM z x;\
-        ZPOPMIN z 0;ZREMRANGEBYSCORE z 5 6;ZREMRANGEBYRANK z 5 6;SINTERSTORE none s none;ZRANGESTORE none z 5 6";
+    let unchanging = "HSETNX h f w;HDEL h x;LPOP l 0;LREM l 0 x;LTRIM l 0 -1;LINSERT l BEFORE x y;LPUSHX none x;LMOVE \
+                      none l LEFT LEFT;SADD s m;SREM s x;SPOP s 0;SMOVE s s m;SMOVE s none x;ZADD z 1 m;ZADD z NX 2 \
+                      m;ZADD z XX 1 x;ZADD z GT 0 m;ZINCRBY z 0 m;ZREM z x;ZPOPMIN z 0;ZREMRANGEBYSCORE z 5 \
+                      6;ZREMRANGEBYRANK z 5 6;SINTERSTORE none s none;ZRANGESTORE none z 5 6";
     // The long strings make the collections large.
     for padding in ["p".to_owned(), "p".repeat(3_000)] {
-        redis.pipeline(&["HSET h f v p", "RPUSH l i", "SADD s m", "ZADD z 1 m 2"].map(|command| format!("{command} {padding}")));
+        redis.pipeline(
+            &["HSET h f v p", "RPUSH l i", "SADD s m", "ZADD z 1 m 2"].map(|command| format!("{command} {padding}")),
+        );
         assert_eq!(watcher.run("WATCH h l s z none"), Reply::ok());
         let replies = redis.pipeline(&unchanging.split(';').collect::<Vec<_>>());
         assert!(!replies.iter().any(|reply| reply.is_error("")), "{replies:?}");
@@ -51,7 +54,9 @@ fn work_beyond_the_limits_is_refused_without_effect() {
     let node = MemoryNode::start();
     let mut redis = node.redis();
     redis.pipeline(&["SADD s m", "ZADD z 1 m", &format!("HSET h f {}", "v".repeat(100_000))]);
-    for command in ["SRANDMEMBER s -1099511627776", "ZRANDMEMBER z -9223372036854775807", "HRANDFIELD h -1099511627776 WITHVALUES"] {
+    for command in
+        ["SRANDMEMBER s -1099511627776", "ZRANDMEMBER z -9223372036854775807", "HRANDFIELD h -1099511627776 WITHVALUES"]
+    {
         assert_refused(&mut redis, command, "visits more than");
     }
     assert_refused(&mut redis, "HRANDFIELD h -100000 WITHVALUES", "nothing was done");
@@ -91,7 +96,9 @@ fn random_members_come_from_the_whole_collection() {
     let mut redis = node.redis();
     redis.run(&format!("ZADD z {}", words(&format!("1 {}", "m".repeat(100)), 0..20)));
     // Each command draws at least 1,000 times in all, so it misses a member with a probability below 10^-20.
-    for (command, repeats) in [("ZRANDMEMBER z", 1_000), ("ZRANDMEMBER z 5", 200), ("ZRANDMEMBER z -5", 200), ("ZRANDMEMBER z -1000", 1)] {
+    for (command, repeats) in
+        [("ZRANDMEMBER z", 1_000), ("ZRANDMEMBER z 5", 200), ("ZRANDMEMBER z -5", 200), ("ZRANDMEMBER z -1000", 1)]
+    {
         let drawn: BTreeSet<String> = redis.pipeline(&vec![command; repeats]).into_iter().flat_map(texts).collect();
         assert_eq!(drawn.len(), 20, "{command}");
     }

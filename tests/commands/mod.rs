@@ -1,5 +1,6 @@
-//! Redis commands on a node in memory, from the bytes of a request to the bytes of its reply. Only code in the library can build such a node,
-//! so these are among its unit tests. What needs a restart, a follower or an expiring key is in `tests/cluster`.
+//! Redis commands on a node in memory, from the bytes of a request to the bytes of its reply. Only code in the library
+//! can build such a node, so these are among its unit tests. What needs a restart, a follower or an expiring key is in
+//! `tests/cluster`.
 //!
 //! | file | contents |
 //! |---|---|

@@ -12,7 +12,10 @@ fn now_ms() -> i64 {
 /// Returns the part of a reply that these positions lead to.
 #[track_caller]
 fn part<'a>(reply: &'a Reply, path: &[usize]) -> &'a Reply {
-    path.iter().fold(reply, |reply, at| if let Reply::List(items) = reply { &items[*at] } else { panic!("{reply:?} is no list") })
+    path.iter().fold(
+        reply,
+        |reply, at| if let Reply::List(items) = reply { &items[*at] } else { panic!("{reply:?} is no list") },
+    )
 }
 
 #[track_caller]
@@ -70,13 +73,19 @@ fn idle_times_count_from_the_last_delivery() {
         [0, 1].map(|at| number(part(&pending, &[at, 2])))
     };
     let [first, second] = idle_times(&mut redis);
-    assert!((before..=now_ms()).contains(&(first + 1_000)) && (0..=now_ms() - before).contains(&(second - 5_000_000)), "{first} {second}");
+    assert!(
+        (before..=now_ms()).contains(&(first + 1_000)) && (0..=now_ms() - before).contains(&(second - 5_000_000)),
+        "{first} {second}"
+    );
 
     assert_eq!(part(&redis.run("XAUTOCLAIM s g b 9000000 - JUSTID"), &[1]), &Reply::texts(&["0-1"]));
     redis.run("XREADGROUP GROUP g a STREAMS s 0");
     let [first, second] = idle_times(&mut redis);
     let consumer = number(part(&redis.run("XINFO CONSUMERS s g"), &[1, 5]));
-    assert!([first, second, consumer].iter().all(|idle| (0..=now_ms() - before).contains(idle)), "{first} {second} {consumer}");
+    assert!(
+        [first, second, consumer].iter().all(|idle| (0..=now_ms() - before).contains(idle)),
+        "{first} {second} {consumer}"
+    );
 }
 
 #[test]
@@ -84,11 +93,17 @@ fn commands_that_change_nothing_write_nothing() {
     let node = MemoryNode::start();
     let mut redis = node.redis();
     let mut watcher = node.redis();
-    let unchanging = "XADD none NOMKSTREAM * f v;XTRIM none MAXLEN 0;XTRIM s MAXLEN ~ 1;XTRIM s MINID 0-1;XDEL s 9;XSETID s 0-3;XACK s g 9;\
-        XREADGROUP GROUP g a STREAMS s >;XREADGROUP GROUP g unknown STREAMS s >;XREADGROUP GROUP g a STREAMS s 9;XGROUP DESTROY s other;\
-        XGROUP SETID s g $ ENTRIESREAD 3;XGROUP CREATECONSUMER s g a;XGROUP DELCONSUMER s g b;XCLAIM s g b 9000000 0-1 LASTID 0-2;\
-        XAUTOCLAIM s g b 9000000 -";
-    let failing = ["XGROUP CREATE none g x MKSTREAM", "XDEL s 0-1 x", "XACK s g 0-1 x", "XREADGROUP GROUP g a STREAMS s none 0 0"];
+    let unchanging = "XADD none NOMKSTREAM * f v;XTRIM none MAXLEN 0;XTRIM s MAXLEN ~ 1;XTRIM s MINID 0-1;XDEL s \
+                      9;XSETID s 0-3;XACK s g 9;XREADGROUP GROUP g a STREAMS s >;XREADGROUP GROUP g unknown STREAMS s \
+                      >;XREADGROUP GROUP g a STREAMS s 9;XGROUP DESTROY s other;XGROUP SETID s g $ ENTRIESREAD \
+                      3;XGROUP CREATECONSUMER s g a;XGROUP DELCONSUMER s g b;XCLAIM s g b 9000000 0-1 LASTID \
+                      0-2;XAUTOCLAIM s g b 9000000 -";
+    let failing = [
+        "XGROUP CREATE none g x MKSTREAM",
+        "XDEL s 0-1 x",
+        "XACK s g 0-1 x",
+        "XREADGROUP GROUP g a STREAMS s none 0 0",
+    ];
     // The long value makes the stream large.
     for value in ["v".to_owned(), "v".repeat(3_000)] {
         redis.run("DEL s");
@@ -115,7 +130,10 @@ fn a_long_backlog_is_delivered_in_parts() {
     assert_eq!(part(&redis.run("XREADGROUP GROUP g a STREAMS s >"), &[0, 1, 0, 0]), &Reply::text("0-10001"));
 
     // This copies the rest to a new collection, which must have the group too.
-    assert_eq!(redis.pipeline(&["XTRIM s MAXLEN 1", "XLEN s", "XACK s g 0-10001 0-10002"]), [10_001, 1, 2].map(Reply::Number));
+    assert_eq!(
+        redis.pipeline(&["XTRIM s MAXLEN 1", "XLEN s", "XACK s g 0-10001 0-10002"]),
+        [10_001, 1, 2].map(Reply::Number)
+    );
 }
 
 #[test]
@@ -131,7 +149,9 @@ fn an_entry_beyond_the_value_limit_is_refused_without_effect() {
 #[test]
 fn help_names_every_subcommand() {
     let node = MemoryNode::start();
-    for (command, names) in [("XGROUP", "CREATE CREATECONSUMER DELCONSUMER DESTROY SETID"), ("XINFO", "CONSUMERS GROUPS STREAM")] {
+    for (command, names) in
+        [("XGROUP", "CREATE CREATECONSUMER DELCONSUMER DESTROY SETID"), ("XINFO", "CONSUMERS GROUPS STREAM")]
+    {
         let help = format!("{:?}", node.redis().run(&format!("{command} help")));
         assert!(names.split(' ').all(|name| help.contains(&format!("\"{name} <key>"))), "{help}");
     }

@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 fn info(redis: &mut Redis, section: &str) -> BTreeMap<String, String> {
     let Reply::Text(text) = redis.run(&format!("INFO {section}")) else { panic!("INFO is text") };
-    text.lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    text.lines()
+        .filter_map(|line| line.split_once(':'))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 /// Redis gives the flags and keys of these only with their subcommands.
@@ -17,7 +20,8 @@ const WITH_SUBCOMMANDS: [&str; 4] = ["memory", "object", "xgroup", "xinfo"];
 fn command_describes_each_command_as_redis_does() {
     let node = MemoryNode::start();
     let Reply::List(all) = node.redis().run("COMMAND") else { panic!("COMMAND is a list") };
-    let mut of_redis: BTreeMap<_, _> = include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
+    let mut of_redis: BTreeMap<_, _> =
+        include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
     // These take WITHSCORE, as in Redis 7.2.
     of_redis.extend(["zrank", "zrevrank"].map(|name| (name, "-3 1 1 1 readonly")));
     let (mut compared, mut wrong) = (0, Vec::new());
@@ -62,11 +66,17 @@ fn object_names_the_form_of_a_collection_and_memory_estimates_its_size() {
     ] {
         let add = |number: usize, text: &str| command.replace('#', &number.to_string()).replace('@', text);
         let replies = redis.pipeline(&["DEL k", &add(0, ""), "OBJECT ENCODING k", "MEMORY USAGE k"]);
-        assert!(replies[2] == Reply::text(small) && matches!(replies[3], Reply::Number(1..500)), "{command}: {replies:?}");
+        assert!(
+            replies[2] == Reply::text(small) && matches!(replies[3], Reply::Number(1..500)),
+            "{command}: {replies:?}"
+        );
         redis.transact(&(1..=50).map(|number| add(number, &long)).collect::<Vec<_>>());
         assert_eq!(redis.run("OBJECT ENCODING k"), Reply::text(large));
         for usage in redis.pipeline(&["MEMORY USAGE k", "MEMORY USAGE k SAMPLES 0"]) {
-            assert!(matches!(usage, Reply::Number(50_000..100_000)), "{command}: {usage:?} for 50 elements of 1,000 bytes");
+            assert!(
+                matches!(usage, Reply::Number(50_000..100_000)),
+                "{command}: {usage:?} for 50 elements of 1,000 bytes"
+            );
         }
     }
 }
@@ -91,7 +101,9 @@ fn a_blocked_worker_is_listed_by_its_name_and_can_be_killed() {
 fn the_setting_for_notifications_is_shown_as_redis_shows_it() {
     let node = MemoryNode::start();
     let mut redis = node.redis();
-    for (given, shown) in [("KEA", "AKE"), ("Exg", "gxE"), ("nmdtexzhsl$gEK", "AKEm"), ("nmdtexzhs$gEK", "g$shzxetdnKEm"), ("", "")] {
+    for (given, shown) in
+        [("KEA", "AKE"), ("Exg", "gxE"), ("nmdtexzhsl$gEK", "AKEm"), ("nmdtexzhs$gEK", "g$shzxetdnKEm"), ("", "")]
+    {
         assert_eq!(redis.call(&["CONFIG", "SET", "notify-keyspace-events", given]).expect("a reply"), Reply::ok());
         assert_eq!(redis.run("CONFIG GET notify-keyspace-events"), Reply::texts(&["notify-keyspace-events", shown]));
     }

@@ -1,8 +1,8 @@
-//! What scripts and monitoring rely on, as a set of lines such as `apexkv dump: flag --log`. The lines of each release are kept in
-//! `interface/`, and the present programs must still have all of them.
+//! What scripts and monitoring rely on, as a set of lines such as `apexkv dump: flag --log`. The lines of each release
+//! are kept in `interface/`, and the present programs must still have all of them.
 //!
-//! To record a release, add it to `RELEASES`, and run the tests with `released` in their name, with `APEXKV_RECORD` set to the folder of its
-//! programs.
+//! To record a release, add it to `RELEASES`, and run the tests with `released` in their name, with `APEXKV_RECORD` set
+//! to the folder of its programs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,12 +14,13 @@ pub(crate) type Facts = BTreeSet<String>;
 /// The releases that have lists. `APEXKV_RECORD` writes those of the last one.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
-/// Fails unless `collect` finds each fact that any release had for `program`. Their lists are `STEM-RELEASE.txt`, and each holds what its
-/// release has added.
+/// Fails unless `collect` finds each fact that any release had for `program`. Their lists are `STEM-RELEASE.txt`, and
+/// each holds what its release has added.
 pub(crate) fn assert_kept(program: &str, stem: &Path, collect: impl Fn(&Path) -> Facts) {
     let lists = RELEASES.map(|release| PathBuf::from(format!("{}-{release}.txt", stem.display())));
-    let read =
-        |lists: &[PathBuf]| -> String { lists.iter().map(|list| std::fs::read_to_string(list).expect("the list is there")).collect() };
+    let read = |lists: &[PathBuf]| -> String {
+        lists.iter().map(|list| std::fs::read_to_string(list).expect("the list is there")).collect()
+    };
     if let Some(folder) = std::env::var_os("APEXKV_RECORD") {
         let released = PathBuf::from(folder).join(Path::new(program).file_name().expect("a program has a name"));
         let [earlier @ .., last] = &lists;
@@ -33,7 +34,8 @@ pub(crate) fn assert_kept(program: &str, stem: &Path, collect: impl Fn(&Path) ->
     assert!(gone.is_empty(), "a release had these, so they must stay: {gone:#?}");
 }
 
-/// The subcommands, flags, variables, values, defaults and exit codes that the help of `program ARGUMENTS` names, and that of its subcommands.
+/// The subcommands, flags, variables, values, defaults and exit codes that the help of `program ARGUMENTS` names, and
+/// that of its subcommands.
 pub(crate) fn command_line(program: &Path, words: &[&str]) -> Facts {
     let name = program.file_name().expect("a program has a name").display().to_string();
     let scope = [&[name.as_str()], words].concat().join(" ");
@@ -60,7 +62,9 @@ pub(crate) fn command_line(program: &Path, words: &[&str]) -> Facts {
             } else {
                 ""
             };
-            for flag in text.split([' ', ',', '[']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with('-')) {
+            for flag in
+                text.split([' ', ',', '[']).filter(|word| !word.is_empty()).take_while(|word| word.starts_with('-'))
+            {
                 add(format!("flag {flag}{takes}"));
                 argument = flag;
             }
@@ -68,7 +72,9 @@ pub(crate) fn command_line(program: &Path, words: &[&str]) -> Facts {
             argument = "argument";
         } else if let Some((value, _)) = text.strip_prefix("- ").and_then(|rest| rest.split_once(':')) {
             add(format!("{argument} takes {value}"));
-        } else if let Some((kind, rest)) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')?.split_once(": ")) {
+        } else if let Some((kind, rest)) =
+            text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')?.split_once(": "))
+        {
             match kind {
                 "env" => add(format!("{argument} reads {}", rest.trim_end_matches('='))),
                 "default" if !rest.contains(' ') => add(format!("{argument} defaults to {rest}")),

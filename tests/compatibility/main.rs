@@ -23,7 +23,10 @@ use std::path::Path;
 #[test]
 fn status_all_asks_every_endpoint_in_order() {
     let node = MemoryNode::start().expect("a free port");
-    let stopped = std::net::TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port").to_string();
+    let stopped = std::net::TcpListener::bind("127.0.0.1:0")
+        .and_then(|socket| socket.local_addr())
+        .expect("a free port")
+        .to_string();
     let client = Client::builder().endpoints([stopped.clone(), node.endpoint()]).build().expect("valid settings");
     let [first, second] = &client.status_all()[..] else { panic!("one result for each endpoint") };
     assert!(first.0 == stopped && matches!(first.1, Err(Error::Unavailable { .. })), "{first:?}");
@@ -31,7 +34,8 @@ fn status_all_asks_every_endpoint_in_order() {
     assert_eq!(second.1.as_ref().ok(), client.status(&node.endpoint()).as_ref().ok());
 }
 
-/// The `pub` declarations in the files below `folder`, as in `fn open`, without the name of the file: moving code changes nothing.
+/// The `pub` declarations in the files below `folder`, as in `fn open`, without the name of the file: moving code
+/// changes nothing.
 fn declarations(folder: &Path) -> Vec<String> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(folder).expect("the sources are readable") {
@@ -54,7 +58,8 @@ fn declarations(folder: &Path) -> Vec<String> {
     found
 }
 
-/// Whatever is public in one release must be kept in all later ones. This also covers the methods of types that programs cannot name.
+/// Whatever is public in one release must be kept in all later ones. This also covers the methods of types that
+/// programs cannot name.
 #[test]
 fn the_public_items_of_the_server_crate_are_those_in_the_list() {
     let mut found = declarations(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
@@ -66,6 +71,12 @@ fn the_public_items_of_the_server_crate_are_those_in_the_list() {
             None => gone.push(listed),
         }
     }
-    assert!(gone.is_empty(), "these are gone; drop them from public_items.txt only if programs can still reach them: {gone:#?}");
-    assert!(found.is_empty(), "make these pub(crate), or add them to tests/compatibility/public_items.txt for good: {found:#?}");
+    assert!(
+        gone.is_empty(),
+        "these are gone; drop them from public_items.txt only if programs can still reach them: {gone:#?}"
+    );
+    assert!(
+        found.is_empty(),
+        "make these pub(crate), or add them to tests/compatibility/public_items.txt for good: {found:#?}"
+    );
 }

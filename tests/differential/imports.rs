@@ -40,12 +40,20 @@ fn all_types() -> Vec<Args> {
         args!["SET text other"],
     ];
     for number in 1..=1_100_i64 {
-        commands.extend([args!["HSET hash", number, number], args!["RPUSH list", number % 7], args!["SADD set", number]]);
+        commands.extend([
+            args!["HSET hash", number, number],
+            args!["RPUSH list", number % 7],
+            args!["SADD set", number],
+        ]);
         commands.extend([args!["ZADD zset", number, number], args!["XADD stream", number, "f 1 f", binary()]]);
     }
     commands.extend([args!["EXPIRE list 5000"], args!["XDEL stream 1100"], args!["XGROUP CREATE stream", long(), "0"]]);
-    commands.extend([args!["XREADGROUP GROUP", long(), long(), "COUNT 1050 STREAMS stream >"], args!["XGROUP CREATE stream g 5"]]);
-    commands.extend([args!["XGROUP CREATECONSUMER stream g idle"], args!["XREADGROUP GROUP g c COUNT 2 STREAMS stream >"]]);
+    commands.extend([
+        args!["XREADGROUP GROUP", long(), long(), "COUNT 1050 STREAMS stream >"],
+        args!["XGROUP CREATE stream g 5"],
+    ]);
+    commands
+        .extend([args!["XGROUP CREATECONSUMER stream g idle"], args!["XREADGROUP GROUP g c COUNT 2 STREAMS stream >"]]);
     commands
 }
 
@@ -105,7 +113,8 @@ fn an_abandoned_removal_that_arrives_after_the_import_changes_nothing() {
     record("vanishing_stream", &cluster, &hide_once(&reference.address), imports::copy_a_vanishing_stream);
 }
 
-/// Runs a check through a proxy that records its one connection. No two recordings of a source are equal, so none is compared.
+/// Runs a check through a proxy that records its one connection. No two recordings of a source are equal, so none is
+/// compared.
 fn record(name: &str, cluster: &Cluster, source: &str, check: fn(&Cluster, &str)) {
     let (listener, address) = listen();
     let server = TcpStream::connect(source).expect("the source listens");

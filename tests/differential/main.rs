@@ -1,7 +1,7 @@
 //! Compares ApexKV with a real `redis-server` and a real `etcd`, which must be installed: `make differential`.
 //!
-//! Each test records what the real server replies. Fresh random recordings are replayed at a cluster. The others must equal the files in
-//! `tests/commands`, which `make check` replays, and `make record` replaces.
+//! Each test records what the real server replies. Fresh random recordings are replayed at a cluster. The others must
+//! equal the files in `tests/commands`, which `make check` replays, and `make record` replaces.
 //!
 //! | file | contents |
 //! |---|---|

@@ -24,7 +24,11 @@ pub(crate) fn check_or_store(name: &str, text: &str) {
         let fresh = lines_of(fresh);
         for ((number, old), (_, new)) in stored.iter().zip(&fresh) {
             let is_same = agrees(old.trim_start(), new.trim_start());
-            assert!(is_same, "{}:{number} is out of date; run `make record`\nstored: {old}\nfresh:  {new}", path.display());
+            assert!(
+                is_same,
+                "{}:{number} is out of date; run `make record`\nstored: {old}\nfresh:  {new}",
+                path.display()
+            );
         }
         assert_eq!(stored.len(), fresh.len(), "the lines of {}; run `make record`", path.display());
     });

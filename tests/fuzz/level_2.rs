@@ -1,5 +1,5 @@
-//! The target `commands` at feature level 2, as cargo-fuzz runs it. Only code in the library can set the level, so this is one of its unit
-//! tests. Other tests share the process, so it does not measure memory.
+//! The target `commands` at feature level 2, as cargo-fuzz runs it. Only code in the library can set the level, so this
+//! is one of its unit tests. Other tests share the process, so it does not measure memory.
 #![allow(dead_code, reason = "the test binary `fuzz` uses the rest of these modules")]
 #![allow(clippy::duplicate_mod, reason = "the tests of the etcd port have their own copy of `random`")]
 

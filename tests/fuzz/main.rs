@@ -1,5 +1,5 @@
-//! The part of fuzzing that every test run includes: a replay of the corpus, and property tests that call the fuzz targets with random
-//! bytes. `make fuzz` runs the same targets with coverage guidance.
+//! The part of fuzzing that every test run includes: a replay of the corpus, and property tests that call the fuzz
+//! targets with random bytes. `make fuzz` runs the same targets with coverage guidance.
 //!
 //! | module | contents |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! The files of the corpus, and random inputs made from them. A failure prints the shrunk input and the seed. Each run has a new seed,
-//! unless `APEXKV_SEED` is set. The unit tests of the etcd port include this file too.
+//! The files of the corpus, and random inputs made from them. A failure prints the shrunk input and the seed. Each run
+//! has a new seed, unless `APEXKV_SEED` is set. The unit tests of the etcd port include this file too.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -26,7 +26,9 @@ pub(crate) fn inputs(target: &str) -> Vec<(String, Vec<u8>)> {
 pub(crate) fn check_kept(target: &str, name: &str, bytes: &[u8]) {
     let path = folder(target).join(name);
     if std::env::var_os("APEXKV_BLESS").is_some() {
-        std::fs::create_dir_all(folder(target)).and_then(|()| std::fs::write(&path, bytes)).expect("the corpus can be written");
+        std::fs::create_dir_all(folder(target))
+            .and_then(|()| std::fs::write(&path, bytes))
+            .expect("the corpus can be written");
     }
     let kept = std::fs::read(&path).unwrap_or_default();
     assert!(kept == bytes, "{} does not match the format; regenerate it with `make bless`", path.display());
@@ -45,7 +47,8 @@ enum Mutation {
 
 fn mutation() -> impl Strategy<Value = Mutation> {
     let at = || 0..4096_usize;
-    let number = prop_oneof![Just(u64::MAX), Just(1 << 63), Just(1 << 62), Just(u64::from(u32::MAX)), Just(1 << 31), 0..20_u64];
+    let number =
+        prop_oneof![Just(u64::MAX), Just(1 << 63), Just(1 << 62), Just(u64::from(u32::MAX)), Just(1 << 31), 0..20_u64];
     prop_oneof![
         3 => (at(), any::<u8>()).prop_map(|(at, byte)| Mutation::Set(at, byte)),
         3 => (at(), 0..8_u8).prop_map(|(at, bit)| Mutation::Flip(at, 1 << bit)),
@@ -94,7 +97,12 @@ fn input(target: &'static str) -> impl Strategy<Value = FuzzInput> {
 /// Runs a target on `cases` inputs. On failure, prints the seed and the smallest failing input.
 pub(crate) fn check(target: &'static str, cases: u32, run: &dyn Fn(&[u8])) {
     let seed = apexkv_kit::seed();
-    let config = ProptestConfig { cases, failure_persistence: None, rng_seed: RngSeed::Fixed(seed), ..ProptestConfig::default() };
+    let config = ProptestConfig {
+        cases,
+        failure_persistence: None,
+        rng_seed: RngSeed::Fixed(seed),
+        ..ProptestConfig::default()
+    };
     let outcome = TestRunner::new(config).run(&input(target), |bytes| {
         run(&bytes.0);
         Ok(())

@@ -1,5 +1,5 @@
-//! The bounds of a search. Each set has high limits for a few kinds of event and low limits for the rest, because the full product would be
-//! too large. Schedules that need many kinds at once are left to the random runs in `tests/raft`.
+//! The bounds of a search. Each set has high limits for a few kinds of event and low limits for the rest, because the
+//! full product would be too large. Schedules that need many kinds at once are left to the random runs in `tests/raft`.
 
 use std::fmt;
 
@@ -67,11 +67,20 @@ const BASE: Bounds = Bounds {
 
 /// Targets the bug in which a duplicate of an old append truncates later, acknowledged entries.
 fn stale_appends() -> Bounds {
-    Bounds { name: "old ones", terms: 1, candidates: 1, slow_writes: true, proposals: 1, duplicates: 1, link: 2, ..BASE }
+    Bounds {
+        name: "old ones",
+        terms: 1,
+        candidates: 1,
+        slow_writes: true,
+        proposals: 1,
+        duplicates: 1,
+        link: 2,
+        ..BASE
+    }
 }
 
-/// Targets committing an entry of an older term by counting replicas (Raft paper, figure 8). Two candidates alternate, with one voter
-/// between them.
+/// Targets committing an entry of an older term by counting replicas (Raft paper, figure 8). Two candidates alternate,
+/// with one voter between them.
 fn figure_8() -> Bounds {
     Bounds { name: "figure 8", terms: 4, candidates: 2, partitioned: true, ..BASE }
 }
@@ -109,15 +118,16 @@ pub(crate) fn small() -> Vec<Bounds> {
     ]
 }
 
-/// Returns the sets for up to an hour of a release build. Each targets a class of bugs; its comment names one that it has been seen to
-/// find.
+/// Returns the sets for up to an hour of a release build. Each targets a class of bugs; its comment names one that it
+/// has been seen to find.
 pub(crate) fn large() -> Vec<Bounds> {
     vec![
         // A vote that is sent or requested before it is durable.
         Bounds { name: "votes", crashes: 1, slow_votes: true, ..BASE },
         stale_appends(),
         Bounds { name: "beats", terms: 1, proposals: 1, duplicates: 1, heartbeat_timeouts: 1, link: 2, ..BASE },
-        // A leader that counts its own copy too early; a write completion that covers entries it did not write; a wrong log comparison.
+        // A leader that counts its own copy too early; a write completion that covers entries it did not write; a wrong
+        // log comparison.
         Bounds { name: "writes", slow_writes: true, proposals: 1, ..BASE },
         Bounds { name: "losses", slow_writes: true, crashes: 1, ..BASE },
         Bounds { name: "appends", proposals: 1, duplicates: 1, ..BASE },
@@ -126,7 +136,8 @@ pub(crate) fn large() -> Vec<Bounds> {
         // Counting votes from other terms.
         Bounds { name: "terms", terms: 3, ..BASE },
         figure_8(),
-        // A membership change before the leader has committed anything in its term (Ongaro, 2015); also with four voters.
+        // A membership change before the leader has committed anything in its term (Ongaro, 2015); also with four
+        // voters.
         Bounds { terms: 3, crashes: 1, slow_writes: true, ..rivals() },
         Bounds { name: "four", nodes: 5, voters: 4, candidates: 2, terms: 3, ..rivals() },
         Bounds { nodes: 3, terms: 2, slow_writes: false, ..growth() },
@@ -137,13 +148,19 @@ pub(crate) fn large() -> Vec<Bounds> {
 
 impl fmt::Display for Bounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Bounds { name, nodes, voters, changes, terms, candidates, proposals, crashes, duplicates, reads, link, .. } = self;
+        let Bounds {
+            name, nodes, voters, changes, terms, candidates, proposals, crashes, duplicates, reads, link, ..
+        } = self;
         write!(f, "{name:<8} {nodes} nodes, ")?;
         if *changes > 0 {
             write!(f, "{voters} of them vote at first, {changes} changes, ")?;
         }
         write!(f, "{} candidates, {terms} terms, {proposals} proposals, {crashes} crashes, ", candidates.min(nodes))?;
-        write!(f, "{duplicates} duplicates, {} heartbeat timeouts, {reads} reads, {link} messages per link", self.heartbeat_timeouts)?;
+        write!(
+            f,
+            "{duplicates} duplicates, {} heartbeat timeouts, {reads} reads, {link} messages per link",
+            self.heartbeat_timeouts
+        )?;
         for (flag, text) in [
             (self.led, "starts with a leader"),
             (self.lost.is_some(), "one disk lost"),

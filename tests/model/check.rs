@@ -1,5 +1,5 @@
-//! The invariants of every state (Raft paper, figure 3, plus the durability rules), and the history that they need. The history is part of
-//! the state, so the search treats two states that differ only in their history as distinct.
+//! The invariants of every state (Raft paper, figure 3, plus the durability rules), and the history that they need. The
+//! history is part of the state, so the search treats two states that differ only in their history as distinct.
 
 use apexkv::raft::{Envelope, HardState, Message, NodeId, ReadTicket, quorum};
 
@@ -75,7 +75,8 @@ impl InvariantHistory {
         self.reads.push(PendingRead { at: host.node.id(), term: host.node.term(), ticket, committed });
     }
 
-    /// Checks the reads that the ReadIndex round `confirmed` covers, and forgets the reads of a member that is no longer the leader.
+    /// Checks the reads that the ReadIndex round `confirmed` covers, and forgets the reads of a member that is no
+    /// longer the leader.
     pub(crate) fn check_reads(&mut self, host: &Host, confirmed: u64) -> Result {
         let leads = host.node.is_leader().then(|| host.node.term());
         let mut broken = None;
@@ -114,11 +115,15 @@ impl InvariantHistory {
         for index in 1..=host.node.commit() {
             let term = host.term_at(index).unwrap_or(0);
             match self.committed.get(index as usize - 1) {
-                Some((known, _)) => ensure(*known == term, || format!("{id} commits {term}:{index}, elsewhere {known}:{index} was"))?,
+                Some((known, _)) => {
+                    ensure(*known == term, || format!("{id} commits {term}:{index}, elsewhere {known}:{index} was"))?
+                }
                 None => {
                     let voters = &host.node.config().voters;
                     let holds = |voter| hosts[position_of(voter)].log.term_of(index) == Some(term);
-                    ensure(quorum::reached(voters, holds), || format!("{id} commits {term}:{index}, which no majority of {voters:?} has"))?;
+                    ensure(quorum::reached(voters, holds), || {
+                        format!("{id} commits {term}:{index}, which no majority of {voters:?} has")
+                    })?;
                     self.committed.push((term, host.node.term()));
                     for (_, config) in host.node.outline().entries(index, 1).configs {
                         self.voters = config.voters;
@@ -127,7 +132,9 @@ impl InvariantHistory {
             }
         }
         let newest = hosts.iter().map(|host| host.node.commit()).max().unwrap_or(0);
-        ensure(newest <= self.committed.len() as u64, || format!("{newest} entries are committed, {:?} known", self.committed))
+        ensure(newest <= self.committed.len() as u64, || {
+            format!("{newest} entries are committed, {:?} known", self.committed)
+        })
     }
 
     /// Checks that no majority of the voters' disks ever lacks a committed entry.
@@ -135,7 +142,9 @@ impl InvariantHistory {
         for (index, (term, _)) in (1..).zip(&self.committed) {
             let lacks = |voter| hosts[position_of(voter)].log.term_of(index) != Some(*term);
             let lost = quorum::reached(&self.voters, lacks);
-            ensure(!lost, || format!("entry {term}:{index} is committed, and a majority of {:?} lacks it", self.voters))?;
+            ensure(!lost, || {
+                format!("entry {term}:{index} is committed, and a majority of {:?} lacks it", self.voters)
+            })?;
         }
         Ok(())
     }
@@ -153,11 +162,15 @@ impl InvariantHistory {
         }
         *known = Some(id);
         let own = host.stored == HardState { term, vote: Some(id) };
-        let elected = quorum::reached(&host.node.config().voters, |voter| voter == id && own || self.votes.contains(&(term, voter, id)));
+        let elected = quorum::reached(&host.node.config().voters, |voter| {
+            voter == id && own || self.votes.contains(&(term, voter, id))
+        });
         ensure(elected, || format!("{id} leads term {term} with these votes: {:?}", self.votes))?;
         for (index, (entry, committed_in)) in (1..).zip(&self.committed) {
             let held = *committed_in >= term || host.term_at(index) == Some(*entry);
-            ensure(held, || format!("{id} leads term {term} without {entry}:{index}, committed in term {committed_in}"))?;
+            ensure(held, || {
+                format!("{id} leads term {term} without {entry}:{index}, committed in term {committed_in}")
+            })?;
         }
         Ok(())
     }
@@ -172,7 +185,9 @@ fn position_of(member: NodeId) -> usize {
 fn check_durable(host: &Host) -> Result {
     for index in 1..=host.node.durable() {
         let (memory, disk) = (host.term_at(index), host.log.term_of(index));
-        ensure(memory == disk, || format!("{} considers {index} durable: {memory:?}, its disk has {disk:?}", host.node.id()))?;
+        ensure(memory == disk, || {
+            format!("{} considers {index} durable: {memory:?}, its disk has {disk:?}", host.node.id())
+        })?;
     }
     Ok(())
 }
@@ -183,7 +198,9 @@ fn check_logs_match(one: &Host, other: &Host) -> Result {
     let mut equal = false;
     for index in (1..=last).rev() {
         let same = one.term_at(index) == other.term_at(index);
-        ensure(same || !equal, || format!("{} and {} differ at {index} and agree above", one.node.id(), other.node.id()))?;
+        ensure(same || !equal, || {
+            format!("{} and {} differ at {index} and agree above", one.node.id(), other.node.id())
+        })?;
         equal |= same;
     }
     Ok(())

@@ -1,7 +1,10 @@
-//! One member: the core, and a disk that keeps only what was synced. Entries have no payload other than memberships: each term has one
-//! leader, so term and index identify an entry. The host does exactly what the core's contract requires.
+//! One member: the core, and a disk that keeps only what was synced. Entries have no payload other than memberships:
+//! each term has one leader, so term and index identify an entry. The host does exactly what the core's contract
+//! requires.
 
-use apexkv::raft::{Config, Entries, EntryId, Envelope, EqualSizes, HardState, LogTerms, Message, Node, NodeId, Recovered, Settings};
+use apexkv::raft::{
+    Config, Entries, EntryId, Envelope, EqualSizes, HardState, LogTerms, Message, Node, NodeId, Recovered, Settings,
+};
 
 use super::bounds::Bounds;
 
@@ -61,8 +64,8 @@ impl Host {
         self.node.tick(HEARTBEAT_TICKS);
     }
 
-    /// Lets an election timeout pass in silence. A follower no longer considers its leader alive, and a leader that needs other voters
-    /// steps down. Nothing else changes.
+    /// Lets an election timeout pass in silence. A follower no longer considers its leader alive, and a leader that
+    /// needs other voters steps down. Nothing else changes.
     pub(crate) fn fall_silent(&mut self) {
         self.node.tick(ELECTION_TICKS);
     }
@@ -74,8 +77,8 @@ impl Host {
         }
     }
 
-    /// Handles the core's output after an input, completing disk writes unless the bounds make them slow. Returns the outgoing messages and
-    /// the latest confirmed ReadIndex round.
+    /// Handles the core's output after an input, completing disk writes unless the bounds make them slow. Returns the
+    /// outgoing messages and the latest confirmed ReadIndex round.
     pub(crate) fn flush(&mut self, bounds: &Bounds) -> (Vec<Envelope>, u64) {
         let mut sent = Vec::new();
         loop {
@@ -140,7 +143,8 @@ impl Host {
         (self.write.is_some(), self.storing.is_some())
     }
 
-    /// Crashes and restarts from the disk. `write` and `state` say whether the log write and the hard state write in flight survive.
+    /// Crashes and restarts from the disk. `write` and `state` say whether the log write and the hard state write in
+    /// flight survive.
     pub(crate) fn restart(&mut self, write: bool, state: bool) {
         if write {
             self.persist_write();
@@ -152,14 +156,17 @@ impl Host {
         self.unissued = self.log.last().index + 1;
     }
 
-    /// Returns whether this member, if it heard no leader, would grant a pre-vote to a candidate whose log ends in `last`.
+    /// Returns whether this member, if it heard no leader, would grant a pre-vote to a candidate whose log ends in
+    /// `last`.
     pub(crate) fn would_vote(&self, from: NodeId, last: EntryId) -> bool {
         let mut voter = self.clone();
         voter.fall_silent();
         let message = Message::PreVote { proposed_term: voter.node.term() + 10, last };
         voter.node.step(Envelope { from, to: voter.node.id(), term: 0, message }, true);
         let replies = voter.node.ready(&EqualSizes).send;
-        replies.iter().any(|reply| reply.to == from && matches!(reply.message, Message::PreVoteReply { granted: true, .. }))
+        replies
+            .iter()
+            .any(|reply| reply.to == from && matches!(reply.message, Message::PreVoteReply { granted: true, .. }))
     }
 
     /// Returns the term of the entry at `index` in the in-memory log.

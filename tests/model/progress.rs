@@ -1,4 +1,5 @@
-//! Shows the progress of a long search on standard error: one changing line on a terminal, otherwise a line from time to time.
+//! Shows the progress of a long search on standard error: one changing line on a terminal, otherwise a line from time
+//! to time.
 
 use std::io::{IsTerminal, Write};
 use std::sync::Mutex;
@@ -17,7 +18,11 @@ pub(crate) struct ProgressDisplay {
 impl ProgressDisplay {
     /// Creates the display for a search that starts now.
     pub(crate) fn new() -> ProgressDisplay {
-        ProgressDisplay { began: Instant::now(), shown: Mutex::new(Instant::now()), terminal: std::io::stderr().is_terminal() }
+        ProgressDisplay {
+            began: Instant::now(),
+            shown: Mutex::new(Instant::now()),
+            terminal: std::io::stderr().is_terminal(),
+        }
     }
 
     /// Shows the numbers, unless they were shown recently.
@@ -30,7 +35,11 @@ impl ProgressDisplay {
         *shown = Instant::now();
         let rate = states as f64 / self.began.elapsed().as_secs_f64();
         let line = format!("  {name}: depth {depth}, {} states, {} a second", grouped(states), grouped(rate as u64));
-        let _ = if self.terminal { write!(std::io::stderr(), "\r\x1b[K{line}") } else { writeln!(std::io::stderr(), "{line}") };
+        let _ = if self.terminal {
+            write!(std::io::stderr(), "\r\x1b[K{line}")
+        } else {
+            writeln!(std::io::stderr(), "{line}")
+        };
     }
 
     /// Clears the progress line.

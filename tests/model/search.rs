@@ -1,5 +1,5 @@
-//! Parallel breadth-first search over all states within the bounds. Breadth first means that the first violation found has the fewest
-//! moves. Visited states are stored as 128-bit fingerprints, which do not collide in practice.
+//! Parallel breadth-first search over all states within the bounds. Breadth first means that the first violation found
+//! has the fewest moves. Visited states are stored as 128-bit fingerprints, which do not collide in practice.
 
 use super::bounds::Bounds;
 use super::host::Host;
@@ -63,7 +63,8 @@ struct Search<'a> {
 pub(crate) fn search(bounds: &Bounds, max_states: u64, progress: &ProgressDisplay) -> SearchResult {
     let started = Instant::now();
     let (visited, hosts) = (0..SHARDS).map(|_| (Mutex::default(), Mutex::default())).unzip();
-    let search = Search { bounds, max_states, visited, hosts, states: AtomicU64::new(0), transitions: AtomicU64::new(0) };
+    let search =
+        Search { bounds, max_states, visited, hosts, states: AtomicU64::new(0), transitions: AtomicU64::new(0) };
     let start = World::new(bounds);
     search.is_new(&start);
     let mut steps = vec![ParentLink { from: 0, chosen: 0 }];
@@ -107,20 +108,23 @@ impl Search<'_> {
         new
     }
 
-    /// Interns the members of `reached`, so that equal members of different states share memory. Only those that the last move changed can
-    /// be new.
+    /// Interns the members of `reached`, so that equal members of different states share memory. Only those that the
+    /// last move changed can be new.
     fn share_hosts(&self, before: &World, reached: &mut World) {
         let both = reached.hosts.iter_mut().zip(&before.hosts);
         for (host, _) in both.filter(|(host, before)| !Arc::ptr_eq(host, before)) {
             let fingerprint = fingerprint(host);
-            let mut known = self.hosts[(fingerprint >> 120) as usize % SHARDS].lock().expect("no thread panics while it holds a shard");
+            let mut known = self.hosts[(fingerprint >> 120) as usize % SHARDS]
+                .lock()
+                .expect("no thread panics while it holds a shard");
             *host = Arc::clone(known.entry(fingerprint).or_insert_with(|| Arc::clone(host)));
         }
     }
 
     /// Expands every state of one level.
     fn level(&self, level: Vec<FrontierState>, show: impl Fn(u64) + Sync) -> Vec<ThreadResults> {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(level.len().div_ceil(CHUNK_STATES));
+        let threads =
+            std::thread::available_parallelism().map_or(1, usize::from).min(level.len().div_ceil(CHUNK_STATES));
         let waiting = Mutex::new(level.into_iter());
         let work = || {
             let mut share = ThreadResults::default();
@@ -166,7 +170,8 @@ impl Search<'_> {
 
 fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().cloned();
-    text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_else(|| "a panic without a text".to_owned())
+    text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()))
+        .unwrap_or_else(|| "a panic without a text".to_owned())
 }
 
 /// Formats the counterexample: the moves from the start to the violation, each with the state before it.
@@ -184,7 +189,9 @@ fn counterexample(bounds: &Bounds, steps: &[ParentLink], last: ParentLink, broke
         let one = world.moves(bounds).swap_remove(*chosen as usize);
         text.push_str(&format!("\n{world}{}", world.describe(&one)));
         if left + 1 < path.len() {
-            world = world.after(&one, bounds).unwrap_or_else(|broken| panic!("the search made this move and found nothing: {broken}"));
+            world = world
+                .after(&one, bounds)
+                .unwrap_or_else(|broken| panic!("the search made this move and found nothing: {broken}"));
         }
     }
     text

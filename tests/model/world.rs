@@ -82,7 +82,8 @@ fn next_configs(now: &Config) -> impl Iterator<Item = Config> {
 }
 
 impl World {
-    /// Returns the initial state: fresh members or, if `bounds.led` is set, members that have just elected the first one.
+    /// Returns the initial state: fresh members or, if `bounds.led` is set, members that have just elected the first
+    /// one.
     pub(crate) fn new(bounds: &Bounds) -> World {
         let mut ids = (1..=bounds.nodes as u32).map(NodeId);
         let initial_members = Config { voters: ids.by_ref().take(bounds.voters).collect(), learners: ids.collect() };
@@ -156,11 +157,12 @@ impl World {
                 moves.extend(allowed.map(|config| Move::Change { node, config }));
             }
         } else if node < bounds.candidates && host.node.term() < bounds.terms && !state {
-            // Symmetry reduction: the initial voters are interchangeable until one campaigns, so the first always does, and asks the next
-            // ones.
+            // Symmetry reduction: the initial voters are interchangeable until one campaigns, so the first always does,
+            // and asks the next ones.
             let first = self.hosts.iter().all(|host| host.node.term() == 0);
             if !first || node == 0 {
-                let majorities = self.pre_vote_quorums(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
+                let majorities =
+                    self.pre_vote_quorums(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
                 moves.extend(majorities.map(|asks| Move::TimeOut { node, asks }));
             }
         }
@@ -180,8 +182,13 @@ impl World {
         if !voters.contains(&host.id()) {
             return Vec::new();
         }
-        let others = voters.iter().map(|voter| voter.0 as usize - 1).filter(|other| *other != node && bounds.lost != Some(*other));
-        let others = others.filter(|other| !(bounds.partitioned && node + other == 1)).fold(0_u32, |mask, other| mask | 1 << other);
+        let others = voters
+            .iter()
+            .map(|voter| voter.0 as usize - 1)
+            .filter(|other| *other != node && bounds.lost != Some(*other));
+        let others = others
+            .filter(|other| !(bounds.partitioned && node + other == 1))
+            .fold(0_u32, |mask, other| mask | 1 << other);
         let needed = quorum::majority(voters.len()) as u32 - 1;
         (0..=others).filter(|mask| mask & !others == 0 && mask.count_ones() == needed).collect()
     }
@@ -244,8 +251,9 @@ impl World {
                 Message::PreVote { .. } | Message::PreVoteReply { .. } => true,
                 _ => false,
             };
-            let lost =
-                lost || (bounds.partitioned && envelope.from.0 + envelope.to.0 == 3) || bounds.lost == Some(envelope.to.0 as usize - 1);
+            let lost = lost
+                || (bounds.partitioned && envelope.from.0 + envelope.to.0 == 3)
+                || bounds.lost == Some(envelope.to.0 as usize - 1);
             let link = |message: &Envelope| (message.from, message.to);
             let begin = self.messages.partition_point(|message| link(message) < link(&envelope));
             let end = self.messages.partition_point(|message| link(message) <= link(&envelope));
@@ -260,14 +268,17 @@ impl World {
         self.history.check(&self.hosts, node)
     }
 
-    /// Fires the member's election timeout. The members in the mask `asks` have not heard from a leader either, and reply to its pre-vote.
+    /// Fires the member's election timeout. The members in the mask `asks` have not heard from a leader either, and
+    /// reply to its pre-vote.
     fn time_out(&mut self, node: usize, asks: u32, bounds: &Bounds) -> Result<(), String> {
         let Host { node: core, stored, .. } = &*self.hosts[node];
-        let (from, term, message) = (core.id(), stored.term, Message::PreVote { proposed_term: core.term() + 1, last: core.last() });
+        let (from, term, message) =
+            (core.id(), stored.term, Message::PreVote { proposed_term: core.term() + 1, last: core.last() });
         let mut replies = Vec::new();
         for index in set_bits(asks) {
             let voter = Arc::make_mut(&mut self.hosts[index]);
-            // Let leaders step down only if the membership can change. With two voters, the other one could otherwise never become leader.
+            // Let leaders step down only if the membership can change. With two voters, the other one could otherwise
+            // never become leader.
             if !voter.node.is_leader() || bounds.changes > 0 {
                 voter.fall_silent();
             }
@@ -281,8 +292,8 @@ impl World {
         })
     }
 
-    /// Crashes and restarts a member. Messages in flight to it are lost. The other members learn of the restart immediately, and ignore
-    /// messages that it sent before.
+    /// Crashes and restarts a member. Messages in flight to it are lost. The other members learn of the restart
+    /// immediately, and ignore messages that it sent before.
     fn restart(&mut self, node: usize, write: bool, state: bool, bounds: &Bounds) -> Result<(), String> {
         self.crashes += 1;
         let id = self.hosts[node].node.id();
@@ -310,7 +321,8 @@ impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for host in &self.hosts {
             let node = &host.node;
-            let terms = |log: &LogTerms| (1..=log.last().index).filter_map(|index| log.term_of(index)).collect::<Vec<u64>>();
+            let terms =
+                |log: &LogTerms| (1..=log.last().index).filter_map(|index| log.term_of(index)).collect::<Vec<u64>>();
             let (memory, disk) = (terms(node.outline()), terms(&host.log));
             let voters: Vec<u32> = node.config().voters.iter().map(|voter| voter.0).collect();
             let (id, role, term, stored) = (node.id(), node.role(), node.term(), host.stored);

@@ -1,4 +1,5 @@
-//! Property test with arbitrary inputs to one member. Numbers are mostly small, so that inputs refer to each other, and occasionally huge.
+//! Property test with arbitrary inputs to one member. Numbers are mostly small, so that inputs refer to each other, and
+//! occasionally huge.
 
 use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 use proptest::collection::vec;
@@ -30,12 +31,8 @@ fn entries() -> impl Strategy<Value = Entries> {
 }
 
 fn message() -> impl Strategy<Value = Message> {
-    let append = (entry_id(), entries(), small(9), small(4)).prop_map(|(prev, entries, commit, round)| Message::Append {
-        prev,
-        entries,
-        commit,
-        round,
-    });
+    let append = (entry_id(), entries(), small(9), small(4))
+        .prop_map(|(prev, entries, commit, round)| Message::Append { prev, entries, commit, round });
     let heartbeat = (small(9), small(4)).prop_map(|(commit, round)| Message::Heartbeat { commit, round });
     prop_oneof![
         1 => (small(6), entry_id()).prop_map(|(proposed_term, last)| Message::PreVote { proposed_term, last }),
@@ -83,7 +80,12 @@ fn input() -> impl Strategy<Value = CoreInput> {
 fn an_append_with_lower_terms_than_the_snapshot_is_rejected() {
     let runs = vec![TermRun { term: 1, count: 3 }];
     let installed = Message::Snapshot { last: EntryId { term: 6, index: 2 } };
-    let append = Message::Append { prev: EntryId::default(), entries: Entries { runs, configs: Vec::new() }, commit: 0, round: 0 };
+    let append = Message::Append {
+        prev: EntryId::default(),
+        entries: Entries { runs, configs: Vec::new() },
+        commit: 0,
+        round: 0,
+    };
     let follow_up = || [CoreInput::Ready, CoreInput::FinishHardState, CoreInput::FinishInstall];
     let inputs = [installed, append].into_iter().flat_map(|message| {
         let arrival = CoreInput::Message { term: 6, from: 1, message, has_space: true };

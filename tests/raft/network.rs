@@ -1,5 +1,5 @@
-//! The packets in flight between members. Each ordered pair has two queues, control and bulk. The network delivers nothing by itself: a
-//! test takes packets out one by one, in any order.
+//! The packets in flight between members. Each ordered pair has two queues, control and bulk. The network delivers
+//! nothing by itself: a test takes packets out one by one, in any order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,7 +1,7 @@
 //! The deterministic cluster simulator.
 //!
-//! It runs whole clusters of the real replica, log, store and recovery code on one thread, with simulated disks, links, clients and clocks.
-//! A seed determines the cluster, the faults and the order in which all work completes.
+//! It runs whole clusters of the real replica, log, store and recovery code on one thread, with simulated disks, links,
+//! clients and clocks. A seed determines the cluster, the faults and the order in which all work completes.
 //!
 //! | module | contents |
 //! |---|---|

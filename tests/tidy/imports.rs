@@ -1,8 +1,8 @@
 //! Finds which modules of a crate import which, and the cycles among them.
 //!
-//! A module imports another when one of its paths, in a `use` or in code, names an item that the other defines. Paths are followed through
-//! `crate`, `super`, `self`, groups, renames, globs and re-exports. Re-exporting a named item from a module's own subtree is no import:
-//! whoever uses that name imports the module that defines it.
+//! A module imports another when one of its paths, in a `use` or in code, names an item that the other defines. Paths
+//! are followed through `crate`, `super`, `self`, groups, renames, globs and re-exports. Re-exporting a named item from
+//! a module's own subtree is no import: whoever uses that name imports the module that defines it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,7 +151,8 @@ impl Crate<'_> {
         if let Some(mention) = bound {
             return Some(self.resolve(module, &mention.path, fuel));
         }
-        let globs = mentions.iter().filter(|mention| is_prefix && mention.binds == Some("*") && mention.path[0] != name);
+        let globs =
+            mentions.iter().filter(|mention| is_prefix && mention.binds == Some("*") && mention.path[0] != name);
         globs.into_iter().find_map(|glob| match self.resolve(module, &glob.path[..glob.path.len() - 1], fuel)? {
             Target::Module(source) => self.lookup(&source, name, is_prefix, fuel),
             Target::ItemOf(_) => None,
@@ -163,14 +164,20 @@ impl Crate<'_> {
 pub(crate) fn imports<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>) -> Imports {
     let mut modules = BTreeMap::<Module, Vec<Mention>>::new();
     for (name, text) in files {
-        let parts = name.trim_end_matches(".rs").split('/').filter(|part| *part != "mod" && name != "lib.rs" && name != "main.rs");
+        let parts = name
+            .trim_end_matches(".rs")
+            .split('/')
+            .filter(|part| *part != "mod" && name != "lib.rs" && name != "main.rs");
         modules.entry(parts.map(str::to_owned).collect()).or_default().extend(mentions(text));
     }
-    let uses = modules.iter().map(|(module, mentions)| (module, mentions.iter().filter(|mention| mention.binds.is_some()).collect()));
+    let uses = modules
+        .iter()
+        .map(|(module, mentions)| (module, mentions.iter().filter(|mention| mention.binds.is_some()).collect()));
     let (all, mut found) = (Crate(uses.collect()), Imports::new());
     for (module, mentions) in &modules {
         for mention in mentions {
-            let (path, is_glob) = mention.path.strip_suffix(&["*"]).map_or((&mention.path[..], false), |path| (path, true));
+            let (path, is_glob) =
+                mention.path.strip_suffix(&["*"]).map_or((&mention.path[..], false), |path| (path, true));
             let other = match all.resolve(module, path, 8) {
                 Some(Target::ItemOf(other)) => other,
                 Some(Target::Module(other)) if is_glob => other,
@@ -184,8 +191,8 @@ pub(crate) fn imports<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>) -
     found
 }
 
-/// An import as its innermost common folder sees it: from one entry of that folder to another. A subfolder is one entry with all that it
-/// contains. The folder's own `mod.rs` is an entry beside them.
+/// An import as its innermost common folder sees it: from one entry of that folder to another. A subfolder is one entry
+/// with all that it contains. The folder's own `mod.rs` is an entry beside them.
 fn between_siblings((from, to): &(Module, Module)) -> (&[String], &[String]) {
     let common = from.iter().zip(to).take_while(|(a, b)| a == b).count();
     (&from[..from.len().min(common + 1)], &to[..to.len().min(common + 1)])
@@ -205,7 +212,11 @@ pub(crate) fn cycles(imports: &Imports) -> Vec<String> {
     };
     let cyclic: BTreeSet<_> = edges.iter().copied().filter(|edge| is_in_cycle(*edge)).collect();
     let name = |module: &Module| if module.is_empty() { "crate".to_owned() } else { module.join("::") };
-    imports.iter().filter(|import| cyclic.contains(&between_siblings(import))).map(|(a, b)| format!("{} -> {}", name(a), name(b))).collect()
+    imports
+        .iter()
+        .filter(|import| cyclic.contains(&between_siblings(import)))
+        .map(|(a, b)| format!("{} -> {}", name(a), name(b)))
+        .collect()
 }
 
 fn cycles_of(files: &[(&str, &str)]) -> Vec<String> {
@@ -215,7 +226,8 @@ fn cycles_of(files: &[(&str, &str)]) -> Vec<String> {
 #[test]
 fn every_way_to_write_an_import_is_seen() {
     let with = |text| {
-        let (other, facade) = (("f/b.rs", "use super::a::A;"), ("f/mod.rs", "pub use b::B; pub(crate) use self::b::C as D;"));
+        let (other, facade) =
+            (("f/b.rs", "use super::a::A;"), ("f/mod.rs", "pub use b::B; pub(crate) use self::b::C as D;"));
         cycles_of(&[("f/a.rs", text), other, facade, ("g.rs", "")])
     };
     let imports = [
@@ -234,16 +246,25 @@ fn every_way_to_write_an_import_is_seen() {
     for text in imports {
         assert_eq!(with(text), ["f::a -> f::b", "f::b -> f::a"], "{text}");
     }
-    for text in
-        ["// use super::B;", r##"const S: [&str; 2] = ["\" super::B", r#"" super::B"#];"##, "mod tests { use crate::f::B; }", "use b::B;"]
-    {
+    for text in [
+        "// use super::B;",
+        r##"const S: [&str; 2] = ["\" super::B", r#"" super::B"#];"##,
+        "mod tests { use crate::f::B; }",
+        "use b::B;",
+    ] {
         assert_eq!(with(text), [""; 0], "{text}");
     }
 }
 
 #[test]
 fn folders_form_cycles_although_their_files_do_not() {
-    let files = [("a/x.rs", "use crate::b::x::X;"), ("a/y.rs", ""), ("b/x.rs", ""), ("b/mod.rs", "use crate::a::y::Y;"), ("a/mod.rs", "")];
+    let files = [
+        ("a/x.rs", "use crate::b::x::X;"),
+        ("a/y.rs", ""),
+        ("b/x.rs", ""),
+        ("b/mod.rs", "use crate::a::y::Y;"),
+        ("a/mod.rs", ""),
+    ];
     assert_eq!(cycles_of(&files), ["a::x -> b::x", "b -> a::y"]);
 }
 

@@ -23,8 +23,9 @@ fn prose(page: &str) -> String {
 
 /// The anchors of a page's headings, as GitHub makes them.
 fn anchors(page: &str) -> Vec<String> {
-    let anchor =
-        |title: &str| title.trim().to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "");
+    let anchor = |title: &str| {
+        title.trim().to_lowercase().replace(' ', "-").replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
     prose(page).lines().filter(|line| line.starts_with('#')).map(|line| anchor(line.trim_start_matches('#'))).collect()
 }
 
@@ -32,7 +33,9 @@ fn anchors(page: &str) -> Vec<String> {
 fn links_lead_to_existing_files_and_headings() {
     let (mut count, mut broken) = (0, Vec::new());
     for (name, text) in pages() {
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.contains(':')) {
+        for link in
+            text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|link| !link.contains(':'))
+        {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
             let target = if file.is_empty() { root().join(&name) } else { root().join(&name).with_file_name(file) };
             if !target.exists() || !anchor.is_empty() && !anchors(&read(&target)).iter().any(|found| found == anchor) {
@@ -46,10 +49,12 @@ fn links_lead_to_existing_files_and_headings() {
 
 #[test]
 fn the_paths_that_pages_name_exist() {
-    let is_path = |code: &&str| ["src/", "client/", "chaos/", "tests/", "docs/"].iter().any(|top| code.starts_with(top));
+    let is_path =
+        |code: &&str| ["src/", "client/", "chaos/", "tests/", "docs/"].iter().any(|top| code.starts_with(top));
     let mut missing = Vec::new();
     for (name, text) in pages() {
-        let paths = text.split('`').skip(1).step_by(2).filter(is_path).filter_map(|code| code.split_whitespace().next());
+        let paths =
+            text.split('`').skip(1).step_by(2).filter(is_path).filter_map(|code| code.split_whitespace().next());
         missing.extend(paths.filter(|path| !root().join(path).exists()).map(|path| format!("{name}: {path}")));
     }
     assert!(missing.is_empty(), "these paths do not exist: {missing:#?}");
@@ -59,6 +64,7 @@ fn the_paths_that_pages_name_exist() {
 fn the_readme_links_to_every_page_of_the_manual() {
     let readme = read(&root().join("README.md"));
     let pages = super::files(&["docs"], "md");
-    let unlisted: Vec<&String> = pages.iter().map(|(name, _)| name).filter(|name| !readme.contains(&format!("]({name}) |"))).collect();
+    let unlisted: Vec<&String> =
+        pages.iter().map(|(name, _)| name).filter(|name| !readme.contains(&format!("]({name}) |"))).collect();
     assert!(!pages.is_empty() && unlisted.is_empty(), "add these to the table in README.md: {unlisted:?}");
 }

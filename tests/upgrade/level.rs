@@ -1,4 +1,5 @@
-//! The upgrade for good: a cluster of 0.1.0 under load gets this version and then feature level 2, and keeps 0.1.0 out from then on.
+//! The upgrade for good: a cluster of 0.1.0 under load gets this version and then feature level 2, and keeps 0.1.0 out
+//! from then on.
 
 use crate::harness::files::copy_directory;
 use crate::harness::ledger::{self, Load};
@@ -44,13 +45,20 @@ pub(crate) fn raise(cluster: &mut Cluster) {
     old_tools_accept_a_backup(cluster);
 
     let upgraded = run(client_command(cluster, &cluster.nodes[0], &new()).arg("upgrade"));
-    assert!(upgraded.code == Some(0) && upgraded.out.contains("the cluster is at feature level 2"), "{}", upgraded.output());
+    assert!(
+        upgraded.code == Some(0) && upgraded.out.contains("the cluster is at feature level 2"),
+        "{}",
+        upgraded.output()
+    );
     writers.wait_progress(100);
     features_work(cluster);
     use_command_line(cluster, &old());
     // Afterwards, node 2 has the level only from a snapshot.
     send_snapshot(cluster, 0, 2);
-    cluster.nodes.iter().for_each(|node| drop(node.wait_status("is at level 2", |status| status.0["feature_level"] == 2)));
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| drop(node.wait_status("is at level 2", |status| status.0["feature_level"] == 2)));
     old_tools_refuse_a_backup(cluster);
     old_node_is_kept_out(cluster, &copy);
     ledger::verify(cluster, &writers.finish());
@@ -64,7 +72,8 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>, text: &str) {
 fn sessions_and_leases(cluster: &Cluster, client: &mut Client) -> [usize; 2] {
     client.set(b"exactly once", b"if possible").expect("the cluster serves");
     let bytes = std::fs::read(back_up(cluster, &new())).expect("it was written");
-    [b"\xffapexkv\0\x02", b"\xffapexkv\0\x01"].map(|prefix| bytes.windows(prefix.len()).filter(|window| window == prefix).count())
+    [b"\xffapexkv\0\x02", b"\xffapexkv\0\x01"]
+        .map(|prefix| bytes.windows(prefix.len()).filter(|window| window == prefix).count())
 }
 
 fn features_work(cluster: &Cluster) {
@@ -77,9 +86,14 @@ fn features_work(cluster: &Cluster) {
     assert_eq!(client.get(b"leased"), Ok(None));
     let mut events = Vec::new();
     while events.len() < 2 {
-        events.extend(watch.wait_timeout(TIMEOUT).expect("the cluster serves").expect("both changes are committed").events);
+        events.extend(
+            watch.wait_timeout(TIMEOUT).expect("the cluster serves").expect("both changes are committed").events,
+        );
     }
-    assert_eq!((events[0].version, events[0].value.as_deref(), &events[1].value), (version, Some(&b"value"[..]), &None));
+    assert_eq!(
+        (events[0].version, events[0].value.as_deref(), &events[1].value),
+        (version, Some(&b"value"[..]), &None)
+    );
 }
 
 /// Takes a backup with the `apexkv-client` beside `server`.
@@ -127,7 +141,10 @@ fn old_node_is_kept_out(cluster: &mut Cluster, copy: &Path) {
     let before = files(node);
     node.binary = old();
     let (code, said) = node.start_expecting_exit();
-    assert!(code == Some(7) && said.contains("manifest has format version 6") && said.contains("newer apexkv"), "{said}");
+    assert!(
+        code == Some(7) && said.contains("manifest has format version 6") && said.contains("newer apexkv"),
+        "{said}"
+    );
     assert!(files(node) == before, "the old version has changed the directory");
 
     std::fs::rename(&node.data, &aside).expect("it is ours");

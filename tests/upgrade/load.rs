@@ -50,7 +50,9 @@ impl NodeClients {
             clients.spawn(format!("the native client of {}", node.id), move |_| add_natively(&mut native));
             let (address, secret, mut connection) = (node.client_address.clone(), node.root.clone(), None);
             clients.spawn(format!("the Redis client of {}", node.id), move |round| {
-                let Some(mut redis) = connection.take().or_else(|| log_in(&address, secret.as_deref())) else { return Added::NotDone };
+                let Some(mut redis) = connection.take().or_else(|| log_in(&address, secret.as_deref())) else {
+                    return Added::NotDone;
+                };
                 let Ok(added) = add_with_redis(&mut redis, &address, round) else { return Added::Unknown };
                 connection = Some(redis);
                 added
@@ -82,7 +84,9 @@ impl NodeClients {
     pub(crate) fn wait_progress(&self, count: usize) {
         let goals: Vec<usize> = self.workers.iter().map(|worker| worker.acknowledged.load(SeqCst) + count).collect();
         for (worker, goal) in self.workers.iter().zip(goals) {
-            wait_for(&format!("{} is served", worker.name), TIMEOUT, || (worker.acknowledged.load(SeqCst) >= goal).then_some(()));
+            wait_for(&format!("{} is served", worker.name), TIMEOUT, || {
+                (worker.acknowledged.load(SeqCst) >= goal).then_some(())
+            });
         }
     }
 
@@ -97,8 +101,16 @@ impl NodeClients {
             unknown += tally.unknown;
         }
         let total = cluster.client(TIMEOUT).add(COUNTER.as_bytes(), 0).expect("the cluster serves");
-        assert!(sums.last().is_some_and(|highest| *highest <= total), "the counter is {total}, after {:?}", sums.last());
-        assert!(total as usize <= sums.len() + unknown, "the counter is {total} after {} additions and {unknown} unknown", sums.len());
+        assert!(
+            sums.last().is_some_and(|highest| *highest <= total),
+            "the counter is {total}, after {:?}",
+            sums.last()
+        );
+        assert!(
+            total as usize <= sums.len() + unknown,
+            "the counter is {total} after {} additions and {unknown} unknown",
+            sums.len()
+        );
         sums.len() as u64
     }
 }
@@ -123,15 +135,15 @@ fn add_natively(client: &mut Client) -> Added {
 pub(crate) fn log_in(address: &str, secret: Option<&[u8]>) -> Option<Redis> {
     let mut redis = Redis::connect(address).ok()?;
     match secret {
-        Some(secret) => {
-            (redis.call(&["AUTH", "root", &String::from_utf8_lossy(secret)]).ok()? == Reply::Text("OK".into())).then_some(redis)
-        }
+        Some(secret) => (redis.call(&["AUTH", "root", &String::from_utf8_lossy(secret)]).ok()?
+            == Reply::Text("OK".into()))
+        .then_some(redis),
         None => Some(redis),
     }
 }
 
-/// Increments the counter, then reads it. The method rotates after each success: a plain command, EVAL, EVALSHA, a transaction, and a
-/// transaction under WATCH. `name` is a key that only this client uses.
+/// Increments the counter, then reads it. The method rotates after each success: a plain command, EVAL, EVALSHA, a
+/// transaction, and a transaction under WATCH. `name` is a key that only this client uses.
 fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Added> {
     let reply = match round % 5 {
         0 => redis.call(&["INCR", COUNTER])?,
@@ -139,7 +151,9 @@ fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Add
         2 => {
             let script = format!("return redis.call('INCR', KEYS[1]) -- {name}");
             match redis.call(&["EVALSHA", &sha_of(&script), "1", COUNTER])? {
-                missing if missing.is_error("NOSCRIPT") => return redis.call(&["SCRIPT", "LOAD", &script]).map(|_| Added::NotDone),
+                missing if missing.is_error("NOSCRIPT") => {
+                    return redis.call(&["SCRIPT", "LOAD", &script]).map(|_| Added::NotDone);
+                }
                 reply => reply,
             }
         }
@@ -169,7 +183,8 @@ fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Add
     Ok(added)
 }
 
-/// Checks that a change of the watched key aborts a transaction, then watches the key again. False if the cluster could not serve.
+/// Checks that a change of the watched key aborts a transaction, then watches the key again. False if the cluster could
+/// not serve.
 fn watch(redis: &mut Redis, key: &str) -> io::Result<bool> {
     for command in [&["WATCH", key][..], &["SET", key, "changed"], &["MULTI"]] {
         if redis.call(command)? != Reply::ok() {
@@ -186,7 +201,9 @@ fn classify(reply: Reply) -> Added {
     match &reply {
         Reply::Number(sum) => Added::Sum(*sum),
         Reply::Error(text) if text.starts_with("UNKNOWN ") => Added::Unknown,
-        Reply::Error(text) if ["NOLEADER ", "OVERLOAD ", "EXECABORT "].iter().any(|code| text.starts_with(code)) => Added::NotDone,
+        Reply::Error(text) if ["NOLEADER ", "OVERLOAD ", "EXECABORT "].iter().any(|code| text.starts_with(code)) => {
+            Added::NotDone
+        }
         _ => panic!("an addition was answered {reply:?}"),
     }
 }

@@ -1,8 +1,9 @@
-//! A rolling upgrade from a release and back, under load; from one of feature level 1, then up again to level 2: `make upgrade-test`.
+//! A rolling upgrade from a release and back, under load; from one of feature level 1, then up again to level 2:
+//! `make upgrade-test`.
 //!
-//! `APEXKV_OLD` is the directory with that release's binaries, and `APEXKV_OLD_LEVEL` its feature level. After each restart, every node leads once, the leader is killed once, and
-//! the clients of every node must be served. While the versions are mixed, each also sends a snapshot to the other, and admits a
-//! replacement node that runs the other.
+//! `APEXKV_OLD` is the directory with that release's binaries, and `APEXKV_OLD_LEVEL` its feature level. After each
+//! restart, every node leads once, the leader is killed once, and the clients of every node must be served. While the
+//! versions are mixed, each also sends a snapshot to the other, and admits a replacement node that runs the other.
 
 #[allow(dead_code, reason = "the tests in `cluster` use the rest")]
 #[path = "../cluster/harness/mod.rs"]
@@ -61,7 +62,8 @@ fn up_and_down(mut cluster: Cluster) {
                 use_command_line(&cluster, &new());
             }
             cluster.transfer_to(number);
-            // A former leader of 0.1.0 closes its subscribers up to 500 ms late. If it leads again before that, they have missed messages.
+            // A former leader of 0.1.0 closes its subscribers up to 500 ms late. If it leads again before that, they
+            // have missed messages.
             pubsub.wait_progress();
             cluster.nodes[number].kill();
             writers.wait_progress(100);
@@ -81,7 +83,8 @@ fn up_and_down(mut cluster: Cluster) {
     let acknowledged: u64 = ledgers.iter().map(|ledger| ledger.acknowledged).sum();
     assert_same_state(&mut cluster);
     println!("{} acknowledged writes, none lost", acknowledged + counted);
-    let old_level: u32 = apexkv_kit::setting("APEXKV_OLD_LEVEL").expect("APEXKV_OLD_LEVEL is the feature level of the release");
+    let old_level: u32 =
+        apexkv_kit::setting("APEXKV_OLD_LEVEL").expect("APEXKV_OLD_LEVEL is the feature level of the release");
     if old_level == 1 {
         level::raise(&mut cluster);
     }
@@ -95,7 +98,8 @@ fn replace(cluster: &mut Cluster, leader: usize, lost: usize) {
     std::fs::remove_dir_all(&cluster.nodes[lost].data).expect("the scratch directory is writable");
     restart(cluster, lost);
     assert_ne!(cluster.nodes[lost].member_number(), before);
-    cluster.nodes[leader].wait_status("has three members", |status| status.0["members"].as_array().is_some_and(|all| all.len() == 3));
+    cluster.nodes[leader]
+        .wait_status("has three members", |status| status.0["members"].as_array().is_some_and(|all| all.len() == 3));
 }
 
 /// Stops the nodes. Both versions must find each directory intact, and the same keys in all of them.
@@ -106,7 +110,10 @@ fn assert_same_state(cluster: &mut Cluster) {
         cluster.client(TIMEOUT).delete(b"absent").expect("the cluster serves");
         cluster.wait_caught_up(leader);
     }
-    cluster.nodes.iter().for_each(|node| drop(node.wait_status("has no alarm", |status| status.0["state_hash_alarm"].is_null())));
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| drop(node.wait_status("has no alarm", |status| status.0["state_hash_alarm"].is_null())));
     cluster.stop_all();
     let mut dumps = Vec::new();
     for (node, binary) in cluster.nodes.iter().flat_map(|node| [(node, old()), (node, new())]) {

@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(crate) fn old() -> PathBuf {
-    PathBuf::from(std::env::var_os("APEXKV_OLD").expect("APEXKV_OLD names the binaries of a release: run `make upgrade-test`"))
-        .join("apexkv")
+    PathBuf::from(
+        std::env::var_os("APEXKV_OLD").expect("APEXKV_OLD names the binaries of a release: run `make upgrade-test`"),
+    )
+    .join("apexkv")
 }
 
 pub(crate) fn new() -> PathBuf {
@@ -35,7 +37,14 @@ pub(crate) fn use_command_line(cluster: &Cluster, server: &Path) {
     for node in &cluster.nodes {
         let client = |args: &[&str]| {
             let ended = run(client_command(cluster, node, server).args(args));
-            assert_eq!(ended.code, Some(0), "the client of {}, {args:?} at {}: {}", server.display(), node.id, ended.output());
+            assert_eq!(
+                ended.code,
+                Some(0),
+                "the client of {}, {args:?} at {}: {}",
+                server.display(),
+                node.id,
+                ended.output()
+            );
             ended.out
         };
         let value = rand::random::<u64>().to_string();

@@ -1,5 +1,5 @@
-//! One publisher and one subscriber for each node. A subscriber may be disconnected, but while it is connected it receives every
-//! acknowledged message, once and in order.
+//! One publisher and one subscriber for each node. A subscriber may be disconnected, but while it is connected it
+//! receives every acknowledged message, once and in order.
 
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::{Redis, Reply, is_closed};
@@ -25,7 +25,8 @@ impl Threads {
     fn start<W: FnMut(Redis, &AtomicBool) + Send + 'static>(cluster: &Cluster, work: impl Fn(usize) -> W) -> Threads {
         let mut threads = Threads::default();
         for (number, node) in cluster.nodes.iter().enumerate() {
-            let (address, secret, stop, mut work) = (node.client_address.clone(), node.root.clone(), threads.stop.clone(), work(number));
+            let (address, secret, stop, mut work) =
+                (node.client_address.clone(), node.root.clone(), threads.stop.clone(), work(number));
             threads.handles.push(thread::spawn(move || {
                 while !stop.load(SeqCst) {
                     if let Some(redis) = log_in(&address, secret.as_deref()) {
@@ -62,7 +63,9 @@ impl PubSub {
         });
         let subscribers = Threads::start(cluster, |node| {
             let received = received.clone();
-            move |redis, stop: &AtomicBool| listen(redis, nodes, stop, |publisher| received.lock()[node][publisher] += 1)
+            move |redis, stop: &AtomicBool| {
+                listen(redis, nodes, stop, |publisher| received.lock()[node][publisher] += 1)
+            }
         });
         PubSub { publishers, subscribers, received }
     }
@@ -95,7 +98,10 @@ fn publish(mut redis: Redis, node: usize, numbers: &mut Numbers, stop: &AtomicBo
         numbers.sent += 1;
         match redis.call(&["PUBLISH", "news", &format!("{node} {} {}", numbers.sent, numbers.acknowledged)]) {
             Ok(Reply::Number(_)) => numbers.acknowledged = numbers.sent,
-            Ok(reply) => assert!(["UNKNOWN ", "NOLEADER ", "OVERLOAD "].iter().any(|code| reply.is_error(code)), "PUBLISH: {reply:?}"),
+            Ok(reply) => assert!(
+                ["UNKNOWN ", "NOLEADER ", "OVERLOAD "].iter().any(|code| reply.is_error(code)),
+                "PUBLISH: {reply:?}"
+            ),
             Err(_) => return,
         }
         thread::sleep(PAUSE);
@@ -110,14 +116,19 @@ fn listen(mut redis: Redis, nodes: usize, stop: &AtomicBool, count: impl Fn(usiz
     while !stop.load(SeqCst) {
         let reply = match redis.receive() {
             Ok(reply) => reply,
-            Err(error) => return assert!(is_closed(&error), "a subscriber stays connected and receives nothing: {error}"),
+            Err(error) => {
+                return assert!(is_closed(&error), "a subscriber stays connected and receives nothing: {error}");
+            }
         };
         let Reply::List(parts) = &reply else { panic!("a subscriber receives {reply:?}") };
         let [_, _, Reply::Text(text)] = &parts[..] else { panic!("a subscriber receives {reply:?}") };
         let fields: Vec<usize> = text.split(' ').map(|field| field.parse().expect("a number")).collect();
         let [publisher, number, acknowledged] = fields[..] else { panic!("a subscriber receives {text}") };
         if let Some(last) = last[publisher].replace(number) {
-            assert!(acknowledged <= last && last < number, "message {number} follows {last}, and {acknowledged} was acknowledged");
+            assert!(
+                acknowledged <= last && last < number,
+                "message {number} follows {last}, and {acknowledged} was acknowledged"
+            );
         }
         count(publisher);
     }

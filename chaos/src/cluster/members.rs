@@ -56,7 +56,11 @@ impl NodeConfig {
 
     /// Returns the node's ports, each with its name.
     pub(crate) fn ports(&self) -> Vec<(u16, &'static str)> {
-        let mut ports = vec![(self.port, "peer"), (self.port + CLIENT_PORT_OFFSET, "client"), (self.port + ADMIN_PORT_OFFSET, "admin")];
+        let mut ports = vec![
+            (self.port, "peer"),
+            (self.port + CLIENT_PORT_OFFSET, "client"),
+            (self.port + ADMIN_PORT_OFFSET, "admin"),
+        ];
         if self.serves_etcd {
             ports.push((self.port + ETCD_PORT_OFFSET, "etcd"));
         }
@@ -100,7 +104,11 @@ impl NodeConfig {
 /// Quotes an argument for a shell.
 pub(crate) fn quote(word: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./,:=+@%".contains(&byte);
-    if !word.is_empty() && word.bytes().all(plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    if !word.is_empty() && word.bytes().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
 }
 
 /// Returns one configuration per peer port, with data directories under `data_dir`.
@@ -120,14 +128,22 @@ pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<NodeCon
     ports.iter().map(member).collect()
 }
 
-/// Generates certificates in `folder` with `apexkv certs` and sets each node's `tls_dir`. Returns the TLS directory for clients.
-pub(crate) fn generate_certificates(server: &Path, members: &mut [NodeConfig], folder: &Path) -> Result<PathBuf, Error> {
+/// Generates certificates in `folder` with `apexkv certs` and sets each node's `tls_dir`. Returns the TLS directory for
+/// clients.
+pub(crate) fn generate_certificates(
+    server: &Path,
+    members: &mut [NodeConfig],
+    folder: &Path,
+) -> Result<PathBuf, Error> {
     let certs = folder.join("certs");
     let ids = members.iter().map(NodeConfig::id);
     let made = Command::new(server).args(["certs", "nodes"]).args(ids).arg("--dir").arg(&certs).output();
     let made = made.map_err(|error| Error::local("generate certificates", error))?;
     if !made.status.success() {
-        return Err(Error::Failed(format!("cannot generate certificates: {}", String::from_utf8_lossy(&made.stderr).trim())));
+        return Err(Error::Failed(format!(
+            "cannot generate certificates: {}",
+            String::from_utf8_lossy(&made.stderr).trim()
+        )));
     }
     for member in members {
         member.tls_dir = Some(certs.join(format!("{}-{}", member.host, member.port)));

@@ -1,4 +1,5 @@
-//! Runs nodes as local processes. Each node is the real server binary with its ordinary command line, treated as a black box.
+//! Runs nodes as local processes. Each node is the real server binary with its ordinary command line, treated as a
+//! black box.
 //!
 //! | file | what it does |
 //! |---|---|

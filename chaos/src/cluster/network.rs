@@ -1,8 +1,9 @@
-//! The network between the nodes of a scratch cluster: one TCP proxy for each ordered pair of nodes. A proxy can hold back data, delay it
-//! or break the connection, separately for each direction. It forwards bytes and does not parse messages.
+//! The network between the nodes of a scratch cluster: one TCP proxy for each ordered pair of nodes. A proxy can hold
+//! back data, delay it or break the connection, separately for each direction. It forwards bytes and does not parse
+//! messages.
 //!
-//! Data and connection closes that are held back are delivered when the fault ends. TCP behaves the same way when a real network drops
-//! packets for a while, and this is harder on the nodes than a clean disconnect.
+//! Data and connection closes that are held back are delivered when the fault ends. TCP behaves the same way when a
+//! real network drops packets for a while, and this is harder on the nodes than a clean disconnect.
 
 use crate::error::Error;
 use parking_lot::{Condvar, Mutex};
@@ -95,7 +96,10 @@ impl Network {
                 let target = peers[to].parse().map_err(|error| failed(std::io::Error::other(error)))?;
                 let shared = Arc::clone(&network.shared);
                 let name = format!("proxy-{from}-{to}");
-                thread::Builder::new().name(name).spawn(move || accept(&shared, &listener, (from, to), target)).map_err(failed)?;
+                thread::Builder::new()
+                    .name(name)
+                    .spawn(move || accept(&shared, &listener, (from, to), target))
+                    .map_err(failed)?;
             }
         }
         Ok(network)
@@ -163,7 +167,8 @@ fn close(stream: &TcpStream) {
 }
 
 impl SharedNetwork {
-    /// Forwards one connection until it closes. As with a TCP handshake, opening it requires both directions to pass data.
+    /// Forwards one connection until it closes. As with a TCP handshake, opening it requires both directions to pass
+    /// data.
     fn proxy(self: &Arc<Self>, near: TcpStream, direction: Direction, target: SocketAddr) {
         let back = (direction.1, direction.0);
         let opened = Instant::now();

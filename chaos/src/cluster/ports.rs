@@ -44,7 +44,8 @@ pub(crate) fn check_free(members: &[NodeConfig], remedy: &str) -> Result<(), Err
     Ok(())
 }
 
-/// Finds peer ports on 127.0.0.1 whose derived ports are also free. Another process may still take one before the nodes start.
+/// Finds peer ports on 127.0.0.1 whose derived ports are also free. Another process may still take one before the nodes
+/// start.
 pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
     let mut rng = rand::rng();
     let mut ports = Vec::new();
@@ -56,7 +57,8 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
         }
         let port = rng.random_range(SCRATCH_PORTS);
         let all = [port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET, port + ETCD_PORT_OFFSET];
-        let bound: io::Result<Vec<TcpListener>> = all.iter().map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
+        let bound: io::Result<Vec<TcpListener>> =
+            all.iter().map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
         if let Ok(listeners) = bound {
             held.extend(listeners);
             ports.push(port);
@@ -64,7 +66,9 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
     }
     if ports.len() < count {
         let range = format!("{} to {}", SCRATCH_PORTS.start, SCRATCH_PORTS.end + ETCD_PORT_OFFSET);
-        return Err(Error::Usage(format!("there are not enough free ports from {range} on 127.0.0.1: stop processes that listen there")));
+        return Err(Error::Usage(format!(
+            "there are not enough free ports from {range} on 127.0.0.1: stop processes that listen there"
+        )));
     }
     Ok(ports)
 }

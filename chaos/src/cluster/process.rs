@@ -1,6 +1,6 @@
-//! The node processes. Each has its own process group, so that Ctrl-C in the terminal reaches only the chaos tool, which then shuts the
-//! nodes down cleanly. No node outlives the tool: nodes are started through its hidden `leash` command, which sets SIGKILL as the
-//! parent-death signal and then executes the server.
+//! The node processes. Each has its own process group, so that Ctrl-C in the terminal reaches only the chaos tool,
+//! which then shuts the nodes down cleanly. No node outlives the tool: nodes are started through its hidden `leash`
+//! command, which sets SIGKILL as the parent-death signal and then executes the server.
 //!
 //! The kernel sends that signal when the parent *thread* exits, so only the main thread may start nodes.
 
@@ -121,7 +121,12 @@ impl LocalCluster {
         assert!(self.children[node].is_none(), "node {node} is already running");
         // `/proc/self/exe` is the running binary, even if a build has since replaced the file.
         let mut command = Command::new("/proc/self/exe");
-        command.arg("leash").arg(std::process::id().to_string()).arg("--").arg(&self.server).args(self.members[node].arguments());
+        command
+            .arg("leash")
+            .arg(std::process::id().to_string())
+            .arg("--")
+            .arg(&self.server)
+            .args(self.members[node].arguments());
         for name in PER_NODE_VARIABLES {
             command.env_remove(name);
         }
@@ -137,7 +142,8 @@ impl LocalCluster {
     /// Sends a signal to a node if it is running.
     pub(crate) fn signal(&self, node: usize, signal: Signal) {
         if let Some(child) = &self.children[node] {
-            // The child has not been reaped, so the pid is still its own. Ignore errors: it may have exited, which `reap_exited` reports.
+            // The child has not been reaped, so the pid is still its own. Ignore errors: it may have exited, which
+            // `reap_exited` reports.
             let _ = kill_process(Pid::from_child(child), signal);
         }
     }
@@ -178,8 +184,8 @@ impl LocalCluster {
         self.children.iter().any(Option::is_some)
     }
 
-    /// Sends SIGTERM to all nodes and kills those still running after `timeout`. Returns the nodes that had to be killed, and those that
-    /// exited with an error.
+    /// Sends SIGTERM to all nodes and kills those still running after `timeout`. Returns the nodes that had to be
+    /// killed, and those that exited with an error.
     pub(crate) fn shut_down(&mut self, timeout: Duration) -> (Vec<usize>, Vec<NodeExit>) {
         for node in 0..self.children.len() {
             // A stopped process does not handle SIGTERM until it is continued.
@@ -192,7 +198,8 @@ impl LocalCluster {
             failed.extend(self.reap_exited().into_iter().filter(|exit| !exit.status.success()));
             std::thread::sleep(POLL);
         }
-        let still_running: Vec<usize> = (0..self.children.len()).filter(|node| self.children[*node].is_some()).collect();
+        let still_running: Vec<usize> =
+            (0..self.children.len()).filter(|node| self.children[*node].is_some()).collect();
         self.kill(&still_running);
         (still_running, failed)
     }
@@ -229,8 +236,8 @@ fn signal_name(number: i32) -> Option<&'static str> {
     known.into_iter().find(|(signal, _)| signal.as_raw() == number).map(|(_, name)| name)
 }
 
-/// Implements the hidden `leash` command: arranges for this process to be killed when its parent dies, then executes the given command.
-/// Returns only on failure.
+/// Implements the hidden `leash` command: arranges for this process to be killed when its parent dies, then executes
+/// the given command. Returns only on failure.
 pub(crate) fn leash(arguments: &LeashArguments) -> Error {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {

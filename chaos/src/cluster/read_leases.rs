@@ -10,18 +10,22 @@ use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// How often each node's counter is read. The counter ends with its process, so the reads since the last sample are lost in a kill.
+/// How often each node's counter is read. The counter ends with its process, so the reads since the last sample are
+/// lost in a kill.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Turns read leases on, with the default promise time.
 pub(crate) fn enable(endpoints: &[String]) -> Result<(), Error> {
     let failed = |reason: String| Error::Failed(format!("read leases cannot be turned on: {reason}"));
-    let mut client = tls::client().endpoints(endpoints).timeout(TIMEOUT).build().map_err(|error| failed(error.to_string()))?;
+    let mut client =
+        tls::client().endpoints(endpoints).timeout(TIMEOUT).build().map_err(|error| failed(error.to_string()))?;
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match client.enable_read_leases(None).map_err(|error| failed(error.to_string()))? {
             MemberProgress::Done(_) => return Ok(()),
-            MemberProgress::UnderWay(text) | MemberProgress::NeedsConsent(text) if Instant::now() > deadline => return Err(failed(text)),
+            MemberProgress::UnderWay(text) | MemberProgress::NeedsConsent(text) if Instant::now() > deadline => {
+                return Err(failed(text));
+            }
             _ => thread::sleep(RETRY_INTERVAL),
         }
     }
@@ -35,7 +39,9 @@ pub(crate) fn count_during<T>(endpoints: &[String], work: impl FnOnce() -> T) ->
         let samplers: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| count_at(endpoint, &is_done))).collect();
         let result = work();
         is_done.store(true, Ordering::SeqCst);
-        let counts = samplers.into_iter().map(|sampler| sampler.join().expect("a panic aborts the process, so every thread returns"));
+        let counts = samplers
+            .into_iter()
+            .map(|sampler| sampler.join().expect("a panic aborts the process, so every thread returns"));
         (result, counts.sum())
     })
 }

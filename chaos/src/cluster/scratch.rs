@@ -1,9 +1,11 @@
-//! A scratch cluster: a temporary cluster for one run, on free ports and in a new directory. At the end the nodes are stopped and the
-//! directory is removed, unless the run failed or the user asked to keep it.
+//! A scratch cluster: a temporary cluster for one run, on free ports and in a new directory. At the end the nodes are
+//! stopped and the directory is removed, unless the run failed or the user asked to keep it.
 
 use super::members::NodeConfig;
 use super::network::{Direction, LinkFault, Network};
-use super::{LocalCluster, NodeExit, describe, generate_certificates, members, ports, read_leases, server_binary, status};
+use super::{
+    LocalCluster, NodeExit, describe, generate_certificates, members, ports, read_leases, server_binary, status,
+};
 use crate::arguments::ScratchArguments;
 use crate::error::Error;
 use crate::stop::Stop;
@@ -156,7 +158,8 @@ impl ScratchCluster {
         self.cluster.kill(nodes);
     }
 
-    /// Sends a signal to a node without waiting for its effect. After SIGKILL, call [`Self::kill`] before restarting the node.
+    /// Sends a signal to a node without waiting for its effect. After SIGKILL, call [`Self::kill`] before restarting
+    /// the node.
     pub(crate) fn signal(&self, node: usize, signal: Signal) {
         self.cluster.signal(node, signal);
     }
@@ -223,8 +226,8 @@ impl ScratchCluster {
         ))
     }
 
-    /// Waits until all nodes respond, agree on a leader and have caught up with it. The first time, also turns read leases on if
-    /// they were requested. Returns false if a stop is requested first.
+    /// Waits until all nodes respond, agree on a leader and have caught up with it. The first time, also turns read
+    /// leases on if they were requested. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
         let deadline = Instant::now() + READY_TIMEOUT;
         let mut applied = None;
@@ -233,7 +236,8 @@ impl ScratchCluster {
             if Instant::now() > deadline {
                 let folder = self.folder.display();
                 return Err(Error::Failed(format!(
-                    "the nodes have not agreed on a leader and caught up with it within {READY_TIMEOUT:?}; their output is in {folder}"
+                    "the nodes have not agreed on a leader and caught up with it within {READY_TIMEOUT:?}; their \
+                     output is in {folder}"
                 )));
             }
             if stop.wait(POLL) {
@@ -247,7 +251,8 @@ impl ScratchCluster {
         Ok(true)
     }
 
-    /// `applied` records the leader's applied index when the nodes first agreed on it, so that later writes do not move the target.
+    /// `applied` records the leader's applied index when the nodes first agreed on it, so that later writes do not move
+    /// the target.
     fn is_ready(&self, applied: &mut Option<u64>) -> bool {
         let statuses: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::query(endpoint).ok()).collect();
         let leader = statuses.first().and_then(|status| status.leader.as_ref());
@@ -261,14 +266,18 @@ impl ScratchCluster {
         statuses.iter().all(|status| status.applied_index >= target)
     }
 
-    /// Fails if a node has logged an error that no injected fault explains. No fault corrupts files, so corruption fails the run even if
-    /// the node repaired it.
+    /// Fails if a node has logged an error that no injected fault explains. No fault corrupts files, so corruption
+    /// fails the run even if the node repaired it.
     pub(crate) fn check_logs(&self) -> Result<(), Error> {
         for node in 0..self.len() {
             let file = self.log_file(node);
-            let output = std::fs::read(&file).map_err(|error| Error::local(format!("read {}", file.display()), error))?;
+            let output =
+                std::fs::read(&file).map_err(|error| Error::local(format!("read {}", file.display()), error))?;
             if let Some(line) = unexplained(&String::from_utf8_lossy(&output)) {
-                return Err(Error::Failed(format!("node {} has logged an error that no fault explains:\n    {line}", self.id(node))));
+                return Err(Error::Failed(format!(
+                    "node {} has logged an error that no fault explains:\n    {line}",
+                    self.id(node)
+                )));
             }
         }
         Ok(())
@@ -282,7 +291,9 @@ impl ScratchCluster {
         }
         if let Some(node) = killed.first() {
             let id = self.id(*node);
-            return Err(Error::Failed(format!("node {id} did not exit within {SHUTDOWN_TIMEOUT:?} of SIGTERM and was killed")));
+            return Err(Error::Failed(format!(
+                "node {id} did not exit within {SHUTDOWN_TIMEOUT:?} of SIGTERM and was killed"
+            )));
         }
         Ok(())
     }
@@ -309,7 +320,8 @@ fn connect_through_network(members: &mut [NodeConfig]) -> Result<Network, Error>
     Ok(network)
 }
 
-/// Returns the first error in a node's output that no fault explains. Delayed links and replaced disks explain a refused peer.
+/// Returns the first error in a node's output that no fault explains. Delayed links and replaced disks explain a
+/// refused peer.
 fn unexplained(output: &str) -> Option<&str> {
     output.lines().find(|line| line.contains(" ERROR] ") && !line.contains(" ERROR] a peer is refused: "))
 }
@@ -325,7 +337,10 @@ fn create_scratch_dir(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
         std::fs::create_dir_all(folder).map_err(failed)?;
         let mut entries = std::fs::read_dir(folder).map_err(failed)?;
         if entries.next().is_some() {
-            return Err(Error::Usage(format!("the --keep directory {} is not empty: empty it, or name another one", folder.display())));
+            return Err(Error::Usage(format!(
+                "the --keep directory {} is not empty: empty it, or name another one",
+                folder.display()
+            )));
         }
         return std::path::absolute(folder).map_err(failed);
     }

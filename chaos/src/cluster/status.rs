@@ -79,12 +79,16 @@ pub(crate) fn query(endpoint: &str) -> Result<NodeStatus, String> {
     NodeStatus::parse(&text).ok_or_else(|| format!("{endpoint} replied with a STATUS that lacks id, role or term"))
 }
 
-/// Returns the leader's index and status. If several nodes claim leadership, the highest term wins; the others are stale.
+/// Returns the leader's index and status. If several nodes claim leadership, the highest term wins; the others are
+/// stale.
 pub(crate) fn find_leader(endpoints: &[String]) -> Option<(usize, NodeStatus)> {
     // Query all nodes in parallel, so that several unresponsive nodes cost only one timeout.
     let statuses: Vec<Option<NodeStatus>> = thread::scope(|scope| {
         let threads: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| query(endpoint).ok())).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a panic aborts the process, so every thread returns")).collect()
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("a panic aborts the process, so every thread returns"))
+            .collect()
     });
     newest_leader(statuses.into_iter().enumerate().filter_map(|(node, status)| Some((node, status?))))
 }

@@ -1,5 +1,5 @@
-//! The default command: writes to a running cluster until `--duration` elapses or Ctrl-C. It then reads everything back, prints the verdict
-//! and deletes its keys.
+//! The default command: writes to a running cluster until `--duration` elapses or Ctrl-C. It then reads everything
+//! back, prints the verdict and deletes its keys.
 
 use super::conclude::{self, command_line};
 use crate::arguments::{AttachArguments, EndpointArguments};
@@ -28,7 +28,9 @@ pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), arguments.load.verbose).with_progress());
     let settings = arguments.load.settings(arguments.endpoints.endpoints.clone(), seed);
-    let until = arguments.duration.map_or("until Ctrl-C".to_owned(), |time| format!("for {}", humantime::format_duration(time)));
+    let until = arguments
+        .duration
+        .map_or("until Ctrl-C".to_owned(), |time| format!("for {}", humantime::format_duration(time)));
     screen.line(format_args!("Writing {}-user_0..{} {until}", settings.prefix, grouped(settings.keys - 1)));
     let mut load = Load::start(settings.clone(), &screen)?;
     let timeout = arguments.load.patience;
@@ -53,7 +55,11 @@ pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
 fn heading(arguments: &AttachArguments, time: Duration) -> Heading {
     let facts = vec![conclude::now(), arguments.endpoints.endpoints.join(", "), conclude::clients(&arguments.load)];
     let time = Duration::from_secs(time.as_secs().max(1));
-    Heading { subject: format!("ApexKV under load for {}", humantime::format_duration(time)), facts, command: command_line(None) }
+    Heading {
+        subject: format!("ApexKV under load for {}", humantime::format_duration(time)),
+        facts,
+        command: command_line(None),
+    }
 }
 
 /// Waits while the threads write. Returns false if no write was acknowledged within `first_write`.
@@ -75,6 +81,9 @@ fn write(load: &mut Load, stop: &Stop, duration: Option<Duration>, first_write: 
 fn remove_keys(evidence: &Evidence, settings: &LoadSettings, screen: &Screen, timeout: Duration) {
     let left = verify::remove_keys(evidence, settings, timeout);
     if left > 0 {
-        screen.line(format_args!("{left} keys {}-* could not be removed: no node accepted the deletions in time", settings.prefix));
+        screen.line(format_args!(
+            "{left} keys {}-* could not be removed: no node accepted the deletions in time",
+            settings.prefix
+        ));
     }
 }

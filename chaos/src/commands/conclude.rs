@@ -1,4 +1,5 @@
-//! The final phase of a run: reads everything back, checks it, prints the timeline and the report, and writes the requested files.
+//! The final phase of a run: reads everything back, checks it, prints the timeline and the report, and writes the
+//! requested files.
 
 use crate::arguments::LoadArguments;
 use crate::cluster::quote;
@@ -18,7 +19,9 @@ use std::path::Path;
 pub(crate) fn preflight(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
     for (flag, is_set) in [("--redis", arguments.redis), ("--queues", arguments.queues == Some(true))] {
         if is_set && tls {
-            return Err(Error::Usage(format!("{flag}: its clients support neither TLS nor login; omit {flag}, or omit TLS and the login")));
+            return Err(Error::Usage(format!(
+                "{flag}: its clients support neither TLS nor login; omit {flag}, or omit TLS and the login"
+            )));
         }
     }
     for path in [&arguments.history, &arguments.report, &arguments.json].into_iter().flatten() {
@@ -71,10 +74,12 @@ fn write_files(
     }
     if let Some(path) = &arguments.json {
         let text = format!("{}\n", json::render(report, evidence));
-        std::fs::write(path, text).map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;
+        std::fs::write(path, text)
+            .map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;
     }
     if let Some(path) = &arguments.report {
-        std::fs::write(path, page()).map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;
+        std::fs::write(path, page())
+            .map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;
         screen.line(format_args!("Report    {}", path.display()));
     }
     Ok(())
@@ -98,7 +103,10 @@ pub(crate) fn command_line(seed: Option<u64>) -> String {
 
 fn repeat(mut argv: Vec<String>, seed: Option<u64>) -> String {
     if let Some(program) = argv.first_mut() {
-        *program = Path::new(program.as_str()).file_name().map_or("apexkv-chaos".into(), |name| name.to_string_lossy()).into_owned();
+        *program = Path::new(program.as_str())
+            .file_name()
+            .map_or("apexkv-chaos".into(), |name| name.to_string_lossy())
+            .into_owned();
     }
     let has_seed = argv.iter().any(|word| word == "--seed" || word.starts_with("--seed="));
     if !has_seed && let Some(seed) = seed {

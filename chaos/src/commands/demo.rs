@@ -1,5 +1,5 @@
-//! The `demo` command: starts a scratch cluster, runs a few commands, kills three leaders under load and prints the verdict. It needs no
-//! input, and its output fits 80 columns.
+//! The `demo` command: starts a scratch cluster, runs a few commands, kills three leaders under load and prints the
+//! verdict. It needs no input, and its output fits 80 columns.
 
 use crate::arguments::{LoadArguments, ScratchArguments};
 use crate::cluster::scratch::ScratchCluster;
@@ -23,7 +23,10 @@ const READ_BACK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &ScratchArguments) -> Result<u8, Error> {
     if arguments.nodes < 3 {
-        return Err(Error::Usage(format!("a cluster with --nodes {} does not survive a killed node: use at least 3", arguments.nodes)));
+        return Err(Error::Usage(format!(
+            "a cluster with --nodes {} does not survive a killed node: use at least 3",
+            arguments.nodes
+        )));
     }
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), false));
@@ -41,11 +44,17 @@ fn show(scratch: &mut ScratchCluster, stop: &Stop, screen: &Arc<Screen>, started
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
-    let leader = scratch.leader().map_or_else(|| "a node".to_owned(), |node| short_endpoint(&scratch.client(node)).to_owned());
-    screen.line(format_args!("{} nodes are up after {}; {leader} is the leader", scratch.len(), short_time(started.elapsed())));
+    let leader =
+        scratch.leader().map_or_else(|| "a node".to_owned(), |node| short_endpoint(&scratch.client(node)).to_owned());
+    screen.line(format_args!(
+        "{} nodes are up after {}; {leader} is the leader",
+        scratch.len(),
+        short_time(started.elapsed())
+    ));
     show_commands(scratch, screen)?;
     let settings = settings(scratch.endpoints());
-    screen.line(format_args!("{} writers loop over {} keys while leaders are killed:", settings.writers, settings.keys));
+    screen
+        .line(format_args!("{} writers loop over {} keys while leaders are killed:", settings.writers, settings.keys));
     let load = Load::start(settings.clone(), screen)?;
     for kill in 1..=KILLS {
         if stop.wait(KILL_INTERVAL) {
@@ -108,7 +117,13 @@ fn show_commands(scratch: &ScratchCluster, screen: &Screen) -> Result<(), Error>
 }
 
 /// Kills the leader, prints how long it took for writes to resume, and restarts the node.
-fn kill_one_leader(kill: usize, scratch: &mut ScratchCluster, load: &Load, screen: &Screen, stop: &Stop) -> Result<(), Error> {
+fn kill_one_leader(
+    kill: usize,
+    scratch: &mut ScratchCluster,
+    load: &Load,
+    screen: &Screen,
+    stop: &Stop,
+) -> Result<(), Error> {
     let Some(victim) = scratch.leader() else {
         return Err(Error::Failed("there is no leader, although no node was killed".to_owned()));
     };

@@ -1,5 +1,5 @@
-//! The `kill-leader` command: finds the leader and kills its process with SIGKILL. If the node runs in a container or on another host, its
-//! pid may belong to an unrelated local process, so the process is verified first.
+//! The `kill-leader` command: finds the leader and kills its process with SIGKILL. If the node runs in a container or
+//! on another host, its pid may belong to an unrelated local process, so the process is verified first.
 
 use crate::arguments::EndpointArguments;
 use crate::cluster::status::{self, MemberStatus, NodeStatus, STATUS_TIMEOUT};
@@ -21,8 +21,14 @@ pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
     let (node, status) = search(endpoints)?;
     let endpoint = &endpoints[node];
     let pid = checked_pid(endpoint, &status)?;
-    kill_process(pid, Signal::KILL).map_err(|error| Error::local(format!("kill process {}", pid.as_raw_pid()), error.into()))?;
-    let text = format!("Killed the leader {} (clients at {endpoint}): pid {}, term {}", status.id, pid.as_raw_pid(), status.term);
+    kill_process(pid, Signal::KILL)
+        .map_err(|error| Error::local(format!("kill process {}", pid.as_raw_pid()), error.into()))?;
+    let text = format!(
+        "Killed the leader {} (clients at {endpoint}): pid {}, term {}",
+        status.id,
+        pid.as_raw_pid(),
+        status.term
+    );
     writeln!(std::io::stdout(), "{text}").map_err(|error| Error::local("write to standard output", error))?;
     if let Some(warning) = lost_majority(&status, endpoints) {
         warn(&warning);
@@ -34,7 +40,9 @@ pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
 fn lost_majority(leader: &NodeStatus, endpoints: &[String]) -> Option<String> {
     // A new leader reports a node that just died as live for one election timeout, so query the node directly too.
     let is_gone = |address: &String| endpoints.contains(address) && status::query(address).is_err();
-    let is_down = |voter: &&MemberStatus| voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone);
+    let is_down = |voter: &&MemberStatus| {
+        voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone)
+    };
     let voters = || leader.members.iter().filter(|member| member.is_voter);
     let down: Vec<&str> = voters().filter(is_down).map(|voter| voter.id.as_str()).collect();
     let all = voters().count();
@@ -44,8 +52,8 @@ fn lost_majority(leader: &NodeStatus, endpoints: &[String]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "the cluster has lost its majority: {left} of {all} voters left, {needed} needed. No data is lost, but there is no leader until \
-         you start {} again; the terminal of `make cluster` shows the command",
+        "the cluster has lost its majority: {left} of {all} voters left, {needed} needed. No data is lost, but there \
+         is no leader until you start {} again; the terminal of `make cluster` shows the command",
         down.join(" or ")
     ))
 }
@@ -64,7 +72,9 @@ fn search(endpoints: &[String]) -> Result<(usize, NodeStatus), Error> {
             let is_refused = |reason: &String| reason.contains("Connection refused");
             let text = match reasons.len() {
                 0 => format!("there is no leader among {all}"),
-                count if count == endpoints.len() && reasons.iter().all(is_refused) => format!("no cluster runs on {all}"),
+                count if count == endpoints.len() && reasons.iter().all(is_refused) => {
+                    format!("no cluster runs on {all}")
+                }
                 _ => format!("no leader found among {all}: {}", reasons.join("; ")),
             };
             let remedy = "start a cluster (make cluster), or name its nodes with --endpoints";
@@ -80,7 +90,9 @@ fn checked_pid(endpoint: &str, status: &NodeStatus) -> Result<Pid, Error> {
         return Err(Error::Usage(format!("the leader {endpoint} is on another machine: kill it there")));
     }
     let pid = status.pid.and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
-    let pid = pid.ok_or_else(|| Error::Failed(format!("the leader {endpoint} does not report its process id: kill it by hand")))?;
+    let pid = pid.ok_or_else(|| {
+        Error::Failed(format!("the leader {endpoint} does not report its process id: kill it by hand"))
+    })?;
     let name = std::fs::read_to_string(format!("/proc/{}/comm", pid.as_raw_pid()));
     match name {
         Ok(name) if name.starts_with("apexkv") => Ok(pid),
@@ -89,7 +101,8 @@ fn checked_pid(endpoint: &str, status: &NodeStatus) -> Result<Pid, Error> {
             Err(Error::Usage(format!("{other}; the leader {endpoint} seems to run in a container: kill it there")))
         }
         Err(_) => Err(Error::Usage(format!(
-            "there is no process {} here; the leader {endpoint} seems to run in a container or on another machine: kill it there",
+            "there is no process {} here; the leader {endpoint} seems to run in a container or on another machine: \
+             kill it there",
             pid.as_raw_pid()
         ))),
     }
@@ -98,7 +111,8 @@ fn checked_pid(endpoint: &str, status: &NodeStatus) -> Result<Pid, Error> {
 /// Returns whether every address of the endpoint is local. Only local addresses can be bound.
 fn is_local(endpoint: &str) -> bool {
     let addresses: Vec<_> = endpoint.to_socket_addrs().map(Iterator::collect).unwrap_or_default();
-    !addresses.is_empty() && addresses.iter().all(|address| address.ip().is_loopback() || TcpListener::bind((address.ip(), 0)).is_ok())
+    !addresses.is_empty()
+        && addresses.iter().all(|address| address.ip().is_loopback() || TcpListener::bind((address.ip(), 0)).is_ok())
 }
 
 #[cfg(test)]

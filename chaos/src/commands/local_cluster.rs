@@ -1,9 +1,11 @@
-//! The `cluster` command: runs nodes on fixed ports in one terminal, with prefixed output, until Ctrl-C. It reports nodes that exit but
-//! never restarts them; the user does that.
+//! The `cluster` command: runs nodes on fixed ports in one terminal, with prefixed output, until Ctrl-C. It reports
+//! nodes that exit but never restarts them; the user does that.
 
 use crate::arguments::{ClusterArguments, ETCD_PORT_OFFSET};
 use crate::cluster::status::{self, NodeStatus};
-use crate::cluster::{BROWSE_VARIABLE, LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary};
+use crate::cluster::{
+    BROWSE_VARIABLE, LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary,
+};
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
 use crate::stop::Stop;
@@ -28,7 +30,9 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     let data_dir = std::path::absolute(&arguments.data_dir);
     let data_dir = data_dir.map_err(|error| Error::local(format!("find {}", arguments.data_dir.display()), error))?;
     if arguments.etcd && (arguments.base_port + arguments.nodes - 1).checked_add(ETCD_PORT_OFFSET).is_none() {
-        return Err(Error::Usage(format!("--etcd needs each peer port + {ETCD_PORT_OFFSET}, which exceeds 65535; lower --base-port")));
+        return Err(Error::Usage(format!(
+            "--etcd needs each peer port + {ETCD_PORT_OFFSET}, which exceeds 65535; lower --base-port"
+        )));
     }
     let mut members = members("localhost", &ports, &data_dir);
     // If the user has set the variable, the nodes inherit it.
@@ -100,7 +104,9 @@ impl Launcher {
             let port = self.cluster.members()[node].port;
             let prefix = self.screen.paint(colour, format_args!("{port:<7} |"));
             let screen = Arc::clone(&self.screen);
-            let spawned = thread::Builder::new().name(format!("output-{node}")).spawn(move || copy_lines(output, &prefix, &screen));
+            let spawned = thread::Builder::new()
+                .name(format!("output-{node}"))
+                .spawn(move || copy_lines(output, &prefix, &screen));
             spawned.map_err(|error| Error::local("start a thread for a node's output", error))?;
         }
         Ok(())
@@ -140,14 +146,20 @@ impl Launcher {
         self.say(self.screen.paint(Colour::Red, text));
         let left = self.watched.iter().filter(|watched| !watched.died || watched.up).count();
         if 2 * left <= self.watched.len() {
-            self.say(format_args!("{left} of {} nodes are left: no majority, so nothing can be read or written", self.watched.len()));
+            self.say(format_args!(
+                "{left} of {} nodes are left: no majority, so nothing can be read or written",
+                self.watched.len()
+            ));
         }
         let member = &self.cluster.members()[exit.node];
         if exit.status.success() {
             let data = quote(&member.data_dir.to_string_lossy());
             self.say(format_args!("if its output above says that it was removed, first run: rm -r {data}"));
         }
-        self.say(format_args!("start it again in another terminal with: {}", member.command_line(self.cluster.server())));
+        self.say(format_args!(
+            "start it again in another terminal with: {}",
+            member.command_line(self.cluster.server())
+        ));
     }
 
     fn report_status(&mut self, node: usize, status: &NodeStatus) {
@@ -155,7 +167,11 @@ impl Launcher {
             let again = if self.watched[node].died { " again" } else { "" };
             self.watched[node].up = true;
             let pid = status.pid.map_or_else(|| "unknown".to_owned(), |pid| pid.to_string());
-            self.say(format_args!("{} is up{again}: pid {pid}, clients at {}", self.id(node), self.cluster.members()[node].client()));
+            self.say(format_args!(
+                "{} is up{again}: pid {pid}, clients at {}",
+                self.id(node),
+                self.cluster.members()[node].client()
+            ));
         }
         if status.is_leader() && self.leader.is_none_or(|(_, term)| term < status.term) {
             self.leader = Some((node, status.term));
@@ -208,7 +224,10 @@ impl Launcher {
             if let Ok(status) = status::query(&member.client()) {
                 others = " other";
                 let pid = status.pid.map_or_else(String::new, |pid| format!(" (pid {pid})"));
-                self.say(format_args!("{}{pid} was started in another terminal, and still runs: press Ctrl-C there", member.id()));
+                self.say(format_args!(
+                    "{}{pid} was started in another terminal, and still runs: press Ctrl-C there",
+                    member.id()
+                ));
             }
         }
         self.say(format_args!("all{others} nodes have stopped; their data is kept in {}", data_dir.display()));

@@ -1,5 +1,5 @@
-//! One file per subcommand. A command combines the other modules: it starts nodes ([`crate::cluster`]), puts them under load
-//! ([`crate::load`]), injects faults ([`crate::faults`]) and returns an exit code.
+//! One file per subcommand. A command combines the other modules: it starts nodes ([`crate::cluster`]), puts them under
+//! load ([`crate::load`]), injects faults ([`crate::faults`]) and returns an exit code.
 //!
 //! | command | file | cluster | faults |
 //! |---|---|---|---|
@@ -11,7 +11,8 @@
 //! | `cluster` | [`local_cluster`] | nodes in this terminal, data is kept | none |
 //! | `kill-leader` | [`kill_leader`] | a running one on this machine | one killed leader |
 //!
-//! [`conclude`] is the final phase of both `run` and [`attach`]: it reads the keys back, checks them and writes the report.
+//! [`conclude`] is the final phase of both `run` and [`attach`]: it reads the keys back, checks them and writes the
+//! report.
 
 pub(crate) mod attach;
 mod conclude;

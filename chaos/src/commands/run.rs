@@ -1,5 +1,6 @@
-//! The `run` command: injects a seeded schedule of faults into a scratch cluster under load, then heals the cluster, reads the keys back
-//! and checks them. With `--endpoints` it loads and checks a running cluster instead, without faults.
+//! The `run` command: injects a seeded schedule of faults into a scratch cluster under load, then heals the cluster,
+//! reads the keys back and checks them. With `--endpoints` it loads and checks a running cluster instead, without
+//! faults.
 
 use super::attach;
 use super::conclude::{self, command_line};
@@ -34,7 +35,10 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
             secret_file: arguments.secret_file.clone(),
             insecure: arguments.insecure,
         };
-        return attach::run(&AttachArguments { endpoints, duration: Some(arguments.duration), keep: false, load }, seed);
+        return attach::run(
+            &AttachArguments { endpoints, duration: Some(arguments.duration), keep: false, load },
+            seed,
+        );
     }
     if arguments.scratch.etcd && arguments.scratch.tls {
         return Err(Error::Usage("--etcd: its clients support neither TLS nor login; omit --etcd or --tls".to_owned()));
@@ -44,7 +48,11 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), load.verbose).with_progress());
     let faults = schedule(seed, usize::from(arguments.scratch.nodes), arguments.duration, &kinds);
-    let start = if kinds.iter().any(|kind| kind.targets_links()) { ScratchCluster::start_with_network } else { ScratchCluster::start };
+    let start = if kinds.iter().any(|kind| kind.targets_links()) {
+        ScratchCluster::start_with_network
+    } else {
+        ScratchCluster::start
+    };
     let mut scratch = start(&arguments.scratch, &stop)?;
     let plan = RunPlan { arguments, load, seed, kinds, faults };
     let nodes = scratch.len();
@@ -84,12 +92,21 @@ impl RunPlan<'_> {
     }
 }
 
-fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &Stop, screen: &Arc<Screen>) -> Result<u8, Error> {
+fn inject_and_verify(
+    plan: &RunPlan<'_>,
+    scratch: &mut ScratchCluster,
+    stop: &Stop,
+    screen: &Arc<Screen>,
+) -> Result<u8, Error> {
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
     let settings = plan.load.settings(scratch.endpoints(), plan.seed);
-    let settings = LoadSettings { scratch_admin_ports: scratch.admin_ports(), etcd_endpoints: scratch.etcd_endpoints(), ..settings };
+    let settings = LoadSettings {
+        scratch_admin_ports: scratch.admin_ports(),
+        etcd_endpoints: scratch.etcd_endpoints(),
+        ..settings
+    };
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
     let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };

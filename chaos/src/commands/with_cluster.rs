@@ -53,8 +53,8 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -
     wait(&mut child, scratch, &doing)
 }
 
-/// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies. `doing` describes the
-/// operation in I/O errors.
+/// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies. `doing`
+/// describes the operation in I/O errors.
 fn wait(child: &mut Child, scratch: &mut ScratchCluster, doing: &str) -> Result<ExitStatus, Error> {
     let failed = |source| Error::local(doing, source);
     loop {

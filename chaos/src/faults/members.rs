@@ -1,5 +1,5 @@
-//! Membership changes under load, one at a time. Either a node loses its disk and is replaced by an empty one, or it is removed and added
-//! again. A change takes as long as the cluster needs, and other faults continue meanwhile.
+//! Membership changes under load, one at a time. Either a node loses its disk and is replaced by an empty one, or it is
+//! removed and added again. A change takes as long as the cluster needs, and other faults continue meanwhile.
 
 use crate::cluster::scratch::ScratchCluster;
 use crate::cluster::status::{self, MemberStatus};
@@ -27,17 +27,23 @@ enum ChangeStage {
     Leaving,
     /// The process was killed, and its disk is lost.
     Down,
-    /// The node is running with an empty disk. If `added` is set it was removed and must be added again; otherwise it replaces its old
-    /// self.
+    /// The node is running with an empty disk. If `added` is set it was removed and must be added again; otherwise it
+    /// replaces its old self.
     Rejoining { added: bool },
 }
 
 impl MembershipChange {
     /// Starts a change of a running node. Returns `None` if no leader currently lists the node as a voter.
-    pub(crate) fn begin(scratch: &mut ScratchCluster, node: usize, leaves: bool) -> Result<Option<MembershipChange>, Error> {
+    pub(crate) fn begin(
+        scratch: &mut ScratchCluster,
+        node: usize,
+        leaves: bool,
+    ) -> Result<Option<MembershipChange>, Error> {
         let id = scratch.id(node);
         let members = members_at_leader(scratch);
-        let Some(member) = members.into_iter().find(|member| member.id == id && member.is_voter) else { return Ok(None) };
+        let Some(member) = members.into_iter().find(|member| member.id == id && member.is_voter) else {
+            return Ok(None);
+        };
         let stage = if leaves { ChangeStage::Leaving } else { ChangeStage::Down };
         if leaves {
             scratch.allow_exit(Some(node));

@@ -46,13 +46,18 @@ enum FaultEvent {
 
 impl Nemesis<'_> {
     /// Creates a nemesis for a running cluster and load.
-    pub(crate) fn new<'a>(scratch: &'a mut ScratchCluster, load: &'a mut Load, stop: &'a Stop, screen: &'a Screen) -> Nemesis<'a> {
+    pub(crate) fn new<'a>(
+        scratch: &'a mut ScratchCluster,
+        load: &'a mut Load,
+        stop: &'a Stop,
+        screen: &'a Screen,
+    ) -> Nemesis<'a> {
         let started = load.session().started;
         Nemesis { scratch, load, stop, screen, started, injected: Vec::new(), active: Vec::new(), change: None }
     }
 
-    /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that were injected, even on
-    /// failure. Fails if a node exits unexpectedly or a membership change times out.
+    /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that
+    /// were injected, even on failure. Fails if a node exits unexpectedly or a membership change times out.
     pub(crate) fn execute(mut self, faults: &[Fault], duration: Duration) -> (Vec<InjectedFault>, Result<(), Error>) {
         let mut outcome = self.run_schedule(faults, duration);
         while let Some(index) = self.active.first().map(|active| active.schedule_index) {
@@ -105,8 +110,8 @@ impl Nemesis<'_> {
         };
         let mut victims = affected_nodes(fault.action, aimed_at, nodes);
         if !fault.action.kind().targets_links() {
-            // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is already down, and one that
-            // is down cannot be removed.
+            // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is
+            // already down, and one that is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
             victims.retain(|node| changing != Some(*node) && self.scratch.is_running(*node) && !self.is_paused(*node));
         }
@@ -137,7 +142,12 @@ impl Nemesis<'_> {
             }
         }
         self.active.push(ActiveFault { schedule_index: number, injected_index: self.injected.len() });
-        self.injected.push(InjectedFault { span: Span { from, to: from }, kind: fault.action.kind(), victims, description });
+        self.injected.push(InjectedFault {
+            span: Span { from, to: from },
+            kind: fault.action.kind(),
+            victims,
+            description,
+        });
         Ok(())
     }
 
@@ -148,7 +158,9 @@ impl Nemesis<'_> {
 
     /// Heals the fault with this index, if it was injected.
     fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
-        let Some(position) = self.active.iter().position(|active| active.schedule_index == number) else { return Ok(()) };
+        let Some(position) = self.active.iter().position(|active| active.schedule_index == number) else {
+            return Ok(());
+        };
         let injected_index = self.active.remove(position).injected_index;
         let victims = self.injected[injected_index].victims.clone();
         let done = match fault.action {
@@ -254,7 +266,9 @@ fn describe(action: FaultAction, names: &str, hits_all: bool) -> String {
         FaultAction::Slow { delay } => format!("slow: the links of {names} delay data by {} ms", delay.as_millis()),
         FaultAction::Members { leaves: true } => format!("members: {names} leaves and comes back empty"),
         FaultAction::Members { leaves: false } => format!("members: {names} loses its disk"),
-        FaultAction::Break { max_age } => format!("break: connections of {names} break after {} ms", max_age.as_millis()),
+        FaultAction::Break { max_age } => {
+            format!("break: connections of {names} break after {} ms", max_age.as_millis())
+        }
     }
 }
 

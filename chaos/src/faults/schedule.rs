@@ -1,9 +1,10 @@
-//! The fault schedule: which fault hits which node, and when. It is deterministic: the same seed, duration, number of nodes and kinds of
-//! fault give the same schedule on every machine.
+//! The fault schedule: which fault hits which node, and when. It is deterministic: the same seed, duration, number of
+//! nodes and kinds of fault give the same schedule on every machine.
 //!
-//! There are up to three sequences: process faults, link faults and membership changes. Faults within a sequence never overlap. The
-//! sequences are independent, so a node may be killed while another is partitioned. Gaps between faults let the cluster recover: a run
-//! tests that no write is lost and that the cluster recovers, not how many failures it takes to stop it.
+//! There are up to three sequences: process faults, link faults and membership changes. Faults within a sequence never
+//! overlap. The sequences are independent, so a node may be killed while another is partitioned. Gaps between faults
+//! let the cluster recover: a run tests that no write is lost and that the cluster recovers, not how many failures it
+//! takes to stop it.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -49,8 +50,15 @@ pub(crate) enum FaultType {
 
 impl FaultType {
     /// Every kind except `Members`. These leave the membership unchanged.
-    pub(crate) const ALL: [FaultType; 7] =
-        [FaultType::Kill, FaultType::Pause, FaultType::Partition, FaultType::OneWay, FaultType::Bridge, FaultType::Slow, FaultType::Break];
+    pub(crate) const ALL: [FaultType; 7] = [
+        FaultType::Kill,
+        FaultType::Pause,
+        FaultType::Partition,
+        FaultType::OneWay,
+        FaultType::Bridge,
+        FaultType::Slow,
+        FaultType::Break,
+    ];
 
     /// Returns the name used in `--faults`.
     pub(crate) fn name(self) -> &'static str {
@@ -94,8 +102,8 @@ pub(crate) enum FaultAction {
     Kill,
     /// See [`FaultType::Pause`].
     Pause,
-    /// The `size` nodes starting at the victim are partitioned from the others. If `abrupt`, their connections are closed, so all nodes
-    /// notice immediately; otherwise data silently stops flowing.
+    /// The `size` nodes starting at the victim are partitioned from the others. If `abrupt`, their connections are
+    /// closed, so all nodes notice immediately; otherwise data silently stops flowing.
     Partition { size: usize, abrupt: bool },
     /// The victim receives nothing (`deaf`), or the others receive nothing from it.
     OneWay { deaf: bool },
@@ -156,13 +164,15 @@ impl Fault {
     }
 }
 
-/// Returns the faults for a run, ordered by start time. All of them end within `duration`. Panics if `kinds` is empty or the cluster is too
-/// small for one of them.
+/// Returns the faults for a run, ordered by start time. All of them end within `duration`. Panics if `kinds` is empty
+/// or the cluster is too small for one of them.
 pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
     let possible = kinds.iter().all(|kind| kind.nodes_min() <= nodes);
     assert!(possible && !kinds.is_empty(), "a schedule of {kinds:?} for {nodes} nodes");
-    let (of_members, others): (Vec<FaultType>, Vec<FaultType>) = kinds.iter().partition(|kind| **kind == FaultType::Members);
-    let (of_links, of_processes): (Vec<FaultType>, Vec<FaultType>) = others.iter().partition(|kind| kind.targets_links());
+    let (of_members, others): (Vec<FaultType>, Vec<FaultType>) =
+        kinds.iter().partition(|kind| **kind == FaultType::Members);
+    let (of_links, of_processes): (Vec<FaultType>, Vec<FaultType>) =
+        others.iter().partition(|kind| kind.targets_links());
     let mut faults = sequence(ChaCha8Rng::seed_from_u64(seed), nodes, duration, &of_processes);
     for (stream, kinds) in [(LINKS_STREAM, of_links), (MEMBERS_STREAM, of_members)] {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);

@@ -63,8 +63,8 @@ pub struct Returned {
     pub answer: Answer,
 }
 
-/// One operation. All times of a history come from one clock, in any unit. An operation precedes another one only if its return time is
-/// smaller than the call time of the other.
+/// One operation. All times of a history come from one clock, in any unit. An operation precedes another one only if
+/// its return time is smaller than the call time of the other.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
     /// The client, for display only; the check uses the times.
@@ -114,7 +114,9 @@ impl fmt::Display for Call {
             Call::Put { value } => write!(f, "SET {}", value.escape_ascii()),
             Call::Get => f.write_str("GET"),
             Call::Delete => f.write_str("DEL"),
-            Call::CompareAndSet { expected, value } => write!(f, "CAS from version {expected} to {}", value.escape_ascii()),
+            Call::CompareAndSet { expected, value } => {
+                write!(f, "CAS from version {expected} to {}", value.escape_ascii())
+            }
         }
     }
 }

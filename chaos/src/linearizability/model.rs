@@ -1,7 +1,8 @@
-//! The model of a key: a register whose version grows with every write. Also compiles recorded operations into steps of the model.
+//! The model of a key: a register whose version grows with every write. Also compiles recorded operations into steps of
+//! the model.
 //!
-//! A write of unknown outcome creates an unknown version. The register then stores the smallest possible version, until a response reveals
-//! the real one. Versions are integers, so such writes need a gap between two known versions.
+//! A write of unknown outcome creates an unknown version. The register then stores the smallest possible version, until
+//! a response reveals the real one. Versions are integers, so such writes need a gap between two known versions.
 
 use super::history::{Answer, Call, Operation, Returned};
 use std::collections::HashMap;
@@ -76,7 +77,9 @@ impl Register {
             }
             Step::CompareAndSet { expected: 0, .. } if self.value.is_some() => None,
             Step::CompareAndSet { expected: 0, value, version } => Register::written(value, version, self.version),
-            Step::CompareAndSet { expected, value, version } => Register::written(value, version, self.seen_as(expected)?.version),
+            Step::CompareAndSet { expected, value, version } => {
+                Register::written(value, version, self.seen_as(expected)?.version)
+            }
             Step::Conflict { expected, current } if expected == current => None,
             Step::Conflict { current: 0, .. } => self.value.is_none().then_some(self),
             Step::Conflict { current, .. } => self.seen_as(current),
@@ -88,14 +91,21 @@ impl Register {
         }
     }
 
-    /// Returns whether the step's response is impossible in this and every later state, because the register has moved past its version.
+    /// Returns whether the step's response is impossible in this and every later state, because the register has moved
+    /// past its version.
     pub(super) fn has_missed(self, step: Step) -> bool {
         let is_current = |version: u64| self.exact && version == self.version;
         let seen = |version: u64| version < self.version || (is_current(version) && self.value.is_none());
         match step {
-            Step::Found { version: Some(version), value } => seen(version) || (is_current(version) && self.value != Some(value)),
-            Step::Conflict { current: version, .. } | Step::CompareAndSet { expected: version, .. } if version > 0 => seen(version),
-            Step::Put { version: Some(version), .. } | Step::Delete { version: Some(version) } => version <= self.version,
+            Step::Found { version: Some(version), value } => {
+                seen(version) || (is_current(version) && self.value != Some(value))
+            }
+            Step::Conflict { current: version, .. } | Step::CompareAndSet { expected: version, .. } if version > 0 => {
+                seen(version)
+            }
+            Step::Put { version: Some(version), .. } | Step::Delete { version: Some(version) } => {
+                version <= self.version
+            }
             Step::Impossible => true,
             _ => false,
         }
@@ -117,8 +127,8 @@ impl Step {
     }
 }
 
-/// Compiles one key's operations, in call order, into steps. An operation whose index is not `trusted` is treated as having an unknown
-/// outcome.
+/// Compiles one key's operations, in call order, into steps. An operation whose index is not `trusted` is treated as
+/// having an unknown outcome.
 pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool) -> Vec<Compiled> {
     // The operations that were not refused, each with its response if that is trusted.
     let mut relevant = Vec::with_capacity(operations.len());
@@ -191,8 +201,8 @@ impl<'a> Values<'a> {
         self.0.get(value).and_then(|known| known.read).map_or(NEVER_READ, |read| read.number)
     }
 
-    /// If the value was read and only one operation can have written it, returns the time by which it was written and its version, if
-    /// known.
+    /// If the value was read and only one operation can have written it, returns the time by which it was written and
+    /// its version, if known.
     fn witness(&self, value: &[u8]) -> Option<(u64, Option<u64>)> {
         let known = self.0.get(value).filter(|known| known.writers == 1)?;
         known.read.map(|read| (read.first_return, read.version))
@@ -205,7 +215,9 @@ impl<'a> Values<'a> {
 
 fn answered(call: &Call, answer: &Answer, values: &Values<'_>) -> Step {
     match (call, answer) {
-        (Call::Put { value }, Answer::Written { version }) => Step::Put { value: values.number(value), version: Some(*version) },
+        (Call::Put { value }, Answer::Written { version }) => {
+            Step::Put { value: values.number(value), version: Some(*version) }
+        }
         (Call::Get, Answer::Found { version, value }) if values.was_written(value) => {
             Step::Found { value: values.number(value), version: *version }
         }
@@ -214,13 +226,16 @@ fn answered(call: &Call, answer: &Answer, values: &Values<'_>) -> Step {
         (Call::CompareAndSet { expected, value }, Answer::Written { version }) => {
             Step::CompareAndSet { expected: *expected, value: values.number(value), version: Some(*version) }
         }
-        (Call::CompareAndSet { expected, .. }, Answer::Conflict { current }) => Step::Conflict { expected: *expected, current: *current },
+        (Call::CompareAndSet { expected, .. }, Answer::Conflict { current }) => {
+            Step::Conflict { expected: *expected, current: *current }
+        }
         _ => Step::Impossible,
     }
 }
 
-/// Returns the step for an operation of unknown outcome, or `None` if the operation changes nothing. If a read returned a value that only
-/// this operation can have written, the operation must have taken effect, and the time of that read is returned too.
+/// Returns the step for an operation of unknown outcome, or `None` if the operation changes nothing. If a read returned
+/// a value that only this operation can have written, the operation must have taken effect, and the time of that read
+/// is returned too.
 fn unknown_outcome(call: &Call, values: &Values<'_>) -> Option<(Step, Option<u64>)> {
     let witness = |value: &[u8]| values.witness(value).map_or((None, None), |(by, version)| (Some(by), version));
     match call {

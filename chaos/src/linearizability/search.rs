@@ -1,12 +1,12 @@
 //! Searches for an order of one key's operations that explains all responses: depth first, with memoisation.
 //!
-//! An operation is *taken* when it is appended to the order. It is *open* if it is a write of unknown outcome. These rules prune the search
-//! without changing its result:
+//! An operation is *taken* when it is appended to the order. It is *open* if it is a write of unknown outcome. These
+//! rules prune the search without changing its result:
 //!
 //! * An operation that may come next and changes nothing is taken immediately.
 //! * Writes with known versions are taken in version order.
-//! * An open operation is taken only directly before an operation that observes it. If it were taken earlier, and overwritten or not
-//!   observed, it could equally be left out or taken later.
+//! * An open operation is taken only directly before an operation that observes it. If it were taken earlier, and
+//!   overwritten or not observed, it could equally be left out or taken later.
 //! * Open operations with the same effect are interchangeable.
 //! * A state that was reached before with fewer open operations taken is not searched again.
 
@@ -21,8 +21,8 @@ pub(super) enum SearchOutcome {
     Undecided,
 }
 
-/// Searches for at most `steps` steps. `operations` are in call order. Also returns how far the search got: the latest call time of the
-/// operations that it could try next.
+/// Searches for at most `steps` steps. `operations` are in call order. Also returns how far the search got: the latest
+/// call time of the operations that it could try next.
 pub(super) fn search(operations: &[Compiled], steps: u64) -> (SearchOutcome, u64) {
     let mut search = Search::new(operations);
     let outcome = search.run(steps);
@@ -66,22 +66,22 @@ impl OpenGroup {
     }
 }
 
-/// The memoisation key: the set of answered operations taken, the register, and the register before an open operation that has yet to be
-/// observed.
+/// The memoisation key: the set of answered operations taken, the register, and the register before an open operation
+/// that has yet to be observed.
 type MemoKey = (u128, Register, Option<Register>);
 
 struct Search {
     answered: Vec<Answered>,
     open: Vec<OpenGroup>,
-    /// The answered operations not yet taken, as a circular doubly linked list in call order. Node n is operation n - 1; node 0 is the
-    /// sentinel.
+    /// The answered operations not yet taken, as a circular doubly linked list in call order. Node n is operation n -
+    /// 1; node 0 is the sentinel.
     next: Vec<usize>,
     previous: Vec<usize>,
     /// The answered writes, ordered by version, and how many of them are taken.
     by_version: Vec<usize>,
     versions_taken: usize,
-    /// A Zobrist hash of the set of answered operations taken: the XOR of a pseudo-random word for each. With 128 bits, collisions do not
-    /// occur in practice.
+    /// A Zobrist hash of the set of answered operations taken: the XOR of a pseudo-random word for each. With 128 bits,
+    /// collisions do not occur in practice.
     taken: u128,
     /// How many open operations of each group are taken; groups without any are left out.
     open_taken: BTreeMap<usize, usize>,
@@ -110,7 +110,8 @@ impl Search {
                 }
             }
         }
-        let mut by_version: Vec<usize> = (0..answered.len()).filter(|at| answered[*at].step.created_version().is_some()).collect();
+        let mut by_version: Vec<usize> =
+            (0..answered.len()).filter(|at| answered[*at].step.created_version().is_some()).collect();
         by_version.sort_by_key(|at| answered[*at].step.created_version());
         let nodes = answered.len() + 1;
         Search {
@@ -163,11 +164,14 @@ impl Search {
         }
     }
 
-    /// Records the current state. Returns false if it was already searched with the same or fewer open operations taken.
+    /// Records the current state. Returns false if it was already searched with the same or fewer open operations
+    /// taken.
     fn visit(&mut self) -> bool {
         let earlier = self.visited.entry((self.taken, self.register, self.unseen)).or_default();
         let now = &self.open_taken;
-        let no_more = |taken: &BTreeMap<usize, usize>| taken.iter().all(|(at, count)| now.get(at).is_some_and(|more| more >= count));
+        let no_more = |taken: &BTreeMap<usize, usize>| {
+            taken.iter().all(|(at, count)| now.get(at).is_some_and(|more| more >= count))
+        };
         let new = !earlier.iter().any(no_more);
         if new {
             earlier.push(self.open_taken.clone());
@@ -229,8 +233,8 @@ impl Search {
         }
     }
 
-    /// Returns the answered operations that may come next because no other one precedes them, and the latest call time that an operation
-    /// may have to come next.
+    /// Returns the answered operations that may come next because no other one precedes them, and the latest call time
+    /// that an operation may have to come next.
     fn candidates(&self) -> (Vec<usize>, u64) {
         let mut found = Vec::new();
         let mut node = self.next[0];
@@ -299,8 +303,8 @@ impl Search {
     }
 }
 
-/// Returns whether a step is possible in `register`. If an open operation led there from `before`, the step must also observe it: its
-/// result must differ from its result in `before`.
+/// Returns whether a step is possible in `register`. If an open operation led there from `before`, the step must also
+/// observe it: its result must differ from its result in `before`.
 fn observes(step: Step, register: Register, before: Option<Register>) -> bool {
     let after = register.after(step);
     after.is_some() && before.is_none_or(|before| !step.is_blind() && before.after(step) != after)

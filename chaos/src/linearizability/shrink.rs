@@ -1,9 +1,10 @@
-//! Shrinks a non-linearizable history to the few responses that show the violation. A response is removed by treating its outcome as
-//! unknown: a read then says nothing, and a write may or may not have taken effect. The remaining responses therefore contradict each other
-//! whatever the other operations did.
+//! Shrinks a non-linearizable history to the few responses that show the violation. A response is removed by treating
+//! its outcome as unknown: a read then says nothing, and a write may or may not have taken effect. The remaining
+//! responses therefore contradict each other whatever the other operations did.
 //!
-//! For the same reason, a contradiction among neighbouring operations proves the whole history wrong. It is also found much faster, because
-//! a search of the whole history must try every possible effect of every earlier write of unknown outcome.
+//! For the same reason, a contradiction among neighbouring operations proves the whole history wrong. It is also found
+//! much faster, because a search of the whole history must try every possible effect of every earlier write of unknown
+//! outcome.
 
 use super::history::{Answer, Call, Operation};
 use super::model::compile;
@@ -17,8 +18,8 @@ const STEPS_MAX: u64 = 5_000;
 /// The size of the first neighbourhood, in operations.
 const NEIGHBOURS_MIN: usize = 16;
 
-/// Looks for a contradiction among the operations just before index `end`, where a search got stuck. Returns which responses the
-/// contradiction uses. `operations` belong to one key and are in call order.
+/// Looks for a contradiction among the operations just before index `end`, where a search got stuck. Returns which
+/// responses the contradiction uses. `operations` belong to one key and are in call order.
 pub(super) fn contradiction_before(operations: &[&Operation], end: usize) -> Option<Vec<bool>> {
     let mut width = NEIGHBOURS_MIN;
     loop {
@@ -34,8 +35,8 @@ pub(super) fn contradiction_before(operations: &[&Operation], end: usize) -> Opt
     }
 }
 
-/// Shrinks `trusted`, whose responses contradict each other, to a small contradiction. Returns its operations and the writes that they
-/// refer to.
+/// Shrinks `trusted`, whose responses contradict each other, to a small contradiction. Returns its operations and the
+/// writes that they refer to.
 pub(super) fn smallest<'a>(operations: &[&'a Operation], trusted: Vec<bool>) -> Vec<&'a Operation> {
     let mut shrinker = Shrinker { operations, trusted, searches: SEARCHES_MAX };
     shrinker.drop_responses();
@@ -51,7 +52,11 @@ struct Shrinker<'a, 'b> {
 
 /// Returns whether the trusted responses contradict each other.
 fn is_contradictory(operations: &[&Operation], trusted: &[bool], steps: u64) -> bool {
-    let answers = operations.iter().zip(trusted).filter(|(_, trusted)| **trusted).filter_map(|(operation, _)| operation.returned.as_ref());
+    let answers = operations
+        .iter()
+        .zip(trusted)
+        .filter(|(_, trusted)| **trusted)
+        .filter_map(|(operation, _)| operation.returned.as_ref());
     let end = answers.map(|returned| returned.at).max().unwrap_or(0);
     // An operation called after the last trusted response cannot explain it.
     let called = operations.partition_point(|operation| operation.invoked <= end);
@@ -100,7 +105,9 @@ impl<'a> Shrinker<'a, '_> {
 
     /// Returns the trusted operations, plus the writes whose values or versions they mention.
     fn counterexample(&self) -> Vec<&'a Operation> {
-        let counted = || self.operations.iter().zip(&self.trusted).filter(|(_, trusted)| **trusted).map(|(operation, _)| *operation);
+        let counted = || {
+            self.operations.iter().zip(&self.trusted).filter(|(_, trusted)| **trusted).map(|(operation, _)| *operation)
+        };
         let mut values: HashSet<&[u8]> = HashSet::new();
         let mut versions: HashSet<u64> = HashSet::new();
         for operation in counted() {
@@ -118,13 +125,17 @@ impl<'a> Shrinker<'a, '_> {
                 _ => {}
             }
         }
-        let names = |operation: &Operation| match (&operation.call, operation.returned.as_ref().map(|returned| &returned.answer)) {
+        let names = |operation: &Operation| match (
+            &operation.call,
+            operation.returned.as_ref().map(|returned| &returned.answer),
+        ) {
             (_, Some(Answer::Refused)) | (Call::Get, _) => false,
             (_, Some(Answer::Written { version } | Answer::Deleted { version })) if versions.contains(version) => true,
             (Call::Put { value } | Call::CompareAndSet { value, .. }, _) => values.contains(value.as_slice()),
             _ => false,
         };
-        let chosen = self.operations.iter().zip(&self.trusted).filter(|(operation, trusted)| **trusted || names(operation));
+        let chosen =
+            self.operations.iter().zip(&self.trusted).filter(|(operation, trusted)| **trusted || names(operation));
         chosen.map(|(operation, _)| *operation).collect()
     }
 }

@@ -1,6 +1,7 @@
-//! The bank workload, which runs alongside the mixed clients. Clients transfer money between a few accounts in transactions and increment
-//! one counter. Every snapshot of the accounts must have the same sum, and at the end every acknowledged increment must have been applied
-//! exactly once. Each client also sets keys with a TTL, which must not expire early.
+//! The bank workload, which runs alongside the mixed clients. Clients transfer money between a few accounts in
+//! transactions and increment one counter. Every snapshot of the accounts must have the same sum, and at the end every
+//! acknowledged increment must have been applied exactly once. Each client also sets keys with a TTL, which must not
+//! expire early.
 
 use super::session::{LoadSession, LoadSettings};
 use apexkv_client::{Client, Error, KeyState, Transacted, Transaction};
@@ -60,7 +61,8 @@ impl BankLedger {
         if self.transfers + self.snapshots == 0 && keys.iter().all(|key| key.version == 0) {
             return None;
         }
-        let texts: Vec<_> = keys.iter().map(|key| String::from_utf8_lossy(key.value.as_deref().unwrap_or_default())).collect();
+        let texts: Vec<_> =
+            keys.iter().map(|key| String::from_utf8_lossy(key.value.as_deref().unwrap_or_default())).collect();
         let accounts: Vec<i64> = texts.iter().map(|text| text.parse().unwrap_or(i64::MIN / 8)).collect();
         let expected = INITIAL_BALANCE * ACCOUNTS as i64;
         if accounts.iter().sum::<i64>() != expected {
@@ -69,8 +71,10 @@ impl BankLedger {
         // A stale snapshot has the right sum too, so also check the versions.
         for (account, (seen, key)) in self.seen.iter_mut().zip(keys).enumerate() {
             if key.version < *seen {
-                self.violations
-                    .push(format!("account {account} has version {} after a transfer or a read with version {seen}", key.version));
+                self.violations.push(format!(
+                    "account {account} has version {} after a transfer or a read with version {seen}",
+                    key.version
+                ));
             }
             *seen = key.version;
         }
@@ -78,7 +82,8 @@ impl BankLedger {
         Some(accounts)
     }
 
-    /// If `last` is `None`, sets a new key with a TTL. Otherwise checks that `last` has not expired early. Returns the key to watch next.
+    /// If `last` is `None`, sets a new key with a TTL. Otherwise checks that `last` has not expired early. Returns the
+    /// key to watch next.
     fn check_expiry(
         &mut self,
         client: &mut Client,
@@ -119,7 +124,9 @@ impl BankLedger {
         let possible = self.added..=self.added + self.unknown;
         if !value.parse().is_ok_and(|value| possible.contains(&value)) {
             let BankLedger { added, unknown, .. } = *self;
-            self.violations.push(format!("the counter is {value} after {added} acknowledged increments and {unknown} unknown ones"));
+            self.violations.push(format!(
+                "the counter is {value} after {added} acknowledged increments and {unknown} unknown ones"
+            ));
         }
         Ok(())
     }
@@ -155,7 +162,9 @@ pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) -> BankLedge
         match client.add(&counter(settings), 1) {
             Ok(sum) => {
                 if sum <= last_sum {
-                    ledger.violations.push(format!("a client's increment returned {sum} after its previous one returned {last_sum}"));
+                    ledger.violations.push(format!(
+                        "a client's increment returned {sum} after its previous one returned {last_sum}"
+                    ));
                 }
                 last_sum = sum;
                 ledger.added += 1;
@@ -167,7 +176,9 @@ pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) -> BankLedge
         if let Ok(found) = client.get_recent(&counter(settings), Duration::from_secs(1)) {
             let sum = found.and_then(|(_, value)| String::from_utf8_lossy(&value).parse().ok()).unwrap_or(0);
             if sum < last_sum {
-                ledger.violations.push(format!("a client's stale read returned {sum} after its own increment returned {last_sum}"));
+                ledger
+                    .violations
+                    .push(format!("a client's stale read returned {sum} after its own increment returned {last_sum}"));
             }
         }
         expiring = ledger.check_expiry(&mut client, expiring, settings, &mut rng);
@@ -196,7 +207,12 @@ fn create_accounts(settings: &LoadSettings) -> Transaction {
 }
 
 /// Returns a random transfer and the indexes of its two accounts.
-fn random_transfer(settings: &LoadSettings, keys: &[KeyState], money: &[i64], rng: &mut ChaCha8Rng) -> (Transaction, Vec<usize>) {
+fn random_transfer(
+    settings: &LoadSettings,
+    keys: &[KeyState],
+    money: &[i64],
+    rng: &mut ChaCha8Rng,
+) -> (Transaction, Vec<usize>) {
     let from = rng.random_range(0..ACCOUNTS) as usize;
     let to = (from + rng.random_range(1..ACCOUNTS) as usize) % ACCOUNTS as usize;
     let amount = rng.random_range(1..50);

@@ -1,6 +1,6 @@
-//! A client that sends each request to the node that the caller names and never follows redirects. Ordinary clients all abandon a deposed
-//! leader at about the same time. This one keeps querying it, and also reaches the new leader before the others do, so it can catch
-//! responses from a node that wrongly believes it is still the leader.
+//! A client that sends each request to the node that the caller names and never follows redirects. Ordinary clients all
+//! abandon a deposed leader at about the same time. This one keeps querying it, and also reaches the new leader before
+//! the others do, so it can catch responses from a node that wrongly believes it is still the leader.
 
 use crate::tls;
 use apexkv_chaos::linearizability::{Answer, Call};
@@ -65,25 +65,35 @@ enum NoResponse {
     Unanswered,
 }
 
-fn send_request(connection: &mut Connection, key: &[u8], call: &Call, deadline: Instant) -> Result<(Status, Vec<u8>), NoResponse> {
+fn send_request(
+    connection: &mut Connection,
+    key: &[u8],
+    call: &Call,
+    deadline: Instant,
+) -> Result<(Status, Vec<u8>), NoResponse> {
     let sent = match call {
         Call::Put { value } => connection.request(Command::Set, key, &[value], deadline),
         Call::Get => connection.request(Command::Getv, key, &[], deadline),
         Call::Delete => connection.request(Command::Del, key, &[], deadline),
-        Call::CompareAndSet { expected, value } => connection.request(Command::Cas, key, &[&expected.to_le_bytes(), value], deadline),
+        Call::CompareAndSet { expected, value } => {
+            connection.request(Command::Cas, key, &[&expected.to_le_bytes(), value], deadline)
+        }
     };
     sent.map_err(|error| if error.accepted == 0 { NoResponse::Unsent } else { NoResponse::Unanswered })?;
     let response = connection.receive(deadline).map_err(|_| NoResponse::Unanswered)?;
     Ok((response.status, response.payload.to_vec()))
 }
 
-/// Decodes a response. Returns `Some(None)` if the outcome is unknown, and `None` if the response violates the protocol.
+/// Decodes a response. Returns `Some(None)` if the outcome is unknown, and `None` if the response violates the
+/// protocol.
 fn decode(call: &Call, status: Status, payload: &[u8]) -> Option<Option<Answer>> {
     let number = || payload.split_first_chunk().map(|(version, rest)| (u64::from_le_bytes(*version), rest));
     let answer = match (status, call) {
         (Status::Ok, Call::Put { .. } | Call::CompareAndSet { .. }) => Answer::Written { version: number()?.0 },
         (Status::Ok, Call::Delete) => Answer::Deleted { version: number()?.0 },
-        (Status::Ok, Call::Get) => number().map(|(version, value)| Answer::Found { version: Some(version), value: value.to_vec() })?,
+        (Status::Ok, Call::Get) => {
+            number().map(|(version, value)| Answer::Found { version: Some(version), value: value.to_vec() })?
+        }
         (Status::NotFound, Call::Get | Call::Delete) => Answer::Absent,
         (Status::Conflict, Call::CompareAndSet { .. }) => Answer::Conflict { current: number()?.0 },
         (Status::NotLeader | Status::Busy | Status::Error | Status::BadRequest, _) => Answer::Refused,

@@ -1,17 +1,18 @@
 //! The history of one writer's key, against which each new response is checked. No I/O and no clock.
 //!
-//! A key belongs to one writer. The writer sends one write at a time and never repeats a value, so a value identifies its write. The
-//! history consists of the newest *certain* version (acknowledged, or returned by a read) and the *open* writes, whose outcome is unknown.
-//! Every later response must satisfy these rules:
+//! A key belongs to one writer. The writer sends one write at a time and never repeats a value, so a value identifies
+//! its write. The history consists of the newest *certain* version (acknowledged, or returned by a read) and the *open*
+//! writes, whose outcome is unknown. Every later response must satisfy these rules:
 //!
-//! * Versions never decrease: an acknowledgement carries a higher version than the certain one, and a read at least the certain one.
+//! * Versions never decrease: an acknowledgement carries a higher version than the certain one, and a read at least the
+//!   certain one.
 //! * The certain version always has the same value.
-//! * A version above the certain one belongs to an open write, usually the newest. An older open write may take effect late, after writes
-//!   that were acknowledged in the meantime, for example if it was buffered at a paused leader. That is allowed, because the cluster
-//!   promised nothing about it, and it is counted.
+//! * A version above the certain one belongs to an open write, usually the newest. An older open write may take effect
+//!   late, after writes that were acknowledged in the meantime, for example if it was buffered at a paused leader. That
+//!   is allowed, because the cluster promised nothing about it, and it is counted.
 //!
-//! Any other response means that an acknowledged write was lost or that a read was stale. A plain SET would hide a loss, so writes are
-//! compare-and-sets on the expected version, and conflicts are checked like other responses.
+//! Any other response means that an acknowledged write was lost or that a read was stale. A plain SET would hide a
+//! loss, so writes are compare-and-sets on the expected version, and conflicts are checked like other responses.
 
 use std::fmt;
 
@@ -23,7 +24,8 @@ pub(crate) fn name_of(number: WriteNumber) -> String {
     format!("data_{number}")
 }
 
-/// Returns the value that a write stores. A nonzero `length` pads the value and is embedded in it, so that truncation is detected.
+/// Returns the value that a write stores. A nonzero `length` pads the value and is embedded in it, so that truncation
+/// is detected.
 pub(crate) fn value_of(number: WriteNumber, length: usize) -> String {
     let mut value = name_of(number);
     if length > 0 {
@@ -41,7 +43,8 @@ fn number_of(value: &[u8]) -> Option<WriteNumber> {
         Some(length) => length.parse().ok()?,
         None => 0,
     };
-    // Accept only the exact form that writers use: "data_007" was never sent. The length check bounds the allocation in `value_of`.
+    // Accept only the exact form that writers use: "data_007" was never sent. The length check bounds the allocation in
+    // `value_of`.
     (length <= value.len() && value_of(number, length).as_bytes() == value).then_some(number)
 }
 
@@ -85,7 +88,10 @@ impl fmt::Display for Violation {
                 write!(f, "version {version} holds {read:?}, but {certain} was written as that version")
             }
             Violation::Impossible { version, read, certain } => {
-                write!(f, "version {version} holds {read:?}, but after version {certain} no write of that value was pending")
+                write!(
+                    f,
+                    "version {version} holds {read:?}, but after version {certain} no write of that value was pending"
+                )
             }
             Violation::Conflict { current, certain } => {
                 let found = if *current == 0 { "no key".to_owned() } else { format!("version {current}") };
@@ -118,13 +124,14 @@ impl KeyHistory {
         self.late
     }
 
-    /// Returns the version that the next write must expect. Returns `None` right after a check, when a plain SET cannot hide a loss.
+    /// Returns the version that the next write must expect. Returns `None` right after a check, when a plain SET cannot
+    /// hide a loss.
     pub(crate) fn expected(&self) -> Option<u64> {
         (!self.checked).then(|| self.certain.map_or(0, |certain| certain.version))
     }
 
-    /// Records a conflict that reported version `current`. That is valid only if an open write may have taken effect; a read then shows
-    /// which.
+    /// Records a conflict that reported version `current`. That is valid only if an open write may have taken effect; a
+    /// read then shows which.
     pub(crate) fn conflict(&mut self, current: u64) -> Result<(), Violation> {
         let certain = self.certain.map_or(0, |certain| certain.version);
         if current > certain && !self.open.is_empty() {
@@ -163,7 +170,11 @@ impl KeyHistory {
         let floor = self.certain.map_or(0, |certain| certain.version);
         if let Some(certain) = self.certain {
             if version < certain.version {
-                return Err(Violation::VersionBack { read: version, certain: certain.version, value: name_of(certain.number) });
+                return Err(Violation::VersionBack {
+                    read: version,
+                    certain: certain.version,
+                    value: name_of(certain.number),
+                });
             }
             if version == certain.version {
                 if number_of(value) == Some(certain.number) {
@@ -176,7 +187,8 @@ impl KeyHistory {
         let Some(position) = position else {
             return Err(Violation::Impossible { version, read: read(), certain: floor });
         };
-        // The write is no longer open. If its value appeared again under another version, one write would have taken effect twice.
+        // The write is no longer open. If its value appeared again under another version, one write would have taken
+        // effect twice.
         let number = self.open.remove(position);
         if self.certain.is_some_and(|certain| certain.number > number) {
             self.late += 1;

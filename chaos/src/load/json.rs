@@ -14,8 +14,11 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
     } else {
         "unproved"
     };
-    let rows: Vec<Value> =
-        report.rows.iter().map(|row| json!({ "label": row.label, "lines": row.lines, "violated": row.is_bad })).collect();
+    let rows: Vec<Value> = report
+        .rows
+        .iter()
+        .map(|row| json!({ "label": row.label, "lines": row.lines, "violated": row.is_bad }))
+        .collect();
     let writers = &evidence.findings;
     let coordination = evidence.coordination.as_ref();
     json!({
@@ -89,8 +92,16 @@ fn queues(found: &QueueFindings) -> Option<Value> {
     Some(json!({
         "blmove": found.blmove.map(jobs),
         "brpop": found.brpop.map(jobs),
-        "collections": { "updates": mirror.updates, "replaced": mirror.replacements, "deleted": mirror.deletions, "reads": mirror.reads },
-        "at_rest": found.leftovers.map(|left| json!({ "orphaned_elements": left.orphaned_elements, "receipts": left.receipts })),
+        "collections": {
+            "updates": mirror.updates,
+            "replaced": mirror.replacements,
+            "deleted": mirror.deletions,
+            "reads": mirror.reads,
+        },
+        "at_rest": found.leftovers.map(|left| json!({
+            "orphaned_elements": left.orphaned_elements,
+            "receipts": left.receipts,
+        })),
         "violations": found.violations.list(),
     }))
 }

@@ -1,8 +1,10 @@
-//! Mixed clients: each sends SET, GET, DEL and CAS on a few shared keys, one operation at a time, and records every call and response. The
-//! history is checked for linearizability at the end of the run; in a long run, older parts are checked earlier.
+//! Mixed clients: each sends SET, GET, DEL and CAS on a few shared keys, one operation at a time, and records every
+//! call and response. The history is checked for linearizability at the end of the run; in a long run, older parts are
+//! checked earlier.
 //!
-//! Half of the clients follow the leader, as applications do; every second one of them repeats writes exactly once. The other half send
-//! to random nodes. Half of those only read, so that a hanging write cannot make them miss the responses of a deposed leader.
+//! Half of the clients follow the leader, as applications do; every second one of them repeats writes exactly once. The
+//! other half send to random nodes. Half of those only read, so that a hanging write cannot make them miss the
+//! responses of a deposed leader.
 //!
 //! All clients periodically move to a new set of keys, which keeps each key's history short enough to check quickly.
 
@@ -26,7 +28,8 @@ use std::time::{Duration, Instant};
 const OPERATIONS_PER_KEY_SET: u64 = 8_000;
 /// Maximum pause of a client between two operations.
 const PAUSE_MAX: Duration = Duration::from_millis(3);
-/// Maximum pause of a read-only client. It must read often to catch the short window in which a deposed leader still responds.
+/// Maximum pause of a read-only client. It must read often to catch the short window in which a deposed leader still
+/// responds.
 const READER_PAUSE_MAX: Duration = Duration::from_micros(300);
 /// Pause after an operation that no node accepted.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
@@ -96,7 +99,11 @@ impl MixedClient<'_> {
         let answer = self.perform(node, &key, &call);
         let at = self.session.microseconds();
         match &answer {
-            Some(Answer::Written { version } | Answer::Found { version: Some(version), .. } | Answer::Conflict { current: version }) => {
+            Some(
+                Answer::Written { version }
+                | Answer::Found { version: Some(version), .. }
+                | Answer::Conflict { current: version },
+            ) => {
                 self.seen[index as usize] = *version;
             }
             Some(Answer::Absent | Answer::Deleted { .. }) => self.seen[index as usize] = 0,
@@ -107,14 +114,18 @@ impl MixedClient<'_> {
             self.session.count_response();
         }
         let returned = answer.map(|answer| Returned { at, answer });
-        self.session.record.lock().push(key_set, Operation { process: self.number as u32, key, invoked, call, returned });
+        self.session
+            .record
+            .lock()
+            .push(key_set, Operation { process: self.number as u32, key, invoked, call, returned });
         let longest = if is_reader { READER_PAUSE_MAX } else { PAUSE_MAX };
         let pause = Duration::from_micros(self.rng.random_range(0..longest.as_micros() as u64));
         // A refusal by a randomly chosen node needs no pause: the next node may lead.
         std::thread::sleep(if refused && self.direct.is_none() { REFUSAL_PAUSE } else { pause });
     }
 
-    /// Performs one operation, at `node` if this client sends to random nodes. Returns `None` if the outcome is unknown.
+    /// Performs one operation, at `node` if this client sends to random nodes. Returns `None` if the outcome is
+    /// unknown.
     fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
         if let Some(direct) = &mut self.direct {
             return direct.perform(node, key, call);
@@ -122,7 +133,10 @@ impl MixedClient<'_> {
         let result = match call {
             Call::Put { value } => self.client.set(key, value).map(|version| Answer::Written { version }),
             Call::Get => self.client.get_versioned(key).map(found),
-            Call::Delete => self.client.delete(key).map(|version| version.map_or(Answer::Absent, |version| Answer::Deleted { version })),
+            Call::Delete => self
+                .client
+                .delete(key)
+                .map(|version| version.map_or(Answer::Absent, |version| Answer::Deleted { version })),
             Call::CompareAndSet { expected, value } => {
                 self.client.compare_and_set(key, *expected, value).map(|version| Answer::Written { version })
             }
@@ -157,7 +171,12 @@ pub(crate) fn keys(history: &History) -> BTreeSet<Vec<u8>> {
 }
 
 /// Reads a key that the clients no longer use, and records the response.
-pub(crate) fn final_read(history: &mut History, client: &mut Client, key: &[u8], started: Instant) -> Result<(), Error> {
+pub(crate) fn final_read(
+    history: &mut History,
+    client: &mut Client,
+    key: &[u8],
+    started: Instant,
+) -> Result<(), Error> {
     let invoked = microseconds(started);
     let answer = found(client.get_versioned(key)?);
     let returned = Some(Returned { at: microseconds(started), answer });
@@ -165,8 +184,8 @@ pub(crate) fn final_read(history: &mut History, client: &mut Client, key: &[u8],
     Ok(())
 }
 
-/// Writes a history as one JSON object per line: `process`, `key`, `invoked` and `returned` (microseconds; null if the outcome is unknown),
-/// `call` with its `parameters`, and `answer`.
+/// Writes a history as one JSON object per line: `process`, `key`, `invoked` and `returned` (microseconds; null if the
+/// outcome is unknown), `call` with its `parameters`, and `answer`.
 pub(crate) fn write_history(history: &History, path: &Path) -> Result<(), ProgramError> {
     let write = || {
         let mut file = BufWriter::new(std::fs::File::create(path)?);

@@ -1,5 +1,5 @@
-//! The workloads for a running cluster, and their verification. This module does not start or stop nodes, and from the rest of the crate it
-//! imports only `screen`, `error` and `tls`. Data flows from top to bottom:
+//! The workloads for a running cluster, and their verification. This module does not start or stop nodes, and from the
+//! rest of the crate it imports only `screen`, `error` and `tls`. Data flows from top to bottom:
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,8 +1,8 @@
 //! Derives outages and leader changes from the responses that the writers get. No I/O: the caller passes the time.
 //!
-//! An outage starts with a failed attempt at the node that acknowledged the last write. It ends with the acknowledgement of an attempt that
-//! started after that failure. Failed attempts at other nodes are part of leader discovery and do not start an outage. A response that was
-//! already in flight when the leader died does not end one.
+//! An outage starts with a failed attempt at the node that acknowledged the last write. It ends with the
+//! acknowledgement of an attempt that started after that failure. Failed attempts at other nodes are part of leader
+//! discovery and do not start an outage. A response that was already in flight when the leader died does not end one.
 
 use std::time::{Duration, Instant};
 
@@ -118,7 +118,8 @@ impl OutageTracker {
         moved.then(|| LeaderEvent::Moved { old_leader, new_leader: endpoint.to_owned() })
     }
 
-    /// Records that an attempt at `endpoint`, started at `began`, failed in a way that a healthy leader would not cause.
+    /// Records that an attempt at `endpoint`, started at `began`, failed in a way that a healthy leader would not
+    /// cause.
     pub(crate) fn failed(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<LeaderEvent> {
         let leader = self.leader.as_ref()?;
         if self.down.is_some() || leader.endpoint != endpoint || began < leader.found {

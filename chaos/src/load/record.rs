@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 /// Number of keys in a set. One set is in use at a time.
 pub(super) const KEYS: u64 = 4;
-/// Maximum number of key sets whose operations are kept. Older sets are checked and dropped, so a long run stays below about 200 MiB.
+/// Maximum number of key sets whose operations are kept. Older sets are checked and dropped, so a long run stays below
+/// about 200 MiB.
 pub(super) const SETS_MAX: usize = 125;
 
 /// The operations of all clients.

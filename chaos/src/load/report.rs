@@ -1,5 +1,5 @@
-//! The text report at the end of a run: statistics, outages and the verdict. It fits 80 columns unless a violation needs more.
-//! [`crate::timeline`] draws the timeline.
+//! The text report at the end of a run: statistics, outages and the verdict. It fits 80 columns unless a violation
+//! needs more. [`crate::timeline`] draws the timeline.
 
 use super::bank::BankLedger;
 use super::coordination::findings::{CoordinationFindings, Violations};
@@ -48,7 +48,12 @@ pub(crate) enum RunVerdict {
 
 impl RunVerdict {
     /// Computes the verdict of a run whose keys have been read back.
-    pub(crate) fn of(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> RunVerdict {
+    pub(crate) fn of(
+        settings: &LoadSettings,
+        evidence: &Evidence,
+        read_back: &ReadBack,
+        mixed: &linearizability::Verdict,
+    ) -> RunVerdict {
         let wrong: BTreeSet<u64> = evidence.findings.violations.iter().map(|(key, _)| *key).collect();
         if !wrong.is_empty() {
             return RunVerdict::Violated { keys: wrong.len() };
@@ -155,14 +160,20 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let verdict = RunVerdict::of(settings, evidence, read_back, &mixed);
     let rows = rows(settings, evidence, read_back, &mixed);
     let violations = evidence.findings.violations.iter().take(LISTED_MAX);
-    let mut details: Vec<String> = violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
+    let mut details: Vec<String> =
+        violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
     if let Some(reason) = last_failure(evidence, read_back) {
         details.push(format!("last failure: {reason}"));
     }
     RunReport { verdict, headline: headline(verdict), details, rows }
 }
 
-fn rows(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> Vec<ReportRow> {
+fn rows(
+    settings: &LoadSettings,
+    evidence: &Evidence,
+    read_back: &ReadBack,
+    mixed: &linearizability::Verdict,
+) -> Vec<ReportRow> {
     let mut rows = numbers(evidence);
     if let Some(faults) = evidence.faults {
         rows.push(ReportRow::new("Faults", format!("{faults} injected")));
@@ -170,7 +181,10 @@ fn rows(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixe
     rows.push(outages(evidence));
     let late: u64 = evidence.findings.histories.iter().map(|(_, history)| history.late()).sum();
     let late = if late > 0 { format!("; {late} unknown writes took effect late") } else { String::new() };
-    rows.push(ReportRow::new("Read back", format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took))));
+    rows.push(ReportRow::new(
+        "Read back",
+        format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took)),
+    ));
     rows.extend(mixed_row(settings, &evidence.mixed, mixed));
     if let Some(reads) = evidence.lease_reads {
         rows.push(ReportRow::new("Reads", format!("at least {} served under a read lease", grouped(reads))));
@@ -292,7 +306,10 @@ fn bank_row(ledger: &BankLedger) -> ReportRow {
     let snapshots = grouped(ledger.snapshots);
     let added = grouped(ledger.added);
     let unknown = grouped(ledger.unknown);
-    let mut row = ReportRow::new("Bank", format!("{transfers} transfers, {snapshots} sums, {added} increments, {unknown} unknown"));
+    let mut row = ReportRow::new(
+        "Bank",
+        format!("{transfers} transfers, {snapshots} sums, {added} increments, {unknown} unknown"),
+    );
     row.lines.push(format!("{} keys expired after their TTL", grouped(ledger.expired)));
     row.is_bad = !ledger.violations.is_empty();
     row.lines.extend(ledger.violations.iter().take(LISTED_MAX).cloned());
@@ -304,7 +321,8 @@ fn redis_row(findings: &redis::findings::RedisFindings) -> ReportRow {
     let unknown = grouped(findings.unknown);
     let watched = grouped(findings.watched);
     let scripted = grouped(findings.scripted);
-    let undecided = if findings.undecided > 0 { format!(", {} rounds undecided", findings.undecided) } else { String::new() };
+    let undecided =
+        if findings.undecided > 0 { format!(", {} rounds undecided", findings.undecided) } else { String::new() };
     let mut lines = vec![
         format!("{answered} commands on shared keys, {unknown} unknown{undecided}"),
         format!("{watched} transfers under WATCH, {scripted} with EVALSHA, {} sums", grouped(findings.sums)),
@@ -344,7 +362,12 @@ fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
         rows.push(row("Locks", &[text], &found.violations));
     }
     if let Some(found) = &findings.leases {
-        let text = format!("{} revoked, {} expired, {} renewals", grouped(found.revoked), grouped(found.expired), grouped(found.renewals));
+        let text = format!(
+            "{} revoked, {} expired, {} renewals",
+            grouped(found.revoked),
+            grouped(found.expired),
+            grouped(found.renewals)
+        );
         rows.push(row("Leases", &[text], &found.violations));
     }
     if let Some(found) = &findings.counter {
@@ -394,8 +417,18 @@ fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
 fn etcd_row(found: &EtcdFindings) -> ReportRow {
     let behind = if found.behind > 0 { format!(", {} watchers behind", found.behind) } else { String::new() };
     let lines = [
-        format!("{} writing transactions, {} unknown, {} reads", grouped(found.writes), grouped(found.unknown), grouped(found.reads)),
-        format!("{} events from {} nodes, {} bookmarks", grouped(found.events), found.nodes.len(), grouped(found.bookmarks)),
+        format!(
+            "{} writing transactions, {} unknown, {} reads",
+            grouped(found.writes),
+            grouped(found.unknown),
+            grouped(found.reads)
+        ),
+        format!(
+            "{} events from {} nodes, {} bookmarks",
+            grouped(found.events),
+            found.nodes.len(),
+            grouped(found.bookmarks)
+        ),
         format!("{} watch streams, {} compacted{behind}", grouped(found.streams), grouped(found.compactions)),
     ];
     let violations = found.violations.list();
@@ -411,7 +444,10 @@ fn numbers(evidence: &Evidence) -> Vec<ReportRow> {
     let mut rows = vec![ReportRow::new("Writes", writes)];
     if acknowledged > 0 {
         let quantile = |quantile| short_time(Duration::from_micros(findings.latencies.value_at_quantile(quantile)));
-        rows.push(ReportRow::new("Latency", format!("p50 {}, p99 {}, max {}", quantile(0.5), quantile(0.99), quantile(1.0))));
+        rows.push(ReportRow::new(
+            "Latency",
+            format!("p50 {}, p99 {}, max {}", quantile(0.5), quantile(0.99), quantile(1.0)),
+        ));
     }
     rows
 }
@@ -419,7 +455,10 @@ fn numbers(evidence: &Evidence) -> Vec<ReportRow> {
 fn outages(evidence: &Evidence) -> ReportRow {
     let longest = evidence.outages.iter().map(|outage| outage.length()).max();
     let longest = longest.map_or_else(|| "none".to_owned(), short_time);
-    let mut row = ReportRow::new("Failovers", format!("{}, outages {}, longest {longest}", evidence.failovers, evidence.outages.len()));
+    let mut row = ReportRow::new(
+        "Failovers",
+        format!("{}, outages {}, longest {longest}", evidence.failovers, evidence.outages.len()),
+    );
     for outage in evidence.outages.iter().take(LISTED_MAX) {
         let at = outage.since.saturating_duration_since(evidence.started).as_secs_f64();
         let old = short_endpoint(&outage.old_leader);

@@ -35,7 +35,8 @@ pub(crate) struct LoadSettings {
     pub(crate) coordination: bool,
     /// Whether job queues and other collections are checked.
     pub(crate) queues: bool,
-    /// Admin addresses of the nodes of a scratch cluster. Empty for any other cluster, whose settings and leftovers are not the run's own.
+    /// Admin addresses of the nodes of a scratch cluster. Empty for any other cluster, whose settings and leftovers are
+    /// not the run's own.
     pub(crate) scratch_admin_ports: Vec<String>,
     /// Addresses of the etcd API of the nodes. Empty if that is not checked.
     pub(crate) etcd_endpoints: Vec<String>,
@@ -138,7 +139,8 @@ impl LoadSession {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Builds a client for one thread. If `exactly_once`, it repeats a write whose response was lost, where the cluster supports that.
+    /// Builds a client for one thread. If `exactly_once`, it repeats a write whose response was lost, where the cluster
+    /// supports that.
     pub(crate) fn client(&self, exactly_once: bool) -> Client {
         let builder = client(&self.settings.endpoints, self.settings.attempt_timeout).exactly_once(exactly_once);
         builder.build().expect("endpoints and timeouts were validated during argument parsing")
@@ -157,7 +159,9 @@ impl LoadSession {
         self.announce(change);
         if self.settings.show_events {
             let via = short_endpoint(endpoint);
-            self.screen.sample(|| format!("Set {} = {} (via {via})", LoadSettings::short_key(key), super::history::name_of(number)));
+            self.screen.sample(|| {
+                format!("Set {} = {} (via {via})", LoadSettings::short_key(key), super::history::name_of(number))
+            });
         }
     }
 
@@ -205,7 +209,11 @@ impl LoadSession {
             LeaderEvent::Found { leader } => format!("Connected; the leader is {}", short_endpoint(&leader)),
             LeaderEvent::Down { .. } => self.screen.paint(Colour::Red, "Cluster Down! Retrying..."),
             LeaderEvent::Back(outage) => {
-                let found = format!("Leader found again via {} after {}", short_endpoint(&outage.new_leader), short_time(outage.length()));
+                let found = format!(
+                    "Leader found again via {} after {}",
+                    short_endpoint(&outage.new_leader),
+                    short_time(outage.length())
+                );
                 self.screen.paint(Colour::Green, found)
             }
             LeaderEvent::Moved { old_leader, new_leader } => {
@@ -217,7 +225,8 @@ impl LoadSession {
 
     /// Prints a violation.
     pub(crate) fn announce_violation(&self, key: u64, violation: &Violation) {
-        self.screen.line(self.screen.paint(Colour::Red, format!("VIOLATION {}: {violation}", LoadSettings::short_key(key))));
+        self.screen
+            .line(self.screen.paint(Colour::Red, format!("VIOLATION {}: {violation}", LoadSettings::short_key(key))));
     }
 
     /// Returns the first outage that ended after `instant`.
@@ -226,8 +235,8 @@ impl LoadSession {
     }
 }
 
-/// Returns a client builder with the chaos tool's standard settings. Its clients send each write at most once, so that every lost
-/// response shows as an unknown outcome.
+/// Returns a client builder with the chaos tool's standard settings. Its clients send each write at most once, so that
+/// every lost response shows as an unknown outcome.
 pub(crate) fn client(endpoints: &[String], timeout: Duration) -> apexkv_client::Builder {
     let attempt = timeout.min(Duration::from_millis(500));
     let builder = tls::client().endpoints(endpoints).exactly_once(false).session_ttl(SESSION_TTL);

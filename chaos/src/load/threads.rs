@@ -56,7 +56,8 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    /// Reports each repeated or overtaken job that neither one of the injected `faults` nor a change of the leader explains.
+    /// Reports each repeated or overtaken job that neither one of the injected `faults` nor a change of the leader
+    /// explains.
     pub(crate) fn explain_anomalies(&mut self, faults: impl Iterator<Item = Range<Duration>>) {
         let Some(queues) = &mut self.queues else { return };
         let time = |instant: Instant| instant.saturating_duration_since(self.started);
@@ -112,15 +113,20 @@ impl Load {
         let session = &load.session;
         let settings = &session.settings;
         for number in 0..settings.writers {
-            load.writers.push(spawn(session, "writer", format!("writer-{number}"), move |session| writer::write(session, number))?);
+            load.writers.push(spawn(session, "writer", format!("writer-{number}"), move |session| {
+                writer::write(session, number)
+            })?);
         }
         for number in 0..settings.mixed {
-            let client = spawn(session, "client", format!("mixed-{number}"), move |session| mixed::run_client(session, number))?;
+            let client =
+                spawn(session, "client", format!("mixed-{number}"), move |session| mixed::run_client(session, number))?;
             load.mixed_clients.push(client);
         }
         if settings.mixed > 0 {
             for number in 0..bank::CLIENTS {
-                let client = spawn(session, "client", format!("bank-{number}"), move |session| bank::run_client(session, number))?;
+                let client = spawn(session, "client", format!("bank-{number}"), move |session| {
+                    bank::run_client(session, number)
+                })?;
                 load.bank_clients.push(client);
             }
         }
@@ -128,10 +134,13 @@ impl Load {
             load.redis = Some(redis::clients::RedisClients::start(session)?);
         }
         if settings.coordination {
-            load.coordination = Some(spawn(session, "client", "coordination".to_owned(), |session| coordination::clients::run(session))?);
+            load.coordination = Some(spawn(session, "client", "coordination".to_owned(), |session| {
+                coordination::clients::run(session)
+            })?);
         }
         if settings.queues {
-            load.queues = Some(spawn(session, "client", "queues".to_owned(), |session| redis::queues::clients::run(session))?);
+            load.queues =
+                Some(spawn(session, "client", "queues".to_owned(), |session| redis::queues::clients::run(session))?);
         }
         if !settings.etcd_endpoints.is_empty() {
             load.etcd = Some(spawn(session, "client", "etcd".to_owned(), |session| etcd::rounds::run(session))?);
@@ -160,11 +169,17 @@ impl Load {
                 (None, Some(leader)) => format!("via {}", short_endpoint(leader)),
                 (None, None) => "no leader yet".to_owned(),
             };
-            format!("{} writes, {}/s, {} failovers, {state}", grouped(total), grouped(self.rate.per_second as u64), tracker.failovers())
+            format!(
+                "{} writes, {}/s, {} failovers, {state}",
+                grouped(total),
+                grouped(self.rate.per_second as u64),
+                tracker.failovers()
+            )
         });
     }
 
-    /// Stops all threads. Waits for their requests in flight, for the watchers to catch up, and for the queues to drain.
+    /// Stops all threads. Waits for their requests in flight, for the watchers to catch up, and for the queues to
+    /// drain.
     pub(crate) fn finish(self) -> Evidence {
         let ended = Instant::now();
         self.session.writing.store(false, Ordering::Relaxed);

@@ -1,5 +1,5 @@
-//! After the load: reads back and checks every key that may have been written, then removes the keys. The writers must have stopped, so
-//! that each key's history is complete.
+//! After the load: reads back and checks every key that may have been written, then removes the keys. The writers must
+//! have stopped, so that each key's history is complete.
 
 use super::session::{LoadSettings, client};
 use super::threads::Evidence;
@@ -28,7 +28,8 @@ pub(crate) struct ReadBack {
     pub(crate) last_failure: Option<String>,
 }
 
-/// Reads every key that may have been written and checks it against its history. Gives up when no read has succeeded for `timeout`.
+/// Reads every key that may have been written and checks it against its history. Gives up when no read has succeeded
+/// for `timeout`.
 pub(crate) fn read_back(evidence: &mut Evidence, settings: &LoadSettings, timeout: Duration) -> ReadBack {
     let started = Instant::now();
     let mut client = build(settings, READ_TIMEOUT);
@@ -62,7 +63,11 @@ struct RetryBudget {
 
 impl RetryBudget {
     /// Retries one read until it succeeds. Returns `None` on timeout; after that, no further key is tried.
-    fn read<T>(&mut self, result: &mut ReadBack, mut read: impl FnMut() -> Result<T, apexkv_client::Error>) -> Option<T> {
+    fn read<T>(
+        &mut self,
+        result: &mut ReadBack,
+        mut read: impl FnMut() -> Result<T, apexkv_client::Error>,
+    ) -> Option<T> {
         while result.unread == 0 {
             match read() {
                 Ok(found) => {
@@ -96,7 +101,11 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
         left.extend(bank::keys(settings));
     }
     if let Some(findings) = &evidence.redis {
-        left.extend(redis::registers::keys(settings, findings.rounds).chain(redis::accounts::keys(settings)).map(String::into_bytes));
+        left.extend(
+            redis::registers::keys(settings, findings.rounds)
+                .chain(redis::accounts::keys(settings))
+                .map(String::into_bytes),
+        );
     }
     if settings.coordination {
         left.extend(coordination::clients::keys(settings));
@@ -105,7 +114,8 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
     while let Some(key) = left.last()
         && Instant::now() < deadline
     {
-        // The first deletion goes through the client, which finds the leader. The other deletions go there in a pipeline.
+        // The first deletion goes through the client, which finds the leader. The other deletions go there in a
+        // pipeline.
         if client.delete(key).is_err() {
             std::thread::sleep(PAUSE);
             continue;

@@ -1,6 +1,7 @@
-//! One writer: loops over its own keys, with at most one write in flight per key, and keeps their histories. Each write is a CAS on the
-//! expected version, so it detects whether the previous write was lost. Some writes are followed by a read, which catches transient stale
-//! reads, and then by a plain SET. With `--depth`, many keys are written in a pipeline.
+//! One writer: loops over its own keys, with at most one write in flight per key, and keeps their histories. Each write
+//! is a CAS on the expected version, so it detects whether the previous write was lost. Some writes are followed by a
+//! read, which catches transient stale reads, and then by a plain SET. With `--depth`, many keys are written in a
+//! pipeline.
 
 use super::history::{KeyHistory, Violation, WriteNumber, value_of};
 use super::session::LoadSession;
@@ -78,9 +79,14 @@ pub(crate) fn write(session: &Arc<LoadSession>, number: usize) -> WriterFindings
             session.attempt_failed(failed, attempt_began);
         }
     };
-    // Not exactly once: outages and latencies are those of the cluster, without the requests that resolve a lost response.
-    let client =
-        session.client(false).settings().observer(observer).build().expect("endpoints and timeouts were validated during argument parsing");
+    // Not exactly once: outages and latencies are those of the cluster, without the requests that resolve a lost
+    // response.
+    let client = session
+        .client(false)
+        .settings()
+        .observer(observer)
+        .build()
+        .expect("endpoints and timeouts were validated during argument parsing");
     let own = (number as u64..settings.keys).step_by(settings.writers);
     let mut findings = WriterFindings::new();
     findings.histories = own.map(|key| (key, KeyHistory::default())).collect();
@@ -197,7 +203,9 @@ impl Writer<'_> {
             let key = settings.key(self.findings.histories[position].0);
             let value = self.value(number);
             match self.findings.histories[position].1.expected() {
-                Some(version) => pipeline.push(Command::Cas, key.as_bytes(), &[&version.to_le_bytes(), value.as_bytes()]),
+                Some(version) => {
+                    pipeline.push(Command::Cas, key.as_bytes(), &[&version.to_le_bytes(), value.as_bytes()])
+                }
                 None => pipeline.push(Command::Set, key.as_bytes(), &[value.as_bytes()]),
             }
             sent.push((position, number));
@@ -205,7 +213,8 @@ impl Writer<'_> {
         let mut open = pipeline.flush(deadline).is_ok();
         for (position, number) in sent {
             let response = if open { pipeline.receive(deadline).ok() } else { None };
-            let response = response.map(|answer| (answer.status, answer.payload.first_chunk().copied().map(u64::from_le_bytes)));
+            let response =
+                response.map(|answer| (answer.status, answer.payload.first_chunk().copied().map(u64::from_le_bytes)));
             open = response.is_some();
             match response {
                 Some((Status::Ok, Some(version))) => self.acknowledged(position, number, version, began, began),

@@ -1,5 +1,5 @@
-//! The timeline of a finished run (throughput, leaders, faults and outages) and the availability derived from it. No I/O. [`terminal`]
-//! draws it as text, [`page`] renders the HTML report, and [`plot`] draws the report's SVG.
+//! The timeline of a finished run (throughput, leaders, faults and outages) and the availability derived from it. No
+//! I/O. [`terminal`] draws it as text, [`page`] renders the HTML report, and [`plot`] draws the report's SVG.
 
 pub(crate) mod page;
 pub(crate) mod plot;
@@ -25,7 +25,8 @@ pub(crate) struct Timeline {
     pub(crate) outages: Vec<Span>,
 }
 
-/// The fraction of time in which writes were acknowledged, from 0 to 1. A field is `None` if the run had no such period.
+/// The fraction of time in which writes were acknowledged, from 0 to 1. A field is `None` if the run had no such
+/// period.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Availability {
     /// While no fault was active.
@@ -39,8 +40,11 @@ impl Timeline {
     pub(crate) fn of(evidence: &Evidence, nodes: &[String], faults: Vec<InjectedFault>) -> Timeline {
         let at = |instant: Instant| instant.saturating_duration_since(evidence.started);
         let length = at(evidence.ended).max(SLICE);
-        let mut outages: Vec<Span> =
-            evidence.outages.iter().map(|outage| Span { from: at(outage.since), to: at(outage.until).min(length) }).collect();
+        let mut outages: Vec<Span> = evidence
+            .outages
+            .iter()
+            .map(|outage| Span { from: at(outage.since), to: at(outage.until).min(length) })
+            .collect();
         if let Some(time) = evidence.down_for {
             // An outage that lasts until the end of the run.
             outages.push(Span { from: length.saturating_sub(time), to: length });
@@ -89,7 +93,8 @@ impl Timeline {
         let whole = Span { from: Duration::ZERO, to: self.length };
         let faults: Vec<Span> = self.faults.iter().map(|fault| fault.span).collect();
         let quiet: Vec<Span> = without(whole, &faults).collect();
-        // An outage begins after an acknowledgement. A cluster that never answered has no outage and was never available.
+        // An outage begins after an acknowledgement. A cluster that never answered has no outage and was never
+        // available.
         let answered = self.slices.iter().any(|count| *count > 0);
         let share = |spans: &[Span]| {
             let time: Duration = spans.iter().map(Span::length).sum();
@@ -99,7 +104,8 @@ impl Timeline {
             if !answered {
                 return Some(0.0);
             }
-            let up: Duration = spans.iter().flat_map(|span| without(*span, &self.outages)).map(|span| span.length()).sum();
+            let up: Duration =
+                spans.iter().flat_map(|span| without(*span, &self.outages)).map(|span| span.length()).sum();
             Some(up.as_secs_f64() / time.as_secs_f64())
         };
         let broken: Vec<Span> = without(whole, &quiet).collect();
@@ -108,7 +114,11 @@ impl Timeline {
 
     /// Returns the distinct kinds of fault in the run.
     pub(crate) fn kinds(&self) -> Vec<FaultType> {
-        FaultType::ALL.into_iter().chain([FaultType::Members]).filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind)).collect()
+        FaultType::ALL
+            .into_iter()
+            .chain([FaultType::Members])
+            .filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind))
+            .collect()
     }
 }
 

@@ -1,5 +1,5 @@
-//! Renders the report as one self-contained HTML page, without external scripts, fonts or images. The page is also well-formed XML, follows
-//! the reader's light or dark preference, and fits a phone.
+//! Renders the report as one self-contained HTML page, without external scripts, fonts or images. The page is also
+//! well-formed XML, follows the reader's light or dark preference, and fits a phone.
 
 use super::plot::{self, NODE_COLOURS, escape};
 use super::{Timeline, availability_text};
@@ -39,7 +39,8 @@ pub(crate) fn render(heading: &Heading, report: &RunReport, timeline: &Timeline)
     };
     let subject = escape(&heading.subject);
     add("<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>");
-    add("<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n<meta name=\"color-scheme\" content=\"light dark\"/>");
+    add("<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n<meta name=\"color-scheme\" \
+         content=\"light dark\"/>");
     add(&format!("<title>{subject}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>"));
     add(&format!("<h1>{subject}</h1>\n<p class=\"facts\">{}</p>", escape(&heading.facts.join(" · "))));
     add(&format!("<p class=\"verdict {outcome}\">{}</p>", escape(&report.headline)));
@@ -59,7 +60,8 @@ pub(crate) fn render(heading: &Heading, report: &RunReport, timeline: &Timeline)
     add("</dl>");
     add(&faults(timeline));
     add(&format!("<h2>Repeat this run</h2>\n<pre>{}</pre>", escape(&heading.command)));
-    add("<p class=\"facts\">The seed decides the faults and their times, not their effect.</p>\n</main>\n</body>\n</html>");
+    add("<p class=\"facts\">The seed decides the faults and their times, not their effect.</p>\n</main>\n</body>\n\
+         </html>");
     page
 }
 
@@ -84,7 +86,8 @@ fn faults(timeline: &Timeline) -> String {
         let at = fault.span.from.as_secs_f64();
         let time = short_time(fault.span.length());
         let what = escape(&fault.description);
-        writeln!(text, "<tr><td>{at:.1} s</td><td>{time}</td><td>{what}</td></tr>").expect("writing to a string does not fail");
+        writeln!(text, "<tr><td>{at:.1} s</td><td>{time}</td><td>{what}</td></tr>")
+            .expect("writing to a string does not fail");
     }
     text + "</table>\n</details>"
 }

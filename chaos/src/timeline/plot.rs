@@ -1,6 +1,6 @@
-//! The timeline as an inline SVG: bars of throughput, and below them a lane for the leaders, one for each kind of fault, and one for
-//! outages. Colours are classes that the page's style sheet defines. The page holds two plots, for wide and for narrow screens, because
-//! text in an SVG shrinks with it.
+//! The timeline as an inline SVG: bars of throughput, and below them a lane for the leaders, one for each kind of
+//! fault, and one for outages. Colours are classes that the page's style sheet defines. The page holds two plots, for
+//! wide and for narrow screens, because text in an SVG shrinks with it.
 
 use super::Timeline;
 use super::terminal::ticks;

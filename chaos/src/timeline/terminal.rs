@@ -90,8 +90,12 @@ fn bars(rates: &[f64]) -> Vec<String> {
 
 /// Draws the legend, which maps symbols to node addresses.
 fn legend(timeline: &Timeline) -> Vec<String> {
-    let mut entries: Vec<String> =
-        timeline.nodes.iter().enumerate().map(|(node, endpoint)| format!("{} {}", symbol_of(node), short_endpoint(endpoint))).collect();
+    let mut entries: Vec<String> = timeline
+        .nodes
+        .iter()
+        .enumerate()
+        .map(|(node, endpoint)| format!("{} {}", symbol_of(node), short_endpoint(endpoint)))
+        .collect();
     if timeline.faults.iter().any(|fault| fault.victims.len() != 1) {
         entries.push("* several".to_owned());
     }
@@ -114,7 +118,8 @@ fn legend(timeline: &Timeline) -> Vec<String> {
 /// Returns round times and their labels for an axis: the start and at most `count` more.
 pub(super) fn ticks(length: Duration, count: u32) -> Vec<(Duration, String)> {
     let rounds = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 21_600, 86_400, 604_800];
-    let step = rounds.into_iter().find(|step| length.as_secs() / step <= u64::from(count)).unwrap_or(length.as_secs().max(1));
+    let step =
+        rounds.into_iter().find(|step| length.as_secs() / step <= u64::from(count)).unwrap_or(length.as_secs().max(1));
     let label = |seconds: u64| match step {
         ..60 => format!("{seconds} s"),
         60..3_600 => format!("{} min", seconds / 60),

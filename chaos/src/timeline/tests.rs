@@ -4,7 +4,8 @@ pub(crate) fn seconds(from: f64, to: f64) -> Span {
     Span { from: Duration::from_secs_f64(from), to: Duration::from_secs_f64(to) }
 }
 
-/// Ten seconds at 100 responses per second. Leader 0 is killed at 2 s, node 1 takes over at 3 s, and all links are slow from 6 to 8 s.
+/// Ten seconds at 100 responses per second. Leader 0 is killed at 2 s, node 1 takes over at 3 s, and all links are slow
+/// from 6 to 8 s.
 pub(crate) fn example() -> Timeline {
     let slices = (0..100).map(|slice| if (20..30).contains(&slice) { 0 } else { 10 }).collect();
     let kill = InjectedFault {
@@ -71,5 +72,8 @@ fn covered_parts_of_a_span_are_removed() {
     let left = |others: &[Span]| without(seconds(1.0, 5.0), others).collect::<Vec<_>>();
     assert_eq!(left(&[]), [seconds(1.0, 5.0)]);
     assert_eq!(left(&[seconds(0.0, 9.0)]), []);
-    assert_eq!(left(&[seconds(4.0, 6.0), seconds(0.0, 2.0), seconds(1.5, 3.0), seconds(7.0, 8.0)]), [seconds(3.0, 4.0)]);
+    assert_eq!(
+        left(&[seconds(4.0, 6.0), seconds(0.0, 2.0), seconds(1.5, 3.0), seconds(7.0, 8.0)]),
+        [seconds(3.0, 4.0)]
+    );
 }

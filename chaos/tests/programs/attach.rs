@@ -7,7 +7,8 @@ use apexkv_kit::wait_until;
 #[test]
 fn a_cluster_that_keeps_everything_gets_a_good_verdict_and_its_keys_removed() {
     let fake = FakeCluster::start(3);
-    let output = run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "20", "--writers", "3"]).expect_code(0);
+    let output =
+        run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "20", "--writers", "3"]).expect_code(0);
     for expected in ["Set user_", " = data_", "Latency   p50", "Read back 20 keys", "lost = 0"] {
         assert!(output.contains(expected), "{expected:?} is missing in:\n{output}");
     }
@@ -17,7 +18,8 @@ fn a_cluster_that_keeps_everything_gets_a_good_verdict_and_its_keys_removed() {
 #[test]
 fn keys_are_kept_on_request_and_carry_the_prefix_of_the_run() {
     let fake = FakeCluster::start(1);
-    let output = run(&["--endpoints", &fake.endpoints(), "--duration", "300ms", "--keys", "5", "--keep"]).expect_code(0);
+    let output =
+        run(&["--endpoints", &fake.endpoints(), "--duration", "300ms", "--keys", "5", "--keep"]).expect_code(0);
     let keys = fake.keys();
     assert!(!keys.is_empty() && keys.len() <= 5, "{keys:?}");
     let prefix = keys[0].rsplit_once("-user_").expect("the form of a key").0;
@@ -60,8 +62,10 @@ fn stale_reads_are_found() {
 fn missing_responses_are_unknown_outcomes_and_not_violations() {
     let fake = FakeCluster::start(3);
     fake.disconnect_every(7);
-    let output = run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "10", "--writers", "2"]).expect_code(0);
-    let unknown = output.split_once(" acknowledged, ").and_then(|(_, rest)| rest.split_once(" unknown")).expect("the numbers").0;
+    let output =
+        run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "10", "--writers", "2"]).expect_code(0);
+    let unknown =
+        output.split_once(" acknowledged, ").and_then(|(_, rest)| rest.split_once(" unknown")).expect("the numbers").0;
     assert_ne!(unknown, "0", "{output}");
 }
 
@@ -111,7 +115,8 @@ fn the_second_ctrl_c_exits_immediately() {
 
 #[test]
 fn an_unreachable_cluster_is_reported_with_the_remedy() {
-    let output = run(&["--endpoints", "127.0.0.1:1", "--attempt-timeout", "100ms", "--patience", "300ms"]).expect_code(4);
+    let output =
+        run(&["--endpoints", "127.0.0.1:1", "--attempt-timeout", "100ms", "--patience", "300ms"]).expect_code(4);
     assert!(output.contains("127.0.0.1:1") && output.contains("make cluster"), "{output}");
 }
 
@@ -151,7 +156,11 @@ fn mixed_operations_are_recorded_and_found_linearizable() {
     assert_eq!(fake.keys(), [""; 0], "the shared keys are removed, too");
     let history = std::fs::read_to_string(&path).expect("it was written");
     for call in ["SET", "GET", "DEL", "CAS"] {
-        assert!(history.contains(&format!(r#""call":"{call}""#)), "no {call} among {} operations", history.lines().count());
+        assert!(
+            history.contains(&format!(r#""call":"{call}""#)),
+            "no {call} among {} operations",
+            history.lines().count()
+        );
     }
 }
 
@@ -160,7 +169,8 @@ fn contradictory_responses_are_shown() {
     let fake = FakeCluster::start(1);
     fake.make_reads_stale();
     let output =
-        run(&["--endpoints", &fake.endpoints(), "--duration", "500ms", "--mixed", "2", "--keys", "1", "--rate", "1"]).expect_code(1);
+        run(&["--endpoints", &fake.endpoints(), "--duration", "500ms", "--mixed", "2", "--keys", "1", "--rate", "1"])
+            .expect_code(1);
     assert!(output.contains("NOT LINEARIZABLE") && output.contains("these cannot all be true"), "{output}");
     assert!(output.contains("-> written as version "), "{output}");
 }
@@ -173,16 +183,24 @@ fn a_run_on_a_running_cluster_breaks_nothing_and_writes_the_same_report() {
     let json = folder.path().join("report.json").display().to_string();
     let flags = ["--duration", "1s", "--attempt-timeout", "30s", "--report", &path, "--json", &json];
     let output = run(&[&["run", "--endpoints", &fake.endpoints()], &flags[..]].concat()).expect_code(0);
-    for expected in ["Timeline  0 s", "11111111", "Available 100 % of the time", " by 4 clients on ", ": linearizable", "lost = 0"] {
+    for expected in
+        ["Timeline  0 s", "11111111", "Available 100 % of the time", " by 4 clients on ", ": linearizable", "lost = 0"]
+    {
         assert!(output.contains(expected), "{expected:?} is missing in:\n{output}");
     }
     let mut lines = output.lines().filter(|line| !line.starts_with("Report "));
     assert!(lines.all(|line| line.chars().count() <= 80), "{output}");
     assert!(!output.contains('\x1b'), "colours although this is no terminal: {output}");
     let page = std::fs::read_to_string(&path).expect("it was written");
-    for expected in
-        ["<!DOCTYPE html>", "<svg ", "class=\"bar\"", "lost = 0", "100 % of the time", "No faults were injected", fake.address(0)]
-    {
+    for expected in [
+        "<!DOCTYPE html>",
+        "<svg ",
+        "class=\"bar\"",
+        "lost = 0",
+        "100 % of the time",
+        "No faults were injected",
+        fake.address(0),
+    ] {
         assert!(page.contains(expected), "{expected:?} is missing in:\n{page}");
     }
     let json: serde_json::Value = serde_json::from_slice(&std::fs::read(&json).expect("it was written")).expect("JSON");
@@ -200,7 +218,13 @@ fn a_violation_is_in_the_report_with_its_smallest_contradiction() {
     let path = folder.path().join("report.html").display().to_string();
     run(&["run", "--endpoints", &fake.endpoints(), "--duration", "500ms", "--report", &path]).expect_code(1);
     let page = std::fs::read_to_string(&path).expect("it was written");
-    for expected in ["class=\"verdict bad\"", "VIOLATED", "NOT LINEARIZABLE", "these cannot all be true", "-&gt; written as version "] {
+    for expected in [
+        "class=\"verdict bad\"",
+        "VIOLATED",
+        "NOT LINEARIZABLE",
+        "these cannot all be true",
+        "-&gt; written as version ",
+    ] {
         assert!(page.contains(expected), "{expected:?} is missing in:\n{page}");
     }
 }
@@ -217,7 +241,9 @@ fn an_outage_is_in_the_timeline_and_in_the_availability() {
     program.wait_for("Leader found again");
     program.signal("INT");
     let output = program.wait().expect_code(0);
-    let line = |name: &str| output.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("no {name} in:\n{output}"));
+    let line = |name: &str| {
+        output.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("no {name} in:\n{output}"))
+    };
     assert!(line("leader ").contains('1') && line("leader ").contains('3'), "{output}");
     assert!(line("outages ").contains('!'), "{output}");
     assert!(!line("Available ").contains(" 100 %"), "{output}");

@@ -17,13 +17,17 @@ struct Run {
 
 impl Run {
     fn start() -> Run {
-        let (node, folder) = (MemoryNode::start().expect("a free port"), tempfile::tempdir().expect("a scratch folder"));
+        let (node, folder) =
+            (MemoryNode::start().expect("a free port"), tempfile::tempdir().expect("a scratch folder"));
         let (endpoint, json) = (node.endpoint(), folder.path().join("report.json").display().to_string());
-        let flags = ["--endpoints", &endpoint, "--coordination", "--rate", "20", "--attempt-timeout", "30s", "--json", &json];
+        let flags =
+            ["--endpoints", &endpoint, "--coordination", "--rate", "20", "--attempt-timeout", "30s", "--json", &json];
         let mut program = ChaosProcess::start(&flags);
         let line = program.wait_for("Writing ");
-        let prefix = line.split_once("Writing ").and_then(|(_, rest)| rest.split_once("-user_")).expect("the keys").0.to_owned();
-        let client = Client::builder().endpoints([endpoint]).timeout(crate::program::DEADLINE).build().expect("good settings");
+        let prefix =
+            line.split_once("Writing ").and_then(|(_, rest)| rest.split_once("-user_")).expect("the keys").0.to_owned();
+        let client =
+            Client::builder().endpoints([endpoint]).timeout(crate::program::DEADLINE).build().expect("good settings");
         Run { node, client, program, prefix, folder }
     }
 
@@ -44,7 +48,11 @@ impl Run {
     fn finish(self, code: i32) -> (String, Value) {
         self.program.signal("INT");
         let output = self.program.wait().expect_code(code);
-        (output, serde_json::from_slice(&std::fs::read(self.folder.path().join("report.json")).expect("it was written")).expect("JSON"))
+        (
+            output,
+            serde_json::from_slice(&std::fs::read(self.folder.path().join("report.json")).expect("it was written"))
+                .expect("JSON"),
+        )
     }
 }
 
@@ -59,10 +67,17 @@ fn a_correct_node_passes_although_it_loses_its_history_and_its_connections() {
     run.node.disconnect();
     ["guarded", "exact_counter", "watched/head"].into_iter().for_each(|name| run.wait_for_writes(name));
     let (output, json) = run.finish(0);
-    assert!(["\nWatches ", "\nLocks ", "\nLeases ", "\nCounter "].iter().all(|label| output.contains(label)), "{output}");
+    assert!(
+        ["\nWatches ", "\nLocks ", "\nLeases ", "\nCounter "].iter().all(|label| output.contains(label)),
+        "{output}"
+    );
     assert!(output.lines().all(|line| line.chars().count() <= 80) && !output.contains("Skipped"), "{output}");
     assert_ne!(json["watches"]["resynchronizations"], 0, "{json}");
-    assert_eq!((&json["counter"]["value"], &json["counter"]["unknown"]), (&json["counter"]["acknowledged"], &0.into()), "{json}");
+    assert_eq!(
+        (&json["counter"]["value"], &json["counter"]["unknown"]),
+        (&json["counter"]["acknowledged"], &0.into()),
+        "{json}"
+    );
 }
 
 #[test]
@@ -77,6 +92,9 @@ fn writes_that_no_client_made_are_violations() {
     for (workload, expected) in
         [("watches", "put foreign = 1"), ("locks", "took effect after one with token"), ("counter", "applied twice")]
     {
-        assert!(output.contains(expected) && json[workload]["violations"].to_string().contains(expected), "{expected:?}:\n{output}");
+        assert!(
+            output.contains(expected) && json[workload]["violations"].to_string().contains(expected),
+            "{expected:?}:\n{output}"
+        );
     }
 }

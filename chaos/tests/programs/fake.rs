@@ -1,6 +1,6 @@
-//! A fake cluster without Raft: in-process nodes that share one map, with one of them as the leader. Tests can make it lose writes, return
-//! stale reads and drop connections. Commands that only the bank uses go to the client library's in-memory node, which has its own keys.
-//! Like release 0.1.0, it has no watches, leases or sessions.
+//! A fake cluster without Raft: in-process nodes that share one map, with one of them as the leader. Tests can make it
+//! lose writes, return stale reads and drop connections. Commands that only the bank uses go to the client library's
+//! in-memory node, which has its own keys. Like release 0.1.0, it has no watches, leases or sessions.
 
 use apexkv_client::Connection;
 use apexkv_client::protocol::{Command, EXTENDED, EXTENDED_REQUEST_HEADER, RequestHeader, Status, encode_response};
@@ -43,7 +43,8 @@ pub(crate) struct FakeCluster {
 impl FakeCluster {
     /// Starts nodes on free ports. The first one is the leader.
     pub(crate) fn start(nodes: usize) -> FakeCluster {
-        let listeners: Vec<TcpListener> = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+        let listeners: Vec<TcpListener> =
+            (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
         let addresses = listeners.iter().map(|listener| listener.local_addr().expect("bound").to_string()).collect();
         let state = Arc::new(Mutex::new(FakeState { leader: Some(0), ..FakeState::default() }));
         let fake = FakeCluster { state, bank: Arc::new(MemoryNode::start().expect("a free port")), addresses };
@@ -170,11 +171,9 @@ impl FakeCluster {
             }),
             Command::Getv => {
                 let source = if state.stale_reads { &state.before } else { &state.map };
-                Some(
-                    source.get(&key).map_or((Status::NotFound, Vec::new()), |(version, value)| {
-                        (Status::Ok, [&version.to_le_bytes()[..], value].concat())
-                    }),
-                )
+                Some(source.get(&key).map_or((Status::NotFound, Vec::new()), |(version, value)| {
+                    (Status::Ok, [&version.to_le_bytes()[..], value].concat())
+                }))
             }
             Command::Cas => {
                 let (expected, value) = value.split_at(8);
@@ -186,7 +185,8 @@ impl FakeCluster {
             }
             _ => {
                 let deadline = Instant::now() + Duration::from_secs(10);
-                let mut bank = Connection::open(&self.bank.endpoint(), Duration::from_secs(1), deadline).expect("the bank listens");
+                let mut bank = Connection::open(&self.bank.endpoint(), Duration::from_secs(1), deadline)
+                    .expect("the bank listens");
                 bank.request(command, &key, &[value], deadline).expect("the bank reads");
                 let response = bank.receive(deadline).expect("the bank answers");
                 Some((response.status, response.payload.to_vec()))
@@ -200,8 +200,16 @@ impl FakeCluster {
         let member = |(at, id)| serde_json::json!({"id": id, "number": at + 1, "state": "voter", "live": at < live});
         let members: Vec<_> = self.addresses.iter().enumerate().map(member).collect();
         let id = &self.addresses[node];
-        serde_json::json!({"id": id, "role": role, "term": 7, "leader": null, "applied_index": 1, "pid": state.pid, "members": members})
-            .to_string()
+        serde_json::json!({
+            "id": id,
+            "role": role,
+            "term": 7,
+            "leader": null,
+            "applied_index": 1,
+            "pid": state.pid,
+            "members": members,
+        })
+        .to_string()
     }
 }
 

@@ -1,4 +1,5 @@
-//! Tests of starting, watching and stopping node processes. A shell script stands in for the server, because only the process matters here.
+//! Tests of starting, watching and stopping node processes. A shell script stands in for the server, because only the
+//! process matters here.
 
 use crate::program::{ChaosProcess, is_alive, run, signal};
 use apexkv_kit::wait_until;
@@ -7,7 +8,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
-/// A stand-in server script and a directory for the data. The script writes its pid to `pid-$2`, where `$2` is the node id.
+/// A stand-in server script and a directory for the data. The script writes its pid to `pid-$2`, where `$2` is the node
+/// id.
 struct ScriptServer {
     folder: tempfile::TempDir,
     base_port: u16,
@@ -17,7 +19,8 @@ impl ScriptServer {
     fn new(script: &str) -> ScriptServer {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("server");
-        std::fs::write(&path, format!("#!/bin/sh\necho $$ > '{}'/\"pid-$2\"\n{script}\n", folder.path().display())).expect("a script");
+        std::fs::write(&path, format!("#!/bin/sh\necho $$ > '{}'/\"pid-$2\"\n{script}\n", folder.path().display()))
+            .expect("a script");
         std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("executable");
         ScriptServer { folder, base_port: free_base_port() }
     }
@@ -33,8 +36,10 @@ impl ScriptServer {
     /// Starts the command `cluster` with three nodes and waits until all have started.
     fn start_cluster(&self) -> ChaosProcess {
         let (server, port) = (self.path("server"), self.base_port.to_string());
-        let program =
-            ChaosProcess::start_in(self.folder.path(), &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port]);
+        let program = ChaosProcess::start_in(
+            self.folder.path(),
+            &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port],
+        );
         for node in 0..3 {
             self.pid(node);
         }
@@ -53,7 +58,8 @@ impl ScriptServer {
     }
 }
 
-/// Finds three consecutive ports that are free, along with their client and admin ports. No two tests get the same ones.
+/// Finds three consecutive ports that are free, along with their client and admin ports. No two tests get the same
+/// ones.
 fn free_base_port() -> u16 {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let all_free = |base: &u16| {
@@ -61,7 +67,8 @@ fn free_base_port() -> u16 {
         let bound: Vec<_> = ports.map(|port| TcpListener::bind(("localhost", port))).collect();
         bound.iter().all(Result::is_ok)
     };
-    let mut candidates = std::iter::repeat_with(|| 10_000 + (std::process::id() as u16 % 1_000 + GIVEN.fetch_add(3, Relaxed)) % 7_000);
+    let mut candidates =
+        std::iter::repeat_with(|| 10_000 + (std::process::id() as u16 % 1_000 + GIVEN.fetch_add(3, Relaxed)) % 7_000);
     candidates.by_ref().take(2_000).find(all_free).expect("three free ports in a row")
 }
 
@@ -114,8 +121,13 @@ fn a_killed_node_is_reported_with_its_command_line_and_the_others_continue() {
     let again = program.wait_for("start it again");
     // The paths must be absolute, because another terminal has a different working directory.
     let data = format!("--data-dir {}/data/{}", server.folder.path().display(), server.id(1).replace(':', "-"));
-    let command =
-        format!("APEXKV_BROWSE=true {} --id {} --peers {},{} {data}", server.path("server"), server.id(1), server.id(0), server.id(2));
+    let command = format!(
+        "APEXKV_BROWSE=true {} --id {} --peers {},{} {data}",
+        server.path("server"),
+        server.id(1),
+        server.id(0),
+        server.id(2)
+    );
     assert!(again.ends_with(&command), "{again}");
     assert!(is_alive(server.pid(0)) && is_alive(server.pid(2)));
     program.signal("INT");
@@ -134,7 +146,13 @@ fn when_all_nodes_exit_the_command_prints_their_output_and_fails() {
 fn a_removed_node_is_reported_with_the_command_that_lets_it_rejoin() {
     let server = ScriptServer::new("exit 0");
     let output = server.start_cluster().wait().expect_code(1);
-    assert!(output.contains(&format!("first run: rm -r {}", server.path(&format!("data/{}", server.id(0).replace(':', "-"))))), "{output}");
+    assert!(
+        output.contains(&format!(
+            "first run: rm -r {}",
+            server.path(&format!("data/{}", server.id(0).replace(':', "-")))
+        )),
+        "{output}"
+    );
 }
 
 #[test]
@@ -162,7 +180,8 @@ fn a_busy_port_is_reported_before_any_node_starts() {
 fn a_scratch_cluster_whose_node_dies_prints_the_reason_and_keeps_the_folder() {
     let server = ScriptServer::new("echo 'apexkv: out of luck' >&2\nexit 7");
     let folder = server.path("scratch");
-    let output = run(&["run", "--server", &server.path("server"), "--scratch-in", &folder, "--duration", "2s"]).expect_code(1);
+    let output =
+        run(&["run", "--server", &server.path("server"), "--scratch-in", &folder, "--duration", "2s"]).expect_code(1);
     assert!(output.contains("exit code 7") && output.contains("apexkv: out of luck"), "{output}");
     let kept: Vec<_> = std::fs::read_dir(&folder).expect("the parent is there").collect();
     assert_eq!(kept.len(), 1, "the scratch folder was kept");

@@ -1,5 +1,5 @@
-//! Runs the binary under test: starts it, reads its output line by line, sends it signals and waits for it to exit. Every wait has a
-//! timeout.
+//! Runs the binary under test: starts it, reads its output line by line, sends it signals and waits for it to exit.
+//! Every wait has a timeout.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -41,7 +41,12 @@ impl ChaosProcess {
     /// Like `start`, in this working directory.
     pub(crate) fn start_in(folder: &Path, arguments: &[&str]) -> ChaosProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-chaos"));
-        command.current_dir(folder).args(arguments).env_remove("APEXKV_ENDPOINTS").env_remove("APEXKV_SERVER").stdin(Stdio::null());
+        command
+            .current_dir(folder)
+            .args(arguments)
+            .env_remove("APEXKV_ENDPOINTS")
+            .env_remove("APEXKV_SERVER")
+            .stdin(Stdio::null());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
         let (sender, lines) = channel();
         let (out, errors) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
@@ -117,7 +122,8 @@ pub(crate) fn run(arguments: &[&str]) -> Exited {
 
 /// Sends a signal by name to a process.
 pub(crate) fn signal(pid: u32, name: &str) {
-    let status = Command::new("/bin/sh").arg("-c").arg(format!("kill -{name} {pid}")).status().expect("there is a shell");
+    let status =
+        Command::new("/bin/sh").arg("-c").arg(format!("kill -{name} {pid}")).status().expect("there is a shell");
     assert!(status.success(), "kill -{name} {pid}");
 }
 

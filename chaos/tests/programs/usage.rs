@@ -88,5 +88,8 @@ fn likely_input_errors_are_explained() {
     refused(&["run", "--server", "/nonexistent/apexkv", "--endpoints", ","], "--endpoints is empty");
     refused(&["kill-leader", "--endpoints", "rediss://127.0.0.1:1"], "--tls-dir does");
     let home = std::env::home_dir().expect("a home directory");
-    refused(&["run", "--server=~/nonexistent/apexkv"], &format!("no server binary at {}", home.join("nonexistent/apexkv").display()));
+    refused(
+        &["run", "--server=~/nonexistent/apexkv"],
+        &format!("no server binary at {}", home.join("nonexistent/apexkv").display()),
+    );
 }

@@ -1,4 +1,5 @@
-//! Subcommands and flags with their help texts. Invalid values that can be detected without a connection exit with code 2.
+//! Subcommands and flags with their help texts. Invalid values that can be detected without a connection exit with
+//! code 2.
 
 use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
@@ -19,17 +20,32 @@ use std::time::Duration;
 ///
 /// Any one endpoint of the cluster is enough: the client finds the leader, and finds it again after a failover.
 ///
-/// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until the timeout; 5 not
-/// logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O; 8 lock not acquired within
-/// --wait; 9 lock or lease lost; 130 Ctrl-C. lock, elect and register pass on the exit code of their COMMAND.
+/// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until
+/// the timeout; 5 not logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O;
+/// 8 lock not acquired within --wait; 9 lock or lease lost; 130 Ctrl-C. lock, elect and register pass on the exit code
+/// of their COMMAND.
 #[derive(Debug, Parser)]
-#[command(name = "apexkv-client", version, max_term_width = 110, subcommand_required = true, arg_required_else_help = true)]
+#[command(
+    name = "apexkv-client",
+    version,
+    max_term_width = 110,
+    subcommand_required = true,
+    arg_required_else_help = true
+)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) cluster: ConnectionOptions,
 
     /// Output format for results and errors
-    #[arg(short, long, env = "APEXKV_OUTPUT", global = true, value_name = "FORMAT", value_enum, default_value = "text")]
+    #[arg(
+        short,
+        long,
+        env = "APEXKV_OUTPUT",
+        global = true,
+        value_name = "FORMAT",
+        value_enum,
+        default_value = "text"
+    )]
     pub(crate) output: Format,
 
     #[command(subcommand)]
@@ -71,7 +87,8 @@ pub(crate) enum Command {
         /// The new TTL, for example 10s; never removes it
         #[arg(value_name = "DURATION", value_parser = ttl)]
         ttl: Ttl,
-        /// Only if the key has no TTL (endless), has one (ending), or would expire later or earlier than before; otherwise exit with 1
+        /// Only if the key has no TTL (endless), has one (ending), or would expire later or earlier than before;
+        /// otherwise exit with 1
         #[arg(long = "if", value_name = "CONDITION", value_parser = ["endless", "ending", "later", "earlier"])]
         #[arg(ignore_case = true)]
         condition: Option<String>,
@@ -94,10 +111,11 @@ pub(crate) enum Command {
     },
     /// Check, write and read several keys atomically
     ///
-    /// Each operation is an argument or a line of standard input: "check KEY VERSION" (0: the key is absent), "present KEY", "set KEY VALUE
-    /// [TTL]", "remove KEY", "get KEY", "else KEY". Quotes and backslashes work as in a shell, so put JSON in single quotes. Prints the
-    /// transaction's version, then KEY, TAB, VERSION, TAB, VALUE for each get. If a condition fails, nothing takes effect: the command
-    /// prints such a line for each else and exits with 1. Values that do not fit in one response are read afterwards and may be newer.
+    /// Each operation is an argument or a line of standard input: "check KEY VERSION" (0: the key is absent), "present
+    /// KEY", "set KEY VALUE [TTL]", "remove KEY", "get KEY", "else KEY". Quotes and backslashes work as in a shell, so
+    /// put JSON in single quotes. Prints the transaction's version, then KEY, TAB, VERSION, TAB, VALUE for each get. If
+    /// a condition fails, nothing takes effect: the command prints such a line for each else and exits with 1. Values
+    /// that do not fit in one response are read afterwards and may be newer.
     Txn {
         /// The operations, each in quotes [default: standard input, one per line]
         #[arg(value_name = "PART")]
@@ -105,9 +123,11 @@ pub(crate) enum Command {
     },
     /// Delete keys; prints the version of each deletion, or with --prefix the number of keys
     ///
-    /// Several keys are deleted one after the other; if one of them is absent, the exit code is 3. To delete keys atomically, use `txn`.
+    /// Several keys are deleted one after the other; if one of them is absent, the exit code is 3. To delete keys
+    /// atomically, use `txn`.
     ///
-    /// --prefix shows the number of keys and asks first. It deletes them in batches, and can be repeated after an interruption.
+    /// --prefix shows the number of keys and asks first. It deletes them in batches, and can be repeated after an
+    /// interruption.
     #[command(aliases = ["delete", "remove"])]
     Del {
         /// The keys, or the prefix
@@ -140,16 +160,18 @@ pub(crate) enum Command {
     },
     /// Print every change of the keys with a prefix, until Ctrl-C
     ///
-    /// Prints put, KEY, VERSION, VALUE or delete, KEY, VERSION, separated by TABs and escaped with backslashes. Changes come in order, once
-    /// and without gaps, also across failovers. If the cluster no longer has some of them, the watch says so and prints the net changes.
+    /// Prints put, KEY, VERSION, VALUE or delete, KEY, VERSION, separated by TABs and escaped with backslashes. Changes
+    /// come in order, once and without gaps, also across failovers. If the cluster no longer has some of them, the
+    /// watch says so and prints the net changes.
     Watch(WatchArguments),
     /// Run a command while holding a lock
     ///
-    /// Waiters get the lock in the order of their arrival. COMMAND gets the fencing token in APEXKV_LOCK_TOKEN and the lock's key in
-    /// APEXKV_LOCK_KEY, and its exit code is passed on. The lock is released when all processes of its process group have ended.
+    /// Waiters get the lock in the order of their arrival. COMMAND gets the fencing token in APEXKV_LOCK_TOKEN and the
+    /// lock's key in APEXKV_LOCK_KEY, and its exit code is passed on. The lock is released when all processes of its
+    /// process group have ended.
     ///
-    /// If the lock cannot be renewed, the group gets SIGTERM after half of the TTL and SIGKILL after nine tenths, and the exit code is 9.
-    /// The group is also killed if this program is.
+    /// If the lock cannot be renewed, the group gets SIGTERM after half of the TTL and SIGKILL after nine tenths, and
+    /// the exit code is 9. The group is also killed if this program is.
     Lock(LockArguments),
     /// Stand for an election, and run a command while being its leader
     ///
@@ -162,8 +184,8 @@ pub(crate) enum Command {
     },
     /// Keep a key for as long as a command runs, for service discovery
     ///
-    /// The key is deleted when COMMAND ends, or one TTL after this program dies. After an outage it is stored again; COMMAND keeps running
-    /// meanwhile. Its exit code is passed on.
+    /// The key is deleted when COMMAND ends, or one TTL after this program dies. After an outage it is stored again;
+    /// COMMAND keeps running meanwhile. Its exit code is passed on.
     Register(RegisterArguments),
     /// Grant, renew and revoke leases; `set --lease` attaches a key to one
     #[command(subcommand)]
@@ -172,8 +194,8 @@ pub(crate) enum Command {
     Status(StatusArguments),
     /// List, add, remove and replace cluster members
     ///
-    /// All subcommands except `list` wait for the change to complete, for up to 30 s, or --timeout if that is longer. A change that has
-    /// started continues without the client.
+    /// All subcommands except `list` wait for the change to complete, for up to 30 s, or --timeout if that is longer. A
+    /// change that has started continues without the client.
     #[command(subcommand)]
     Member(MemberCommand),
     /// Transfer leadership to another node
@@ -183,13 +205,14 @@ pub(crate) enum Command {
     },
     /// Turn on the features of this release, once all nodes run it; they then cannot go back to an earlier one
     ///
-    /// Raises the cluster's feature level, which collections, leases, locks and exactly-once writes need. A new cluster does not need it.
-    /// Safe to repeat.
+    /// Raises the cluster's feature level, which collections, leases, locks and exactly-once writes need. A new cluster
+    /// does not need it. Safe to repeat.
     Upgrade,
     /// Show whether read leases are on, or turn them on or off for the whole cluster
     ///
-    /// With a read lease, the leader answers reads without asking the other nodes. Reads then depend on clocks, and a failover after a
-    /// crash takes about the promise time. Read leases are off by default, and unrelated to the leases of keys.
+    /// With a read lease, the leader answers reads without asking the other nodes. Reads then depend on clocks, and a
+    /// failover after a crash takes about the promise time. Read leases are off by default, and unrelated to the leases
+    /// of keys.
     ReadLeases {
         #[command(subcommand)]
         switch: Option<ReadLeaseSwitch>,
@@ -210,34 +233,39 @@ pub(crate) enum Command {
     },
     /// Write a consistent snapshot of the cluster's data to a file, while the cluster keeps running
     ///
-    /// The file contains every write that was acknowledged before the command started. It is written as FILE.tmp and renamed when it is
-    /// complete and durable. If the node fails, the backup restarts on the next leader, up to five times. --timeout applies to each step,
-    /// not to the whole backup. `apexkv restore` creates a new cluster from the file.
+    /// The file contains every write that was acknowledged before the command started. It is written as FILE.tmp and
+    /// renamed when it is complete and durable. If the node fails, the backup restarts on the next leader, up to five
+    /// times. --timeout applies to each step, not to the whole backup. `apexkv restore` creates a new cluster from the
+    /// file.
     ///
-    /// With - as FILE, the backup goes to standard output and the summary to standard error. It cannot restart once bytes have been
-    /// written, so check the exit code (set -o pipefail), or verify the result with `apexkv check FILE`.
+    /// With - as FILE, the backup goes to standard output and the summary to standard error. It cannot restart once
+    /// bytes have been written, so check the exit code (set -o pipefail), or verify the result with
+    /// `apexkv check FILE`.
     ///
-    /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest backups that --keep
-    /// has made of the same cluster are deleted. Other files stay.
+    /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest
+    /// backups that --keep has made of the same cluster are deleted. Other files stay.
     Backup(BackupArguments),
     /// Write keys of all types and databases to standard output as JSON lines, from one consistent state
     ///
-    /// `import` reads the lines, and so do jq and scripts. They have the TTLs; a key with a lease gets the time left on it. Versions, users
-    /// and settings are only in a `backup`. A user who may not read all keys gets the others, and a warning. The summary goes to standard
-    /// error. An export cannot resume if its node fails, so check the exit code (set -o pipefail); `import` notices a missing end.
+    /// `import` reads the lines, and so do jq and scripts. They have the TTLs; a key with a lease gets the time left on
+    /// it. Versions, users and settings are only in a `backup`. A user who may not read all keys gets the others, and a
+    /// warning. The summary goes to standard error. An export cannot resume if its node fails, so check the exit code
+    /// (set -o pipefail); `import` notices a missing end.
     Export(ExportArguments),
     /// Store the keys of an export, or copy those of a running Redis or etcd
     ///
-    /// Each key replaces the one of the same name, and all other keys stay. So an import can be repeated after an interruption. It
-    /// continues through a failover, and stops at the first bad line. The simplest line is {"key":"greeting","value":"hello"}.
+    /// Each key replaces the one of the same name, and all other keys stay. So an import can be repeated after an
+    /// interruption. It continues through a failover, and stops at the first bad line. The simplest line is
+    /// {"key":"greeting","value":"hello"}.
     ///
-    /// With --from, writes that the source gets meanwhile may be missing: stop its writers first. A key that cannot be copied is named and
-    /// skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a TTL.
+    /// With --from, writes that the source gets meanwhile may be missing: stop its writers first. A key that cannot be
+    /// copied is named and skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a
+    /// TTL.
     Import(Box<ImportArguments>),
     /// Manage users and their permissions
     ///
-    /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a root secret (see apexkv
-    /// certs).
+    /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a root
+    /// secret (see apexkv certs).
     User(UserArguments),
     /// Benchmark the leader; reports throughput and latency
     Bench(BenchOptions),
@@ -282,7 +310,8 @@ pub(crate) enum MemberCommand {
 pub(crate) enum ReadLeaseSwitch {
     /// Turn read leases on; the rates of the nodes' clocks must differ by at most 10 %
     On {
-        /// How long the voters promise to elect no other leader, from 30ms to 10s [default: the leader's --election-timeout]
+        /// How long the voters promise to elect no other leader, from 30ms to 10s [default: the leader's
+        /// --election-timeout]
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         promise: Option<Duration>,
     },
@@ -319,7 +348,8 @@ pub(crate) struct WatchArguments {
     /// Watch only the key that equals PREFIX
     #[arg(long)]
     pub(crate) exact: bool,
-    /// Start with the changes of this revision; to resume, give the last version printed plus 1 [default: the next change]
+    /// Start with the changes of this revision; to resume, give the last version printed plus 1 [default: the next
+    /// change]
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) from: Option<u64>,
     /// Start with a put for each existing key, and run COMMAND once for this state
@@ -331,7 +361,8 @@ pub(crate) struct WatchArguments {
     /// Exit after this many events, and the others of the same revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// A program to run after changes, with the revision in APEXKV_WATCH_REVISION. All changes during one run cause one further run
+    /// A program to run after changes, with the revision in APEXKV_WATCH_REVISION. All changes during one run cause one
+    /// further run
     #[arg(last = true)]
     pub(crate) command: Vec<OsString>,
 }
@@ -430,7 +461,8 @@ pub(crate) struct BackupArguments {
     /// Add a backup to the directory FILE, and keep the newest N there
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "force")]
     pub(crate) keep: Option<u32>,
-    /// Make no backup; tell the cluster's monitoring that one from `backup -` has just been stored. A backup to a file does that itself
+    /// Make no backup; tell the cluster's monitoring that one from `backup -` has just been stored. A backup to a file
+    /// does that itself
     #[arg(long, conflicts_with_all = ["file", "force", "keep"])]
     pub(crate) record: bool,
 }
@@ -472,7 +504,8 @@ impl Arguments {
         if std::env::args_os().nth(1).is_some_and(|first| first == "man" || first == "completions") {
             command = command.mut_args(|arg| arg.env(Resettable::Reset));
         }
-        let variables: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
+        let variables: Vec<&str> =
+            command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
         for warning in input::misspelt_variables(&variables) {
             warn(&warning);
         }
@@ -533,11 +566,22 @@ impl Command {
             | Command::Append { key, .. } => Some(bytes(key)),
             Command::Del { keys, prefix: false, .. } if keys.len() == 1 => Some(bytes(&keys[0])),
             Command::Del { .. } | Command::Count { .. } => None,
-            Command::Check | Command::Scan(_) | Command::Status(_) | Command::Ping | Command::Bench(_) | Command::Backup(_) => None,
+            Command::Check
+            | Command::Scan(_)
+            | Command::Status(_)
+            | Command::Ping
+            | Command::Bench(_)
+            | Command::Backup(_) => None,
             Command::Member(_) | Command::Transfer { .. } | Command::Upgrade | Command::ReadLeases { .. } => None,
-            Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => None,
+            Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => {
+                None
+            }
             Command::Export(_) | Command::Import(_) => None,
-            Command::Txn { .. } | Command::User(_) | Command::Shell | Command::Man { .. } | Command::Completions { .. } => None,
+            Command::Txn { .. }
+            | Command::User(_)
+            | Command::Shell
+            | Command::Man { .. }
+            | Command::Completions { .. } => None,
         }
     }
 }

@@ -31,7 +31,12 @@ struct StoredBackup {
     is_recordable: bool,
 }
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments, to_stdout: bool) -> Result<Exit, CliError> {
+pub(crate) fn run(
+    client: &mut Client,
+    output: &mut Output,
+    arguments: &BackupArguments,
+    to_stdout: bool,
+) -> Result<Exit, CliError> {
     let Some(path) = &arguments.file else { return record(client, output) };
     if let Some(keep) = arguments.keep {
         return run_in_dir(client, output, path, keep as usize);
@@ -48,7 +53,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupAr
 fn record(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
     client.record_backup(Duration::ZERO).map_err(|error| match error {
         Error::Refused { status: status @ Status::BadRequest, endpoint, .. } => {
-            let message = "release 0.1.0 records no backups; install this release on all nodes, and run `apexkv-client upgrade`".to_owned();
+            let message =
+                "release 0.1.0 records no backups; install this release on all nodes, and run `apexkv-client upgrade`"
+                    .to_owned();
             Error::Refused { status, endpoint, message }
         }
         other => other,
@@ -62,18 +69,24 @@ fn record(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
 /// Runs `backup --keep`.
 fn run_in_dir(client: &mut Client, output: &mut Output, path: &Path, keep: usize) -> Result<Exit, CliError> {
     if !path.is_dir() {
-        return Err(Error::Usage(format!("--keep needs a directory, and {} is none; create it first", path.display())).into());
+        return Err(
+            Error::Usage(format!("--keep needs a directory, and {} is none; create it first", path.display())).into()
+        );
     }
     let dir = BackupDir::open(path).map_err(write_error)?;
     let stored = store(client, output, |header| dir.next_path(header.cluster), false).map_err(|error| match error {
-        CliError::LocalIo(action, error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
-            let remedy = "no backup is deleted before the next one is complete, so enlarge the disk, or delete some and lower --keep";
+        CliError::LocalIo(action, error)
+            if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+        {
+            let remedy = "no backup is deleted before the next one is complete, so enlarge the disk, or delete some \
+                          and lower --keep";
             CliError::LocalIo(action, io::Error::new(error.kind(), format!("{error}; {remedy}")))
         }
         other => other,
     })?;
     let cluster = stored.header.cluster;
-    dir.delete_oldest(cluster, keep - 1).map_err(|error| CliError::LocalIo("delete an old backup after storing the new one", error))?;
+    dir.delete_oldest(cluster, keep - 1)
+        .map_err(|error| CliError::LocalIo("delete an old backup after storing the new one", error))?;
     let count = dir.count_of_others(cluster);
     if count > 0 {
         warn(&format!("{} also has backups of other clusters ({count}), which --keep does not delete", path.display()));
@@ -85,7 +98,12 @@ fn run_in_dir(client: &mut Client, output: &mut Output, path: &Path, keep: usize
 }
 
 /// Writes a backup to the file that `path_for` names, and then tells the cluster that it is stored.
-fn store(client: &mut Client, output: &mut Output, path_for: impl Fn(&Header) -> PathBuf, replace: bool) -> Result<StoredBackup, CliError> {
+fn store(
+    client: &mut Client,
+    output: &mut Output,
+    path_for: impl Fn(&Header) -> PathBuf,
+    replace: bool,
+) -> Result<StoredBackup, CliError> {
     let stored = with_restarts(output, |started| write_to_file(client, &path_for, replace, started))?;
     // This is only a warning, because a backup matters most when the cluster is in trouble.
     if stored.is_recordable
@@ -96,7 +114,8 @@ fn store(client: &mut Client, output: &mut Output, path_for: impl Fn(&Header) ->
     Ok(stored)
 }
 
-/// Runs `backup -`. The caller has redirected `output` to standard error. The backup is not recorded: its reader may yet fail to store it.
+/// Runs `backup -`. The caller has redirected `output` to standard error. The backup is not recorded: its reader may
+/// yet fail to store it.
 fn run_to_stdout(client: &mut Client, output: &mut Output, name: &Path) -> Result<Exit, CliError> {
     let file = output.file().map_err(write_error)?;
     if file.is_terminal() {
@@ -112,7 +131,10 @@ fn run_to_stdout(client: &mut Client, output: &mut Output, name: &Path) -> Resul
 }
 
 /// Retries `attempt` whenever its node fails. `attempt` sets its argument to true once a node has opened a backup.
-fn with_restarts<T>(output: &mut Output, mut attempt: impl FnMut(&mut bool) -> Result<T, CliError>) -> Result<T, CliError> {
+fn with_restarts<T>(
+    output: &mut Output,
+    mut attempt: impl FnMut(&mut bool) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let mut restarts = 0;
     loop {
         let mut started = false;
@@ -171,8 +193,13 @@ impl StdoutSink {
     }
 }
 
-/// Writes one complete backup to standard output. Writes nothing until the first records arrive, so that it can be restarted until then.
-fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut bool) -> Result<(Header, BackupSummary), CliError> {
+/// Writes one complete backup to standard output. Writes nothing until the first records arrive, so that it can be
+/// restarted until then.
+fn write_to_stdout(
+    client: &mut Client,
+    sink: &mut StdoutSink,
+    started: &mut bool,
+) -> Result<(Header, BackupSummary), CliError> {
     let mut backup = client.backup()?;
     *started = true;
     let bar = progress_bar(backup.bytes());
@@ -198,10 +225,16 @@ fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut boo
 
 /// Builds the error for a backup that failed after partial output. Keeps the exit code of the cause.
 fn incomplete(failure: CliError, bytes: u64) -> CliError {
-    let text = |cause: String| format!("{cause}; the output is incomplete, with at most {bytes} bytes: discard it, and repeat the command");
+    let text = |cause: String| {
+        format!("{cause}; the output is incomplete, with at most {bytes} bytes: discard it, and repeat the command")
+    };
     match failure {
-        CliError::LocalIo(action, error) => CliError::LocalIo(action, io::Error::new(error.kind(), text(error.to_string()))),
-        CliError::Client(error @ Error::Unavailable { .. }) => CliError::Unavailable(text(format!("the backup was interrupted: {error}"))),
+        CliError::LocalIo(action, error) => {
+            CliError::LocalIo(action, io::Error::new(error.kind(), text(error.to_string())))
+        }
+        CliError::Client(error @ Error::Unavailable { .. }) => {
+            CliError::Unavailable(text(format!("the backup was interrupted: {error}")))
+        }
         other => CliError::WrongResult(text(other.message())),
     }
 }

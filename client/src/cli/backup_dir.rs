@@ -1,7 +1,9 @@
-//! The directory of `backup --keep`. A backup in it is named `apexkv-CLUSTER-NUMBER-TIME.backup`, and no other file is touched.
+//! The directory of `backup --keep`. A backup in it is named `apexkv-CLUSTER-NUMBER-TIME.backup`, and no other file is
+//! touched.
 //!
-//! The number, not the time, decides which backups are the oldest, because a clock can be set back. Each cluster has its own series, so
-//! that an empty cluster that has replaced a lost one does not displace the backups that are needed most.
+//! The number, not the time, decides which backups are the oldest, because a clock can be set back. Each cluster has
+//! its own series, so that an empty cluster that has replaced a lost one does not displace the backups that are needed
+//! most.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -41,7 +43,8 @@ pub(crate) struct BackupDir {
 }
 
 impl BackupDir {
-    /// Locks the directory, and deletes what interrupted runs have left. Errors from this and all other methods name the file.
+    /// Locks the directory, and deletes what interrupted runs have left. Errors from this and all other methods name
+    /// the file.
     pub(crate) fn open(path: &Path) -> io::Result<BackupDir> {
         let lock = File::open(path).map_err(naming(path))?;
         // Without locks in the file system, two runs can make each other fail or keep a backup too many, but lose none.

@@ -38,20 +38,31 @@ fn steps(client: &mut Client, output: &mut Output, key: &str, value: &str) -> Re
     match found {
         Some((version, bytes)) if version == written && bytes == value.as_bytes() => {}
         Some((version, bytes)) if bytes == value.as_bytes() => {
-            return Err(CliError::WrongResult(format!("GET after SET: version {version} instead of {written} of key {key}")));
+            return Err(CliError::WrongResult(format!(
+                "GET after SET: version {version} instead of {written} of key {key}"
+            )));
         }
         Some((version, bytes)) => {
-            let reason = format!("GET after SET: {} bytes of version {version} that were never written to key {key}", bytes.len());
+            let reason = format!(
+                "GET after SET: {} bytes of version {version} that were never written to key {key}",
+                bytes.len()
+            );
             return Err(CliError::WrongResult(reason));
         }
-        None => return Err(CliError::WrongResult(format!("GET after SET: key {key} is absent although its write was acknowledged"))),
+        None => {
+            return Err(CliError::WrongResult(format!(
+                "GET after SET: key {key} is absent although its write was acknowledged"
+            )));
+        }
     }
     print(client, output, "compare", key, "the same bytes, the same version")?;
     let Some(deleted) = client.delete(key.as_bytes())? else {
         return Err(CliError::WrongResult(format!("DEL: key {key} is absent although it was just read")));
     };
     if deleted <= written {
-        return Err(CliError::WrongResult(format!("DEL: version {deleted} is not above {written}, the version of the value of key {key}")));
+        return Err(CliError::WrongResult(format!(
+            "DEL: version {deleted} is not above {written}, the version of the value of key {key}"
+        )));
     }
     print(client, output, "DEL", key, &format!("version {deleted}"))?;
     if client.get(key.as_bytes())?.is_some() {

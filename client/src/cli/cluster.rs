@@ -18,16 +18,37 @@ const SESSION_TTL_MAX: Duration = Duration::from_secs(u16::MAX as u64);
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectionOptions {
     /// Client addresses of the nodes, separated by commas
-    #[arg(long, env = "APEXKV_ENDPOINTS", global = true, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
+    #[arg(
+        long,
+        env = "APEXKV_ENDPOINTS",
+        global = true,
+        value_name = "HOST:PORT,...",
+        value_delimiter = ',',
+        value_parser = endpoint
+    )]
     #[arg(default_value = "localhost:9001,localhost:9002,localhost:9003")]
     pub(crate) endpoints: Vec<String>,
 
     /// Timeout of one operation, including all retries, with a unit (250ms, 5s)
-    #[arg(long, env = "APEXKV_TIMEOUT", global = true, value_name = "DURATION", value_parser = duration, default_value = "5s")]
+    #[arg(
+        long,
+        env = "APEXKV_TIMEOUT",
+        global = true,
+        value_name = "DURATION",
+        value_parser = duration,
+        default_value = "5s"
+    )]
     pub(crate) timeout: Duration,
 
     /// Connect with TLS; the directory must contain the cluster's ca.pem
-    #[arg(long = "tls-dir", env = "APEXKV_TLS_DIR", global = true, value_name = "DIR", value_parser = tls, value_hint = ValueHint::DirPath)]
+    #[arg(
+        long = "tls-dir",
+        env = "APEXKV_TLS_DIR",
+        global = true,
+        value_name = "DIR",
+        value_parser = tls,
+        value_hint = ValueHint::DirPath
+    )]
     pub(crate) tls: Option<TlsDir>,
 
     /// Log in as this user, with the secret from --secret-file or APEXKV_SECRET
@@ -35,7 +56,14 @@ pub(crate) struct ConnectionOptions {
     pub(crate) user: Option<String>,
 
     /// File with the secret of --user
-    #[arg(long, env = "APEXKV_SECRET_FILE", global = true, value_name = "FILE", value_parser = secret, value_hint = ValueHint::FilePath)]
+    #[arg(
+        long,
+        env = "APEXKV_SECRET_FILE",
+        global = true,
+        value_name = "FILE",
+        value_parser = secret,
+        value_hint = ValueHint::FilePath
+    )]
     pub(crate) secret_file: Option<Secret>,
 
     /// Allow logging in to remote nodes without TLS; the secret is sent in plain text
@@ -91,10 +119,14 @@ impl ConnectionOptions {
     pub(crate) fn settings(&self) -> Builder {
         // On high-latency links, connecting takes longer than the library's default connect timeout.
         let connect = Duration::from_millis(250).max(self.timeout / 10);
-        let settings = Client::builder().endpoints(self.endpoints.clone()).timeout(self.timeout).connect_timeout(connect);
+        let settings =
+            Client::builder().endpoints(self.endpoints.clone()).timeout(self.timeout).connect_timeout(connect);
         // A session must outlast the retries of a write.
         let session_ttl = self.timeout.saturating_mul(2).clamp(SESSION_TTL, SESSION_TTL_MAX);
-        let settings = settings.tls(self.tls.as_ref().map(|dir| dir.settings.clone())).insecure(self.insecure).session_ttl(session_ttl);
+        let settings = settings
+            .tls(self.tls.as_ref().map(|dir| dir.settings.clone()))
+            .insecure(self.insecure)
+            .session_ttl(session_ttl);
         match (&self.user, &self.secret_file) {
             (Some(user), Some(Secret(secret))) => settings.login(user, secret),
             _ => settings,

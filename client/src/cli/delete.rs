@@ -26,7 +26,12 @@ pub(crate) fn keys(client: &mut Client, output: &mut Output, keys: &[OsString]) 
     let printed = print_versions(client, output, keys, &versions);
     if result.is_err() && keys.len() > 1 {
         let _ = output.flush();
-        complain(&format!("stopped at key {} of {}: {}", versions.len() + 1, keys.len(), escape(bytes(&keys[versions.len()]))));
+        complain(&format!(
+            "stopped at key {} of {}: {}",
+            versions.len() + 1,
+            keys.len(),
+            escape(bytes(&keys[versions.len()]))
+        ));
     }
     result?;
     printed?;
@@ -42,7 +47,12 @@ fn delete_each(client: &mut Client, keys: &[OsString], versions: &mut Vec<Option
     Ok(())
 }
 
-fn print_versions(client: &Client, output: &mut Output, keys: &[OsString], versions: &[Option<u64>]) -> Result<(), CliError> {
+fn print_versions(
+    client: &Client,
+    output: &mut Output,
+    keys: &[OsString],
+    versions: &[Option<u64>],
+) -> Result<(), CliError> {
     for (key, version) in keys.iter().zip(versions) {
         if let Some(version) = version {
             print_version(client, output, key, *version)?;
@@ -54,16 +64,28 @@ fn print_versions(client: &Client, output: &mut Output, keys: &[OsString], versi
 }
 
 /// Runs `del --prefix`.
-pub(crate) fn prefix(client: &mut Client, output: &mut Output, arguments: &[OsString], is_confirmed: bool) -> Result<Exit, CliError> {
+pub(crate) fn prefix(
+    client: &mut Client,
+    output: &mut Output,
+    arguments: &[OsString],
+    is_confirmed: bool,
+) -> Result<Exit, CliError> {
     let usage = |reason: &str| Err(Error::Usage(reason.to_owned()).into());
     let prefix = match arguments {
         [prefix] if !prefix.is_empty() => bytes(prefix),
-        [_] => return usage("the prefix is empty, as if from an unset variable; to delete all keys, send FLUSHDB with redis-cli"),
+        [_] => {
+            return usage(
+                "the prefix is empty, as if from an unset variable; to delete all keys, send FLUSHDB with redis-cli",
+            );
+        }
         _ => return usage("--prefix takes one prefix; put it in quotes if it has spaces"),
     };
     // This does not depend on the number of keys, so that a script fails when it is first tried.
     if !is_confirmed && !can_ask() {
-        return usage("del --prefix asks first, and there is no terminal: `count PREFIX` shows the number of keys, and --yes confirms");
+        return usage(
+            "del --prefix asks first, and there is no terminal: `count PREFIX` shows the number of keys, and --yes \
+             confirms",
+        );
     }
     let count = client.count(prefix)?;
     if count == 0 {
@@ -74,7 +96,8 @@ pub(crate) fn prefix(client: &mut Client, output: &mut Output, arguments: &[OsSt
         confirm(&format!("This deletes {count} {noun} with the prefix '{}'", escape(prefix)))?;
     }
     // The bar is hidden unless standard error is a terminal.
-    let style = ProgressStyle::with_template("{bar:40} {pos} of {len} keys").unwrap_or_else(|_| ProgressStyle::default_bar());
+    let style =
+        ProgressStyle::with_template("{bar:40} {pos} of {len} keys").unwrap_or_else(|_| ProgressStyle::default_bar());
     let bar = ProgressBar::new(count).with_style(style);
     let interrupt = Interruptible::new();
     let result = delete_pages(client, prefix, &bar, &interrupt.cancel);
@@ -101,7 +124,8 @@ fn delete_pages(client: &mut Client, prefix: &[u8], progress: &ProgressBar, canc
                 options.page_limit = page.pairs.len() as u32 / 2;
                 continue;
             }
-            // A full disk takes only small batches. Each refusal costs a timeout, so they shrink faster, and stay small.
+            // A full disk takes only small batches. Each refusal costs a timeout, so they shrink faster, and stay
+            // small.
             Err(error) if busy(&error).is_some() && page.pairs.len() > 1 => {
                 limit_max = (page.pairs.len() as u32).div_ceil(8);
                 options.page_limit = limit_max;
@@ -119,7 +143,8 @@ fn delete_pages(client: &mut Client, prefix: &[u8], progress: &ProgressBar, canc
     Err(Error::Cancelled)
 }
 
-/// Deletes keys atomically. Below feature level 2, a failover leaves the outcome unknown; the keys are to go either way, so it tries again.
+/// Deletes keys atomically. Below feature level 2, a failover leaves the outcome unknown; the keys are to go either
+/// way, so it tries again.
 fn delete_batch(client: &mut Client, pairs: &[Pair]) -> Result<(), Error> {
     let transaction = pairs.iter().fold(Transaction::new(), |transaction, pair| transaction.remove(&pair.key));
     let mut send = || -> Result<(), Error> {

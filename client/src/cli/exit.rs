@@ -119,8 +119,12 @@ impl CliError {
     pub(crate) fn message(&self) -> String {
         let lacks_leader = |attempt: &FailedAttempt| attempt.failure == Failure::NotLeader { leader: None };
         // `Failure` is public and has only a text for the reason, which `tls::diagnosis` writes.
-        let has_unknown_ca =
-            |attempt: &FailedAttempt| matches!(&attempt.failure, Failure::NotConnected(reason) if reason.contains("not in ca.pem"));
+        let has_unknown_ca = |attempt: &FailedAttempt| {
+            matches!(
+                &attempt.failure,
+                Failure::NotConnected(reason) if reason.contains("not in ca.pem")
+            )
+        };
         let remedy = match self {
             CliError::Client(Error::Conflict { .. }) => "; read the current version with getv",
             CliError::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(lacks_leader) => {
@@ -134,7 +138,9 @@ impl CliError {
             }
             CliError::Client(Error::Unknown { .. }) => "; read the key before writing it again",
             // An older node has no other way to say that it does not know a command.
-            CliError::Client(Error::Refused { status: Status::BadRequest, message, .. }) if message.starts_with("command 0x") => {
+            CliError::Client(Error::Refused { status: Status::BadRequest, message, .. })
+                if message.starts_with("command 0x") =>
+            {
                 "; it is too old for this: restart every node with the new release, and run `apexkv-client upgrade`"
             }
             _ => "",
@@ -146,7 +152,9 @@ impl CliError {
             CliError::WrongResult(reason) | CliError::Unavailable(reason) => reason.clone(),
             CliError::NotAcquired(reason) | CliError::LockLost(reason) => reason.clone(),
             CliError::LocalIo(action, source) => format!("cannot {action}: {source}"),
-            CliError::Client(error @ Error::Unavailable { waited, .. }) if let Some((endpoint, reason)) = busy(error) => {
+            CliError::Client(error @ Error::Unavailable { waited, .. })
+                if let Some((endpoint, reason)) = busy(error) =>
+            {
                 format!("{endpoint} refused for {} ms: {reason}", waited.as_millis())
             }
             CliError::Client(error) => format!("{error}{remedy}"),

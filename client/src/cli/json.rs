@@ -1,4 +1,5 @@
-//! Builds the objects of the JSON output. Bytes that are not UTF-8 are printed as base64 under a different field name, so nothing is lost.
+//! Builds the objects of the JSON output. Bytes that are not UTF-8 are printed as base64 under a different field name,
+//! so nothing is lost.
 
 use apexkv_client::text::base64;
 use serde_json::{Map, Value, json};

@@ -43,7 +43,13 @@ fn write(client: &mut Client, transaction: &Transaction) -> Result<u64, Error> {
     }
 }
 
-pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, ttl: Ttl, condition: Option<&str>) -> Result<Exit, CliError> {
+pub(crate) fn expire(
+    client: &mut Client,
+    output: &mut Output,
+    key: &OsStr,
+    ttl: Ttl,
+    condition: Option<&str>,
+) -> Result<Exit, CliError> {
     let when = match condition.map(str::to_ascii_lowercase).as_deref() {
         Some("endless") => When::Endless,
         Some("ending") => When::Ending,
@@ -109,7 +115,12 @@ pub(crate) fn compare_and_set(
     print_version(client, output, key, version)
 }
 
-pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age: Option<Duration>) -> Result<Exit, CliError> {
+pub(crate) fn get(
+    client: &mut Client,
+    output: &mut Output,
+    key: &OsStr,
+    max_age: Option<Duration>,
+) -> Result<Exit, CliError> {
     let value = match max_age {
         Some(max_age) => client.get_recent(bytes(key), max_age)?.map(|(_, value)| value),
         None => client.get(bytes(key))?,
@@ -126,7 +137,12 @@ pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age
     Ok(Exit::Success)
 }
 
-pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsStr, ttl: bool) -> Result<Exit, CliError> {
+pub(crate) fn get_versioned(
+    client: &mut Client,
+    output: &mut Output,
+    key: &OsStr,
+    ttl: bool,
+) -> Result<Exit, CliError> {
     let state = if ttl { Some(client.state(bytes(key))?) } else { None };
     let (version, value) = match &state {
         Some(KeyState { version: 0, .. }) => return Err(CliError::NotFound),
@@ -182,7 +198,9 @@ fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, CliError> {
     let mut input = io::stdin().lock().take(LARGEST_VALUE as u64 + 1);
     input.read_to_end(&mut value).map_err(|error| CliError::LocalIo("read standard input", error))?;
     if value.len() > LARGEST_VALUE {
-        let reason = format!("standard input has more than {LARGEST_VALUE} bytes, the limit of a value; split it over several keys");
+        let reason = format!(
+            "standard input has more than {LARGEST_VALUE} bytes, the limit of a value; split it over several keys"
+        );
         return Err(CliError::Client(Error::Usage(reason)));
     }
     Ok(Cow::Owned(value))

@@ -46,8 +46,12 @@ pub(crate) fn register(client: &Client, output: &mut Output, arguments: &Registe
     let RegisterArguments { key, value, ttl, command } = arguments;
     let interruptible = Interruptible::new();
     let registration = client.register(bytes(key), bytes(value), *ttl)?;
-    let mut reporter =
-        Reporter { registration: &registration, key: escape(bytes(key)).to_string(), is_registered: true, has_failed: false };
+    let mut reporter = Reporter {
+        registration: &registration,
+        key: escape(bytes(key)).to_string(),
+        is_registered: true,
+        has_failed: false,
+    };
     let exit = if command.is_empty() {
         if output.is_json() {
             let mut object = json::object(true, "OK");

@@ -41,7 +41,9 @@ pub(crate) fn elect(client: &Client, output: &mut Output, arguments: &ElectArgum
 }
 
 pub(crate) fn leader(client: &mut Client, output: &mut Output, name: &OsStr) -> Result<Exit, CliError> {
-    let leader = client.leader(bytes(name))?.ok_or_else(|| CliError::NoLeader(String::from_utf8_lossy(bytes(name)).into_owned()))?;
+    let leader = client
+        .leader(bytes(name))?
+        .ok_or_else(|| CliError::NoLeader(String::from_utf8_lossy(bytes(name)).into_owned()))?;
     if output.is_json() {
         let mut object = holder(&leader.key, leader.version);
         json::put_bytes(&mut object, "value", &leader.value);
@@ -64,7 +66,8 @@ fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result
     let LockRequest { name, options, ttl, wait, command } = request;
     let name = String::from_utf8_lossy(name);
     let interruptible = Interruptible::new();
-    let lock = acquire(client, options, ttl, wait, &interruptible.cancel).map_err(|error| acquire_error(error, &name, wait))?;
+    let lock = acquire(client, options, ttl, wait, &interruptible.cancel)
+        .map_err(|error| acquire_error(error, &name, wait))?;
     let lost = |reason: String| CliError::LockLost(format!("lost {name}: {reason}"));
     let exit = if command.is_empty() {
         hold(output, &lock, &interruptible.cancel)?;
@@ -72,7 +75,13 @@ fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result
     } else {
         let token = lock.token().to_string();
         let variables = [("APEXKV_LOCK_TOKEN", token.as_ref()), ("APEXKV_LOCK_KEY", OsStr::from_bytes(lock.key()))];
-        let job = Job { command, variables: &variables, lease: Some(&lock.monitor()), whole_group: true, cancel: &interruptible.cancel };
+        let job = Job {
+            command,
+            variables: &variables,
+            lease: Some(&lock.monitor()),
+            whole_group: true,
+            cancel: &interruptible.cancel,
+        };
         let ended = job.run(|| {})?;
         let cause = match lock.check() {
             Ok(()) => "its lease was not renewed for half of --ttl".to_owned(),
@@ -96,7 +105,9 @@ fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result
     match released {
         Ok(()) => Ok(exit),
         Err(error @ Error::LeaseLost { .. }) if command.is_empty() => Err(lost(error.to_string())),
-        Err(error @ Error::LeaseLost { .. }) => Err(lost(format!("{error}; the command had ended with code {}", exit.code()))),
+        Err(error @ Error::LeaseLost { .. }) => {
+            Err(lost(format!("{error}; the command had ended with code {}", exit.code())))
+        }
         Err(error) => {
             warn(&format!("{name} stays locked until its TTL ends: {error}"));
             Ok(exit)
@@ -107,10 +118,14 @@ fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result
 /// Explains why the wait for the lock `name` failed.
 fn acquire_error(error: Error, name: &str, wait: Option<Duration>) -> CliError {
     match error {
-        Error::NotAcquired { .. } if wait == Some(Duration::ZERO) => CliError::NotAcquired(format!("{name} is held by another client")),
+        Error::NotAcquired { .. } if wait == Some(Duration::ZERO) => {
+            CliError::NotAcquired(format!("{name} is held by another client"))
+        }
         Error::NotAcquired { .. } if let Some(wait) = wait => {
             let wait = humantime::format_duration(wait);
-            CliError::NotAcquired(format!("{name} is still held by another client after {wait}; raise --wait, or use --wait forever"))
+            CliError::NotAcquired(format!(
+                "{name} is still held by another client after {wait}; raise --wait, or use --wait forever"
+            ))
         }
         // Nothing has run, so the exit code must not be that of a lost lock.
         Error::LeaseLost { .. } => CliError::Unavailable(format!("gave up waiting for {name}: {error}")),
@@ -119,7 +134,13 @@ fn acquire_error(error: Error, name: &str, wait: Option<Duration>) -> CliError {
 }
 
 /// Waits for the lock. A waiter that loses its lease, as in an outage, takes a new one and joins the queue again.
-fn acquire(client: &Client, options: LockOptions, ttl: Duration, wait: Option<Duration>, cancel: &Cancel) -> Result<Lock, Error> {
+fn acquire(
+    client: &Client,
+    options: LockOptions,
+    ttl: Duration,
+    wait: Option<Duration>,
+    cancel: &Cancel,
+) -> Result<Lock, Error> {
     let began = Instant::now();
     let options = options.cancel(cancel);
     let left = || wait.map_or(Duration::MAX, |wait| wait.saturating_sub(began.elapsed()));

@@ -1,4 +1,5 @@
-//! The `member`, `transfer`, `upgrade` and `read-leases` commands. They repeat a request until it is complete, and print its progress.
+//! The `member`, `transfer`, `upgrade` and `read-leases` commands. They repeat a request until it is complete, and
+//! print its progress.
 
 use super::args::{MemberCommand, ReadLeaseSwitch};
 use super::exit::{CliError, Exit, busy};
@@ -17,7 +18,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const CLIENT_PORT_OFFSET: u16 = 1000;
 
 /// Runs `member …`.
-pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberCommand, timeout: Duration) -> Result<Exit, CliError> {
+pub(crate) fn run(
+    client: &mut Client,
+    output: &mut Output,
+    command: &MemberCommand,
+    timeout: Duration,
+) -> Result<Exit, CliError> {
     let requests = match command {
         MemberCommand::List => return list(client, output),
         MemberCommand::Add { ids, learner } => {
@@ -29,7 +35,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberComm
             }
             requests
         }
-        MemberCommand::Remove { id, yes } => vec![MemberRequest::Remove { number: number_of(client, output, id)?, consent: *yes }],
+        MemberCommand::Remove { id, yes } => {
+            vec![MemberRequest::Remove { number: number_of(client, output, id)?, consent: *yes }]
+        }
         MemberCommand::Promote { id } => vec![MemberRequest::Promote(number_of(client, output, id)?)],
         MemberCommand::Replace { id, new } => {
             let new_id = match new {
@@ -43,14 +51,23 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberComm
 }
 
 /// Runs `transfer`. Without an id, picks the live voter with the longest log.
-pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str>, timeout: Duration) -> Result<Exit, CliError> {
+pub(crate) fn transfer(
+    client: &mut Client,
+    output: &mut Output,
+    id: Option<&str>,
+    timeout: Duration,
+) -> Result<Exit, CliError> {
     let number = match id {
         Some(id) => number_of(client, output, id)?,
         None => {
             let status = leader_status(client)?;
-            let eligible = |member: &&Value| member["state"] == "voter" && member["live"] == true && member["id"] != status["id"];
-            let furthest = entries(&status, "members").iter().filter(eligible).max_by_key(|member| member["match_index"].as_u64());
-            let none = || CliError::Unavailable("no other node can become leader now; see apexkv-client member list".to_owned());
+            let eligible =
+                |member: &&Value| member["state"] == "voter" && member["live"] == true && member["id"] != status["id"];
+            let furthest =
+                entries(&status, "members").iter().filter(eligible).max_by_key(|member| member["match_index"].as_u64());
+            let none = || {
+                CliError::Unavailable("no other node can become leader now; see apexkv-client member list".to_owned())
+            };
             member_number(furthest.ok_or_else(none)?)
         }
     };
@@ -59,7 +76,13 @@ pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str
 
 /// Runs `upgrade`.
 pub(crate) fn upgrade(client: &mut Client, output: &mut Output, timeout: Duration) -> Result<Exit, CliError> {
-    run_until_done(output, vec![()], timeout, |()| client.upgrade(), |(), text| Err(CliError::WrongResult(text.to_owned())))
+    run_until_done(
+        output,
+        vec![()],
+        timeout,
+        |()| client.upgrade(),
+        |(), text| Err(CliError::WrongResult(text.to_owned())),
+    )
 }
 
 /// Runs `read-leases on` or `read-leases off`.
@@ -89,7 +112,8 @@ pub(crate) fn show_read_leases(client: &mut Client, output: &mut Output) -> Resu
     Ok(Exit::Success)
 }
 
-/// Repeats all requests until all are complete in the same round, because two new members may be waiting for each other.
+/// Repeats all requests until all are complete in the same round, because two new members may be waiting for each
+/// other.
 fn run_until_done<R>(
     output: &mut Output,
     mut requests: Vec<R>,
@@ -105,7 +129,8 @@ fn run_until_done<R>(
             let progress = match send(request) {
                 Ok(progress) => progress,
                 Err(error) => match busy(&error) {
-                    // A busy leader cannot evaluate the request yet. The client has already retried for a full operation timeout.
+                    // A busy leader cannot evaluate the request yet. The client has already retried for a full
+                    // operation timeout.
                     Some((_, reason)) => MemberProgress::UnderWay(reason.to_owned()),
                     None => return Err(error.into()),
                 },
@@ -137,7 +162,10 @@ fn run_until_done<R>(
         }
         if Instant::now() + POLL_INTERVAL > deadline {
             let state = last_progress.join("; ");
-            return Err(CliError::Unavailable(format!("not done after {} s, and may still complete: {state}", timeout.as_secs())));
+            return Err(CliError::Unavailable(format!(
+                "not done after {} s, and may still complete: {state}",
+                timeout.as_secs()
+            )));
         }
         sleep(POLL_INTERVAL);
     }
@@ -145,7 +173,9 @@ fn run_until_done<R>(
 
 /// Asks the user on the terminal to confirm that the cluster will tolerate fewer failures.
 fn confirm(request: &mut MemberRequest, text: &str) -> Result<(), CliError> {
-    let MemberRequest::Remove { consent, .. } = request else { return Err(Error::Usage(format!("{text}. Nothing was changed")).into()) };
+    let MemberRequest::Remove { consent, .. } = request else {
+        return Err(Error::Usage(format!("{text}. Nothing was changed")).into());
+    };
     output::confirm(text)?;
     *consent = true;
     Ok(())
@@ -166,8 +196,8 @@ enum NodeKind {
     NewNode,
 }
 
-/// Returns the id of the node with this client address, as reported by STATUS or derived from the id. Returns `None` if `address` is itself
-/// an id or is unknown.
+/// Returns the id of the node with this client address, as reported by STATUS or derived from the id. Returns `None` if
+/// `address` is itself an id or is unknown.
 fn id_for_client_address<'a>(nodes: &'a [EndpointStatus], address: &str, kind: NodeKind) -> Option<&'a str> {
     let statuses = || nodes.iter().filter_map(|(endpoint, status)| Some((endpoint, status.as_ref().ok()?)));
     let all = |field: &'static str| statuses().flat_map(move |(_, status)| entries(status, field));
@@ -179,14 +209,16 @@ fn id_for_client_address<'a>(nodes: &'a [EndpointStatus], address: &str, kind: N
         Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(CLIENT_PORT_OFFSET)?))
     };
     // Do not guess the default client address for a node whose real one is known.
-    let has_known_address = |member: &Value| all("peers").any(|peer| peer["id"] == member["id"] && peer["client_addr"].is_string());
+    let has_known_address =
+        |member: &Value| all("peers").any(|peer| peer["id"] == member["id"] && peer["client_addr"].is_string());
     let queried = statuses().find(|(endpoint, _)| *endpoint == address).map(|(_, status)| status);
     let reported = || all("peers").find(|peer| peer["client_addr"] == address);
     // The id of a new node may equal the default client address of a member that actually uses a different one.
     let may_be_meant = |member: &Value| kind == NodeKind::Member || member_number(member) == 0;
     let derived = || {
-        all("members")
-            .find(|member| may_be_meant(member) && !has_known_address(member) && default_address(member).as_deref() == Some(address))
+        all("members").find(|member| {
+            may_be_meant(member) && !has_known_address(member) && default_address(member).as_deref() == Some(address)
+        })
     };
     queried.or_else(reported).or_else(derived)?["id"].as_str()
 }
@@ -205,10 +237,12 @@ fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32
         return Ok(number);
     }
     let status = leader_status(client)?;
-    let (members, joining): (Vec<&Value>, Vec<&Value>) = entries(&status, "members").iter().partition(|member| member_number(member) > 0);
+    let (members, joining): (Vec<&Value>, Vec<&Value>) =
+        entries(&status, "members").iter().partition(|member| member_number(member) > 0);
     let is_id = members.iter().any(|member| member["id"] == name);
     let id = if is_id { name.to_owned() } else { id_of(&fetch_statuses(client), output, name, NodeKind::Member)? };
-    let numbers: Vec<u32> = members.iter().filter(|member| member["id"] == id).map(|member| member_number(member)).collect();
+    let numbers: Vec<u32> =
+        members.iter().filter(|member| member["id"] == id).map(|member| member_number(member)).collect();
     match numbers[..] {
         [number] => Ok(number),
         [] if joining.iter().any(|node| node["id"] == id) => Err(Error::Usage(format!(
@@ -220,7 +254,10 @@ fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32
             Err(Error::Usage(format!("there is no member {id}; the members are {}", ids.join(", "))).into())
         }
         // While one machine replaces another, both have the same id.
-        _ => Err(Error::Usage(format!("several members have the id {id}: use the member number, see apexkv-client member list")).into()),
+        _ => Err(Error::Usage(format!(
+            "several members have the id {id}: use the member number, see apexkv-client member list"
+        ))
+        .into()),
     }
 }
 
@@ -230,7 +267,8 @@ fn leader_status(client: &mut Client) -> Result<Value, CliError> {
     client.get(b"any key will do")?;
     let leader = client.endpoint().unwrap_or_default().to_owned();
     let status = client.status(&leader)?;
-    serde_json::from_str(&status).map_err(|error| CliError::WrongResult(format!("{leader} returned a STATUS that is not JSON: {error}")))
+    serde_json::from_str(&status)
+        .map_err(|error| CliError::WrongResult(format!("{leader} returned a STATUS that is not JSON: {error}")))
 }
 
 /// Prints all members and pending join requests.
@@ -239,7 +277,10 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         Ok(status) => status,
         // Without a leader, every node still knows the members.
         Err(error) => {
-            let known = client.endpoints().iter().find_map(|node| serde_json::from_str::<Value>(&client.status(node).ok()?).ok());
+            let known = client
+                .endpoints()
+                .iter()
+                .find_map(|node| serde_json::from_str::<Value>(&client.status(node).ok()?).ok());
             known.filter(|status| !entries(status, "members").is_empty()).ok_or(error)?
         }
     };

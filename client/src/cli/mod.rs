@@ -88,7 +88,8 @@ fn perform(arguments: &Arguments, command: &Command, client: &mut Client) -> Exi
     report(&mut output, command.key(), result)
 }
 
-/// Returns a more specific error than "no leader" if a reachable node reports that fewer than a quorum of voters are alive.
+/// Returns a more specific error than "no leader" if a reachable node reports that fewer than a quorum of voters are
+/// alive.
 fn explain_lost_quorum(command: &Command, client: &Client, error: &CliError) -> Option<CliError> {
     let CliError::Client(Error::Unavailable { attempts, .. }) = error else { return None };
     let node = attempts.iter().find(|attempt| attempt.failure == Failure::NotLeader { leader: None })?;
@@ -99,7 +100,11 @@ fn explain_lost_quorum(command: &Command, client: &Client, error: &CliError) -> 
     }
     let text = quorum["text"].as_str()?;
     let reads = matches!(command, Command::Get { .. } | Command::Scan(_));
-    let remedy = if reads { "; --max-age 1h allows a stale read" } else { "; `apexkv-client member list` shows which nodes are missing" };
+    let remedy = if reads {
+        "; --max-age 1h allows a stale read"
+    } else {
+        "; `apexkv-client member list` shows which nodes are missing"
+    };
     Some(CliError::Unavailable(format!("no leader: {text}{remedy}")))
 }
 
@@ -113,7 +118,12 @@ fn report(output: &mut Output, key: Option<&[u8]>, result: Result<Exit, CliError
     }
 }
 
-fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+fn execute(
+    arguments: &Arguments,
+    command: &Command,
+    client: &mut Client,
+    output: &mut Output,
+) -> Result<Exit, CliError> {
     let change_timeout = arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT);
     match command {
         Command::Check => check::run(client, output),
@@ -142,7 +152,9 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Transfer { id } => member::transfer(client, output, id.as_deref(), change_timeout),
         Command::Upgrade => member::upgrade(client, output, change_timeout),
         Command::ReadLeases { switch: None } => member::show_read_leases(client, output),
-        Command::ReadLeases { switch: Some(switch) } => member::switch_read_leases(client, output, switch, change_timeout),
+        Command::ReadLeases { switch: Some(switch) } => {
+            member::switch_read_leases(client, output, switch, change_timeout)
+        }
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
         Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),

@@ -38,7 +38,12 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(format: Format) -> Output {
-        Output { format, stdout: BufWriter::new(io::stdout().lock()), always_end_lines: false, on_standard_error: false }
+        Output {
+            format,
+            stdout: BufWriter::new(io::stdout().lock()),
+            always_end_lines: false,
+            on_standard_error: false,
+        }
     }
 
     /// Sets whether every value is followed by a newline, even in a pipe. The shell needs this to separate results.
@@ -105,14 +110,20 @@ impl Output {
         self.stdout.flush().map_err(CliError::from_output)
     }
 
-    /// Fails if standard output is a pipe without a reader. A command that writes rarely would otherwise notice that too late.
+    /// Fails if standard output is a pipe without a reader. A command that writes rarely would otherwise notice that
+    /// too late.
     pub(crate) fn check_reader(&self) -> Result<(), CliError> {
         let mut stdout = [PollFd::new(self.stdout.get_ref(), PollFlags::empty())];
         let has_event = poll(&mut stdout, Some(&Timespec::default())) == Ok(1);
-        if has_event && stdout[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) { Err(CliError::BrokenPipe) } else { Ok(()) }
+        if has_event && stdout[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) {
+            Err(CliError::BrokenPipe)
+        } else {
+            Ok(())
+        }
     }
 
-    /// Reports an error: as text on standard error, or as a JSON result on standard output. `key` is the key of the command.
+    /// Reports an error: as text on standard error, or as a JSON result on standard output. `key` is the key of the
+    /// command.
     pub(crate) fn print_error(&mut self, error: &CliError, key: Option<&[u8]>) {
         if matches!(error, CliError::BrokenPipe | CliError::Client(Error::Cancelled)) {
             return;
@@ -174,7 +185,8 @@ pub(crate) fn warn(text: &str) {
 
 /// Writes a message to standard error, in all formats.
 pub(crate) fn complain(text: &str) {
-    let text: String = text.chars().map(|ch| if ch.is_control() { ch.escape_default().to_string() } else { ch.into() }).collect();
+    let text: String =
+        text.chars().map(|ch| if ch.is_control() { ch.escape_default().to_string() } else { ch.into() }).collect();
     // Ignore errors: the command works without its message.
     let _ = writeln!(io::stderr(), "apexkv-client: {text}");
 }
@@ -197,7 +209,9 @@ fn error_object(error: &CliError, key: Option<&[u8]>) -> Object {
             object.insert("endpoint".to_owned(), json!(endpoint));
         }
         CliError::Client(Error::Unavailable { attempts, .. }) => {
-            let tried = attempts.iter().map(|attempt| json!({"endpoint": attempt.endpoint, "error": attempt.failure.to_string()}));
+            let tried = attempts
+                .iter()
+                .map(|attempt| json!({"endpoint": attempt.endpoint, "error": attempt.failure.to_string()}));
             object.insert("tried".to_owned(), tried.collect());
         }
         _ => {}

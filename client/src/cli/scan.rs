@@ -51,8 +51,14 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArgu
     Ok(Exit::Success)
 }
 
-/// Runs `scan --ttl`. Scan pages carry no TTLs, so they are read with a transaction after each page. Keys deleted in between are skipped.
-fn scan_with_ttl(client: &mut Client, output: &mut Output, arguments: &ScanArguments, options: ScanOptions) -> Result<Exit, CliError> {
+/// Runs `scan --ttl`. Scan pages carry no TTLs, so they are read with a transaction after each page. Keys deleted in
+/// between are skipped.
+fn scan_with_ttl(
+    client: &mut Client,
+    output: &mut Output,
+    arguments: &ScanArguments,
+    options: ScanOptions,
+) -> Result<Exit, CliError> {
     let prefix = bytes(&arguments.prefix);
     let mut remaining = arguments.limit.unwrap_or(u64::MAX);
     let mut after = Vec::new();
@@ -64,10 +70,12 @@ fn scan_with_ttl(client: &mut Client, output: &mut Output, arguments: &ScanArgum
         };
         for (pair, mut state) in page.pairs.iter_mut().zip(states) {
             if state.version != pair.version {
-                // The key changed after the page was read. Read it again, so that value and TTL belong to the same version.
+                // The key changed after the page was read. Read it again, so that value and TTL belong to the same
+                // version.
                 state = client.state(&pair.key)?;
                 // A node omits a value that it cannot read. A GET reports the reason.
-                let value = if state.version > 0 && state.value.is_none() { client.get(&pair.key)? } else { state.value };
+                let value =
+                    if state.version > 0 && state.value.is_none() { client.get(&pair.key)? } else { state.value };
                 pair.version = state.version;
                 pair.value = value.unwrap_or_default();
             }

@@ -1,5 +1,5 @@
-//! Writes the `--secret-to` file. The file is written before the secret is sent to the cluster, so a user never ends up with a secret that
-//! is stored nowhere.
+//! Writes the `--secret-to` file. The file is written before the secret is sent to the cluster, so a user never ends up
+//! with a secret that is stored nowhere.
 
 use super::exit::CliError;
 use apexkv_client::Error;
@@ -8,17 +8,27 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Durably writes the secret to a new file with mode 0600. Never overwrites a file, which may hold a secret that is in use.
+/// Durably writes the secret to a new file with mode 0600. Never overwrites a file, which may hold a secret that is in
+/// use.
 pub(crate) fn write(path: &Path, secret: &str) -> Result<(), CliError> {
     if path.as_os_str() == "-" {
-        return Err(Error::Usage("--secret-to needs a file; without the flag, the secret goes to standard output".to_owned()).into());
+        return Err(Error::Usage(
+            "--secret-to needs a file; without the flag, the secret goes to standard output".to_owned(),
+        )
+        .into());
     }
     let failed = |error: io::Error| {
-        CliError::LocalIo("write the secret", io::Error::new(error.kind(), format!("{}: {error}; nothing was changed", path.display())))
+        CliError::LocalIo(
+            "write the secret",
+            io::Error::new(error.kind(), format!("{}: {error}; nothing was changed", path.display())),
+        )
     };
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            let text = format!("{} exists, and may hold a secret that is in use: name a new file; nothing was changed", path.display());
+            let text = format!(
+                "{} exists, and may hold a secret that is in use: name a new file; nothing was changed",
+                path.display()
+            );
             return Err(Error::Usage(text).into());
         }
         opened => opened.map_err(failed)?,

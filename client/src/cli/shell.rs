@@ -49,13 +49,15 @@ fn grammar() -> clap::Command {
     grammar
 }
 
-/// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script, returns the exit
-/// code of the last failed command.
+/// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script,
+/// returns the exit code of the last failed command.
 pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
     let interactive = io::stdin().is_terminal();
     let mut editor = match editor(interactive) {
         Ok(editor) => editor,
-        Err(error) => return report_error(arguments, CliError::LocalIo("set up the terminal", io::Error::other(error))),
+        Err(error) => {
+            return report_error(arguments, CliError::LocalIo("set up the terminal", io::Error::other(error)));
+        }
     };
     let history = if interactive { history_file() } else { None };
     if let Some(path) = &history {
@@ -76,7 +78,9 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
                 let reason = io::Error::other("a line is not UTF-8: save the script as UTF-8");
                 return report_error(arguments, CliError::LocalIo("read standard input", reason));
             }
-            Err(error) => return report_error(arguments, CliError::LocalIo("read standard input", io::Error::other(error))),
+            Err(error) => {
+                return report_error(arguments, CliError::LocalIo("read standard input", io::Error::other(error)));
+            }
         };
         let is_added = editor.add_history_entry(line.trim_end()).unwrap_or(false);
         if is_added && let Some(path) = &history {
@@ -146,7 +150,9 @@ fn refusal(command: &Command) -> Option<&'static str> {
 /// Whether the command would read standard input.
 fn reads_input(command: &Command) -> bool {
     match command {
-        Command::Set(SetArguments { value, .. }) | Command::Cas { value, .. } | Command::Append { value, .. } => value == "-",
+        Command::Set(SetArguments { value, .. }) | Command::Cas { value, .. } | Command::Append { value, .. } => {
+            value == "-"
+        }
         Command::Txn { parts } => parts.is_empty(),
         Command::Import(options) => options.reads_standard_input(),
         _ => false,
@@ -159,7 +165,8 @@ fn report_error(arguments: &Arguments, error: CliError) -> Exit {
 }
 
 fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHistory>> {
-    let config = Config::builder().max_history_size(HISTORY_LINES_MAX)?.history_ignore_space(true).history_ignore_dups(true)?;
+    let config =
+        Config::builder().max_history_size(HISTORY_LINES_MAX)?.history_ignore_space(true).history_ignore_dups(true)?;
     let mut editor = Editor::with_config(config.completion_type(CompletionType::List).build())?;
     if interactive {
         editor.set_helper(Some(ShellCompleter(grammar())));
@@ -167,8 +174,8 @@ fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHis
     Ok(editor)
 }
 
-/// Returns the path of the history file, in `$XDG_STATE_HOME/apexkv` (by default `~/.local/state/apexkv`). Only its owner can read the
-/// file, because values may be secret. Lines that start with a space are not saved.
+/// Returns the path of the history file, in `$XDG_STATE_HOME/apexkv` (by default `~/.local/state/apexkv`). Only its
+/// owner can read the file, because values may be secret. Lines that start with a space are not saved.
 fn history_file() -> Option<PathBuf> {
     let dir = |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     let state_home = dir("XDG_STATE_HOME").or_else(|| dir("HOME").map(|home| home.join(".local/state")))?;
@@ -182,12 +189,19 @@ struct ShellCompleter(clap::Command);
 
 impl ShellCompleter {
     fn candidates(&self, before: &[&str], prefix: &str) -> Vec<String> {
-        let names = || self.0.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| command.get_name().to_owned());
+        let names = || {
+            self.0
+                .get_subcommands()
+                .filter(|command| !command.is_hide_set())
+                .map(|command| command.get_name().to_owned())
+        };
         let mut found: Vec<String> = match before {
             [] => names().chain(["help".to_owned()]).collect(),
             ["help"] => names().collect(),
             [command, ..] => match self.0.find_subcommand(command) {
-                Some(command) => command.get_arguments().filter_map(|flag| flag.get_long().map(|name| format!("--{name}"))).collect(),
+                Some(command) => {
+                    command.get_arguments().filter_map(|flag| flag.get_long().map(|name| format!("--{name}"))).collect()
+                }
                 None => Vec::new(),
             },
         };
@@ -202,7 +216,8 @@ impl Completer for ShellCompleter {
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
         let line = &line[..position];
-        let start = line.char_indices().rfind(|(_, ch)| ch.is_whitespace()).map_or(0, |(at, space)| at + space.len_utf8());
+        let start =
+            line.char_indices().rfind(|(_, ch)| ch.is_whitespace()).map_or(0, |(at, space)| at + space.len_utf8());
         let before: Vec<&str> = line[..start].split_whitespace().collect();
         Ok((start, self.candidates(&before, &line[start..])))
     }

@@ -1,9 +1,11 @@
-//! Receives signals on a thread of their own. By default, SIGINT, SIGTERM and SIGHUP exit with code 130. A command that must clean up first
-//! turns them into a cancellation, and one that runs a COMMAND takes all signals.
+//! Receives signals on a thread of their own. By default, SIGINT, SIGTERM and SIGHUP exit with code 130. A command that
+//! must clean up first turns them into a cancellation, and one that runs a COMMAND takes all signals.
 
 use super::exit::Exit;
 use apexkv_client::Cancel;
-use nix::sys::signal::Signal::{self, SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTOU, SIGUSR1, SIGUSR2, SIGWINCH};
+use nix::sys::signal::Signal::{
+    self, SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP, SIGTTOU, SIGUSR1, SIGUSR2, SIGWINCH,
+};
 use nix::sys::signal::{SigSet, raise};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The table's columns: heading, STATUS field, and the order in which columns are dropped on a narrow terminal (1 first, 0 never).
+/// The table's columns: heading, STATUS field, and the order in which columns are dropped on a narrow terminal (1
+/// first, 0 never).
 const COLUMNS: [(&str, &str, u8); 10] = [
     ("ROLE", "role", 0),
     ("TERM", "term", 0),
@@ -28,8 +29,8 @@ const COLUMNS: [(&str, &str, u8); 10] = [
 
 pub(super) type EndpointStatus = (String, Result<Value, Error>);
 
-/// Prints the status of the endpoints and of the other members that they report. Succeeds if at least one node responds and, with
-/// `--wait-leader`, there is a leader.
+/// Prints the status of the endpoints and of the other members that they report. Succeeds if at least one node responds
+/// and, with `--wait-leader`, there is a leader.
 pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArguments) -> Result<Exit, CliError> {
     if let Some(limit) = arguments.wait_leader {
         wait_leader(client, limit)?;
@@ -52,7 +53,8 @@ pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
         (endpoint.to_owned(), status)
     };
     let mut nodes: Vec<EndpointStatus> = client.endpoints().iter().map(|endpoint| fetch(endpoint)).collect();
-    let peers = nodes.iter().find_map(|(_, status)| status.as_ref().ok()?["peers"].as_array().cloned()).unwrap_or_default();
+    let peers =
+        nodes.iter().find_map(|(_, status)| status.as_ref().ok()?["peers"].as_array().cloned()).unwrap_or_default();
     for peer in &peers {
         let is_this_peer = |(endpoint, status): &EndpointStatus| match status {
             Ok(status) => status["id"] == peer["id"],
@@ -73,7 +75,8 @@ pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
     nodes
 }
 
-/// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node believes.
+/// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node
+/// believes.
 fn wait_leader(client: &Client, timeout: Duration) -> Result<(), Error> {
     let mut reader = client.settings().timeout(timeout).build()?;
     let deadline = Instant::now() + timeout;
@@ -142,7 +145,11 @@ pub(super) fn describe_read_leases(node: &Value) -> Option<String> {
     let reads = leases["reads"].as_u64().unwrap_or(0);
     let setting = format!("read leases are on, with a promise time of {promise_ms} ms");
     let holds = if leases["held"] == true { "holds one" } else { "holds none now" };
-    Some(if node["role"] == "leader" { format!("{setting}; the leader {holds}, and has served {reads} reads by lease") } else { setting })
+    Some(if node["role"] == "leader" {
+        format!("{setting}; the leader {holds}, and has served {reads} reads by lease")
+    } else {
+        setting
+    })
 }
 
 /// A line of the table. `role` is `None` if the node did not respond.
@@ -157,7 +164,8 @@ fn table(nodes: &[EndpointStatus], width: usize) -> Vec<StatusRow<'_>> {
     loop {
         let rows = lines(nodes, &columns);
         // Errors may be wider than the table.
-        let widest = rows.iter().filter(|row| row.role.is_some()).map(|row| row.text.chars().count()).max().unwrap_or(0);
+        let widest =
+            rows.iter().filter(|row| row.role.is_some()).map(|row| row.text.chars().count()).max().unwrap_or(0);
         let next_to_drop = columns.iter().filter(|(.., order)| *order > 0).map(|(.., order)| *order).min();
         match next_to_drop {
             Some(order) if widest > width => columns.retain(|(.., candidate)| *candidate != order),

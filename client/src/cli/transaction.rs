@@ -18,7 +18,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
         let text = read_standard_input().map_err(|error| CliError::LocalIo("read standard input", error))?;
         text.lines().map(str::to_owned).collect()
     } else {
-        let text = |part: &OsString| part.to_str().map(str::to_owned).ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")));
+        let text = |part: &OsString| {
+            part.to_str().map(str::to_owned).ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")))
+        };
         parts.iter().map(text).collect::<Result<Vec<_>, _>>()?
     };
     let mut parsed = ParsedTransaction::default();
@@ -73,13 +75,16 @@ impl ParsedTransaction {
         let transaction = std::mem::take(&mut self.transaction);
         self.transaction = match words[..] {
             ["check", key, version] => {
-                let version = version.parse().map_err(|_| "a version is a whole number, as getv prints it; 0 if the key is absent")?;
+                let version = version
+                    .parse()
+                    .map_err(|_| "a version is a whole number, as getv prints it; 0 if the key is absent")?;
                 transaction.check(key.as_bytes(), version)
             }
             ["present", key] => transaction.present(key.as_bytes()),
             ["set" | "put", key, value] => transaction.set(key.as_bytes(), value.as_bytes()),
             ["set" | "put", key, value, ttl] => {
-                let parsed = duration(ttl).map_err(|reason| format!("{ttl} is not a TTL: {reason}; a value with spaces needs quotes"))?;
+                let parsed = duration(ttl)
+                    .map_err(|reason| format!("{ttl} is not a TTL: {reason}; a value with spaces needs quotes"))?;
                 if let Some(warning) = input::duration_warning(ttl) {
                     warn(&warning);
                 }

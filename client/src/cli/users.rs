@@ -23,7 +23,8 @@ enum UserCommand {
     Add {
         /// 1 to 64 letters, digits and characters of ._-@
         name: String,
-        /// Permission on all keys that start with PREFIX: read:PREFIX, write:PREFIX or read-write:PREFIX; may be repeated
+        /// Permission on all keys that start with PREFIX: read:PREFIX, write:PREFIX or read-write:PREFIX; may be
+        /// repeated
         #[arg(long = "grant", value_name = "MAY:PREFIX", value_parser = grant)]
         grants: Vec<Grant>,
         /// Make the user an admin, who may do everything
@@ -55,8 +56,8 @@ enum UserCommand {
         #[arg(value_name = "MAY:PREFIX", value_parser = parse_permission, required = true)]
         grants: Vec<Grant>,
     },
-    /// Rotate a secret: add a second one and print it. Once all applications use it, drop the first with --only. Adding a third also drops
-    /// the first
+    /// Rotate a secret: add a second one and print it. Once all applications use it, drop the first with --only. Adding
+    /// a third also drops the first
     Secret {
         /// The user
         name: String,
@@ -89,7 +90,9 @@ enum UserCommand {
 /// Parses a permission to be granted. Rejects a trailing `*`.
 fn grant(text: &str) -> Result<Grant, String> {
     match text.strip_suffix('*') {
-        Some(prefix) => Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}")),
+        Some(prefix) => {
+            Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}"))
+        }
         None => parse_permission(text),
     }
 }
@@ -110,7 +113,8 @@ fn add_grant(user: &mut User, new: &Grant) {
     }
 }
 
-/// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover the keys.
+/// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover
+/// the keys.
 fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     // The prefix may be given raw, or escaped as `user list` prints it.
     let is_match = |held: &&mut Grant| held.prefix == old.prefix || escape(&held.prefix).as_bytes() == old.prefix;
@@ -155,7 +159,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
         UserCommand::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
             let former = client.users()?.into_iter().find(|entry| entry.name == *name);
             if former.as_ref().is_some_and(|entry| !entry.removed) {
-                return Err(Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into());
+                return Err(
+                    Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into()
+                );
             }
             let secret = if *no_secret || secret_from.is_some() { None } else { Some(generate_secret()?) };
             let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(*secret_from).collect();
@@ -216,7 +222,9 @@ fn newer_release_message(name: &str) -> String {
 /// Returns the version of a user's record, and the user.
 fn find(client: &mut Client, name: &str) -> Result<(u64, User), CliError> {
     if name == ROOT {
-        return Err(Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into());
+        return Err(
+            Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into()
+        );
     }
     let entry = client.users()?.into_iter().find(|entry| entry.name == name && !entry.removed);
     let entry = entry.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
@@ -243,7 +251,9 @@ fn store(
         if matches!(error, Error::Unknown { .. }) {
             let secret = file.map_or(text.to_owned(), |file| format!("the content of {}", file.display()));
             // Repeating the command could drop the secret that applications currently use.
-            output.note(&format!("{secret} may now be a valid secret of {name}: try to log in with it before you repeat the command"))?;
+            output.note(&format!(
+                "{secret} may now be a valid secret of {name}: try to log in with it before you repeat the command"
+            ))?;
         } else if let Some(file) = file {
             secret_file::discard(file);
         }
@@ -252,7 +262,12 @@ fn store(
     print_result(output, name, secret)
 }
 
-fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnOnce(&mut User)) -> Result<Exit, CliError> {
+fn change(
+    client: &mut Client,
+    output: &mut Output,
+    name: &str,
+    change: impl FnOnce(&mut User),
+) -> Result<Exit, CliError> {
     let (version, mut user) = find(client, name)?;
     change(&mut user);
     store(client, output, name, version, &user, None)

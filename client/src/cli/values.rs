@@ -15,8 +15,8 @@ pub(crate) fn endpoint(text: &str) -> Result<String, String> {
 
 /// A duration above zero, with its unit.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|error| format!("{error}; give a number and a unit, for example 250ms or 5s"))?;
+    let duration = humantime::parse_duration(text)
+        .map_err(|error| format!("{error}; give a number and a unit, for example 250ms or 5s"))?;
     if duration.is_zero() { Err("it must be longer than zero, for example 250ms".to_owned()) } else { Ok(duration) }
 }
 
@@ -46,7 +46,11 @@ impl std::fmt::Display for Ttl {
 /// The TTL of a lease.
 pub(crate) fn lease_ttl(text: &str) -> Result<Duration, String> {
     let ttl = duration(text)?;
-    if ttl.as_millis() < LEASE_TTL_MIN.into() { Err(format!("it must be at least {LEASE_TTL_MIN}ms, for example 10s")) } else { Ok(ttl) }
+    if ttl.as_millis() < LEASE_TTL_MIN.into() {
+        Err(format!("it must be at least {LEASE_TTL_MIN}ms, for example 10s"))
+    } else {
+        Ok(ttl)
+    }
 }
 
 /// The id of a lease, in hexadecimal.
@@ -69,7 +73,8 @@ pub(crate) fn wait(text: &str) -> Result<Wait, String> {
 
 /// A size in bytes, plain or with a unit.
 pub(crate) fn size(text: &str) -> Result<u64, String> {
-    parse_size::parse_size(text).map_err(|error| format!("{error}; give bytes, or a number and a unit, for example 4KiB"))
+    parse_size::parse_size(text)
+        .map_err(|error| format!("{error}; give bytes, or a number and a unit, for example 4KiB"))
 }
 
 /// A number per second, plain or with k (a thousand) or M (a million).

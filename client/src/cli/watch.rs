@@ -17,7 +17,12 @@ const TICK: Duration = Duration::from_millis(200);
 const QUIET: Duration = Duration::from_millis(10);
 const COLLECT_MAX: Duration = Duration::from_millis(200);
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &WatchArguments, in_shell: bool) -> Result<Exit, CliError> {
+pub(crate) fn run(
+    client: &mut Client,
+    output: &mut Output,
+    arguments: &WatchArguments,
+    in_shell: bool,
+) -> Result<Exit, CliError> {
     // Otherwise there is nothing to clean up, and an interrupt also ends a blocked write.
     let interruptible = if in_shell || !arguments.command.is_empty() { Some(Interruptible::new()) } else { None };
     let cancel = interruptible.as_ref().map_or_else(Cancel::new, |interruptible| interruptible.cancel.clone());
@@ -31,7 +36,13 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &WatchArg
             watcher.print_until_quiet()?;
             let revision = watcher.watch.revision().to_string();
             let variables = [("APEXKV_WATCH_REVISION", revision.as_ref())];
-            let job = Job { command: &arguments.command, variables: &variables, lease: None, whole_group: false, cancel: &cancel };
+            let job = Job {
+                command: &arguments.command,
+                variables: &variables,
+                lease: None,
+                whole_group: false,
+                cancel: &cancel,
+            };
             let ended = job.run(|| {})?;
             if cancel.is_cancelled() {
                 return Ok(Exit::Interrupted);
@@ -39,7 +50,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &WatchArg
             match ended.code {
                 0 => {}
                 // Ctrl-C reaches only the command while that has the terminal.
-                code if watcher.is_done() || [job::NOT_EXECUTABLE, job::NOT_FOUND, Exit::Interrupted.code()].contains(&code) => {
+                code if watcher.is_done()
+                    || [job::NOT_EXECUTABLE, job::NOT_FOUND, Exit::Interrupted.code()].contains(&code) =>
+                {
                     return Ok(Exit::Command(code));
                 }
                 code => warn(&format!("the command ended with code {code}; it runs again after the next change")),
@@ -54,7 +67,8 @@ fn options(arguments: &WatchArguments) -> WatchOptions {
     let options = if arguments.exact { WatchOptions::key(name) } else { WatchOptions::prefix(name) };
     let options = if arguments.keys_only { options.keys_only() } else { options };
     match arguments.from {
-        // A watch after revision 0 would start with the state. Revision 1 is never a write, but the first leader's empty entry.
+        // A watch after revision 0 would start with the state. Revision 1 is never a write, but the first leader's
+        // empty entry.
         Some(from) => options.after((from - 1).max(1)),
         None if arguments.initial => options.with_state(),
         None => options,
@@ -135,7 +149,9 @@ impl Watcher<'_> {
             return self.output.object(object);
         }
         let limit = if self.arguments.initial { "" } else { "; without --initial, deletions may be missing" };
-        warn(&format!("resynchronized at revision {revision}, because the history is gone: only the net changes follow{limit}"));
+        warn(&format!(
+            "resynchronized at revision {revision}, because the history is gone: only the net changes follow{limit}"
+        ));
         Ok(())
     }
 

@@ -1,5 +1,5 @@
-//! Splits a line of `shell` or `txn` into words by the quoting rules of sh. Warns when these rules strip characters that were probably
-//! meant as part of a value.
+//! Splits a line of `shell` or `txn` into words by the quoting rules of sh. Warns when these rules strip characters
+//! that were probably meant as part of a value.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -8,12 +8,16 @@ use std::str::CharIndices;
 pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static str> {
     // Concatenated files can have a byte order mark on any line, not just the first.
     let line = line.trim_start_matches('\u{feff}');
-    let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of the other kind";
+    let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of \
+                    the other kind";
     let words = shlex::split(line).ok_or(unclosed)?;
     let mut chars = line.char_indices().peekable();
     let mut warnings = Vec::new();
     if line.trim_end().contains('\r') {
-        warnings.push("a CR without LF does not end a line, and is read as part of a word: save the file with LF or CRLF".to_owned());
+        warnings.push(
+            "a CR without LF does not end a line, and is read as part of a word: save the file with LF or CRLF"
+                .to_owned(),
+        );
     }
     for word in &words {
         while chars.next_if(|(_, ch)| is_blank(*ch)).is_some() {}
@@ -21,7 +25,9 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
         if let Some(lost) = scan_word(&mut chars, line[start..].starts_with("--")) {
             let typed = &line[start..chars.peek().map_or(line.len(), |(at, _)| *at)];
             let remedy = if typed.contains('\'') { "double" } else { "single" };
-            warnings.push(format!("{typed} is read as {word}, without its {lost}, as in sh: put it in {remedy} quotes to keep them"));
+            warnings.push(format!(
+                "{typed} is read as {word}, without its {lost}, as in sh: put it in {remedy} quotes to keep them"
+            ));
         }
     }
     let comment: String = chars.map(|(_, ch)| ch).skip_while(|ch| is_blank(*ch)).collect();
@@ -40,8 +46,8 @@ fn is_special(ch: char) -> bool {
     is_blank(ch) || "\"'\\#$`".contains(ch)
 }
 
-/// Consumes one word and returns what it unexpectedly loses: backslashes that escape nothing, or quotes in the middle of the word. Quotes
-/// around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
+/// Consumes one word and returns what it unexpectedly loses: backslashes that escape nothing, or quotes in the middle
+/// of the word. Quotes around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
 fn scan_word(chars: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
     let mut lost = None;
     let mut has_bare = false;

@@ -10,8 +10,18 @@ fn names_and_addresses_are_accepted() {
 
 #[test]
 fn wrong_endpoints_are_refused_with_the_remedy() {
-    for bad in ["", "localhost", ":9001", "localhost:", "localhost:0", "localhost:65536", "localhost:+1", "::1:9001", "a b:1", "http://a:1"]
-    {
+    for bad in [
+        "",
+        "localhost",
+        ":9001",
+        "localhost:",
+        "localhost:0",
+        "localhost:65536",
+        "localhost:+1",
+        "::1:9001",
+        "a b:1",
+        "http://a:1",
+    ] {
         let reason = check_endpoint(bad).expect_err(bad);
         assert!(reason.contains("host:port"), "{bad}: {reason}");
     }

@@ -4,10 +4,12 @@ use super::text::trim;
 
 /// URL schemes that imply a plain TCP connection.
 const PLAIN: [&str; 5] = ["apexkv", "http", "redis", "tcp", "valkey"];
-/// URL schemes that imply TLS. They are rejected: ignoring one would send in plain text what the user believes is encrypted.
+/// URL schemes that imply TLS. They are rejected: ignoring one would send in plain text what the user believes is
+/// encrypted.
 const ENCRYPTED: [&str; 5] = ["https", "rediss", "ssl", "tls", "valkeys"];
 
-/// Strips whitespace and the URL scheme from one entry of an address list. An empty entry stays empty. The caller validates host and port.
+/// Strips whitespace and the URL scheme from one entry of an address list. An empty entry stays empty. The caller
+/// validates host and port.
 pub fn address(text: &str) -> Result<String, String> {
     let text = trim(text);
     if text.split(|ch: char| ch.is_whitespace() || ch == ';').filter(|part| part.contains(':')).count() > 1 {

@@ -1,5 +1,5 @@
-//! Applies the rules of the parent module to every flag and environment variable of a clap command. The rules go by a flag's type and value
-//! name, so a new flag gets them automatically.
+//! Applies the rules of the parent module to every flag and environment variable of a clap command. The rules go by a
+//! flag's type and value name, so a new flag gets them automatically.
 
 use super::path::{path, path_warning};
 use super::text::{duration_warning, variable};
@@ -13,12 +13,18 @@ use std::path::PathBuf;
 
 /// Parses `arguments` and the environment. Also returns warnings about values that are probably unintended.
 ///
-/// Subcommands and enumerated values may be in upper case. `~` in paths is expanded. Variables are stripped of the quotes and whitespace
-/// that an env file may add. An empty variable counts as unset, except where that would select other data or another cluster, or turn off
-/// TLS or authentication: there it is an error.
+/// Subcommands and enumerated values may be in upper case. `~` in paths is expanded. Variables are stripped of the
+/// quotes and whitespace that an env file may add. An empty variable counts as unset, except where that would select
+/// other data or another cluster, or turn off TLS or authentication: there it is an error.
 pub fn parse(command: &Command, arguments: &[OsString]) -> Result<(ArgMatches, Vec<String>), clap::Error> {
-    const NEVER_EMPTY: [&str; 6] =
-        ["APEXKV_CONFIG", "APEXKV_DATA_DIR", "APEXKV_ENDPOINTS", "APEXKV_PEERS", "APEXKV_ROOT_SECRET_FILE", "APEXKV_TLS_DIR"];
+    const NEVER_EMPTY: [&str; 6] = [
+        "APEXKV_CONFIG",
+        "APEXKV_DATA_DIR",
+        "APEXKV_ENDPOINTS",
+        "APEXKV_PEERS",
+        "APEXKV_ROOT_SECRET_FILE",
+        "APEXKV_TLS_DIR",
+    ];
     let parsed = lenient_command(command.clone()).try_get_matches_from(arguments);
     let parsed = parsed.map_err(|error| name_variable(error, command, arguments))?;
     let mut warnings = Vec::new();
@@ -49,11 +55,13 @@ pub fn name_variable(mut error: clap::Error, command: &Command, arguments: &[OsS
     let flag = wrong.split([' ', '[', '=']).next().unwrap_or_default().to_owned();
     let is_wrong = |arg: &&Arg| arg.get_long().is_some_and(|long| flag.strip_prefix("--") == Some(long));
     let commands = std::iter::once(command).chain(command.get_subcommands());
-    let Some(arg) = commands.flat_map(Command::get_arguments).filter(is_wrong).find(|arg| arg.get_env().is_some()) else {
+    let Some(arg) = commands.flat_map(Command::get_arguments).filter(is_wrong).find(|arg| arg.get_env().is_some())
+    else {
         return error;
     };
     let is_given = arguments.iter().map(|argument| argument.to_string_lossy()).any(|argument| {
-        argument.split('=').next() == Some(&flag) || arg.get_short().is_some_and(|short| argument.starts_with(&format!("-{short}")))
+        argument.split('=').next() == Some(&flag)
+            || arg.get_short().is_some_and(|short| argument.starts_with(&format!("-{short}")))
     });
     if !is_given
         && let Some(name) = arg.get_env()
@@ -88,7 +96,9 @@ fn lenient_arg(mut arg: Arg) -> Arg {
         (Some(_), None) if !arg.get_action().takes_values() => arg.env(Resettable::Reset).default_value("false"),
         (Some(_), None) => arg.env(Resettable::Reset),
         // The path parser must see the value exactly as written.
-        (Some(written), Some(clean)) if written != clean && !is_path(&arg) => arg.env(Resettable::Reset).default_value(clean),
+        (Some(written), Some(clean)) if written != clean && !is_path(&arg) => {
+            arg.env(Resettable::Reset).default_value(clean)
+        }
         _ => arg,
     }
 }

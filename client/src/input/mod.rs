@@ -1,6 +1,6 @@
-//! Lenient parsing of user input, shared by the three ApexKV binaries. Each common variant of an input (quotes, CRLF, a byte order mark, a
-//! URL) either works like the canonical form or fails with a message that names the cause. Input that is valid as written keeps its
-//! meaning, with a warning if it is probably unintended.
+//! Lenient parsing of user input, shared by the three ApexKV binaries. Each common variant of an input (quotes, CRLF, a
+//! byte order mark, a URL) either works like the canonical form or fails with a message that names the cause. Input
+//! that is valid as written keeps its meaning, with a warning if it is probably unintended.
 //!
 //! | file | reads |
 //! |---|---|

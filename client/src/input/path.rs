@@ -1,11 +1,11 @@
-//! Paths that no shell has expanded: from a configuration file, an env file, or `--flag=`. A path that exists exactly as written is always
-//! used as written, because a node may have its data there.
+//! Paths that no shell has expanded: from a configuration file, an env file, or `--flag=`. A path that exists exactly
+//! as written is always used as written, because a node may have its data there.
 
 use super::text::unquote;
 use std::path::{Path, PathBuf};
 
-/// Returns the intended path. Expands `~`, and strips surrounding whitespace and quotes if the path comes from an environment variable.
-/// Arguments are not stripped, so a command never overwrites a file other than the one it names.
+/// Returns the intended path. Expands `~`, and strips surrounding whitespace and quotes if the path comes from an
+/// environment variable. Arguments are not stripped, so a command never overwrites a file other than the one it names.
 pub fn path(written: &Path) -> Result<PathBuf, String> {
     resolve(written, cleaned(written), std::env::home_dir().as_deref(), &exists)
 }
@@ -20,8 +20,8 @@ fn exists(path: &Path) -> bool {
 }
 
 fn cleaned(written: &Path) -> &Path {
-    let is_variable =
-        std::env::vars_os().any(|(name, value)| name.as_encoded_bytes().starts_with(b"APEXKV_") && value == written.as_os_str());
+    let is_variable = std::env::vars_os()
+        .any(|(name, value)| name.as_encoded_bytes().starts_with(b"APEXKV_") && value == written.as_os_str());
     if is_variable { trimmed(written) } else { written }
 }
 
@@ -29,7 +29,12 @@ fn trimmed(written: &Path) -> &Path {
     written.to_str().map(unquote).filter(|text| !text.is_empty()).map_or(written, Path::new)
 }
 
-fn resolve(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&Path) -> bool) -> Result<PathBuf, String> {
+fn resolve(
+    written: &Path,
+    clean: &Path,
+    home: Option<&Path>,
+    exists: &dyn Fn(&Path) -> bool,
+) -> Result<PathBuf, String> {
     if let Some(literal) = [written, clean].into_iter().find(|path| exists(path)) {
         return Ok(literal.to_owned());
     }
@@ -45,11 +50,20 @@ fn warning(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&P
     let used = resolve(written, clean, home, exists).ok()?;
     let first = used.iter().next()?.to_string_lossy();
     if used.as_os_str() != trimmed(&used).as_os_str() {
-        Some(format!("{used:?} has whitespace or quotes in its name, and is used as written: did you mean {:?}?", trimmed(&used)))
+        Some(format!(
+            "{used:?} has whitespace or quotes in its name, and is used as written: did you mean {:?}?",
+            trimmed(&used)
+        ))
     } else if first == "~" {
-        Some(format!("{0} is below ./~, which exists, and not in the home directory: move it there, or write ./{0}", used.display()))
+        Some(format!(
+            "{0} is below ./~, which exists, and not in the home directory: move it there, or write ./{0}",
+            used.display()
+        ))
     } else if first.starts_with(['~', '$']) {
-        Some(format!("{first} is not expanded, so this is ./{}: write ~/ for the home directory, or the whole path", used.display()))
+        Some(format!(
+            "{first} is not expanded, so this is ./{}: write ~/ for the home directory, or the whole path",
+            used.display()
+        ))
     } else {
         None
     }

@@ -17,7 +17,8 @@ pub(super) fn unquote(text: &str) -> &str {
 /// Decodes a file in UTF-8, or in UTF-16 with a byte order mark as PowerShell writes it. Removes the byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let utf16 = |bytes: &[u8], low: usize| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
+        let units: Vec<u16> =
+            bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
         String::from_utf16(&units).map_err(|_| "it begins like UTF-16, but is not: save it as UTF-8".to_owned())
     };
     match bytes {
@@ -50,7 +51,8 @@ pub fn misspelt_variables(known: &[&str]) -> Vec<String> {
     given.filter_map(warning).collect()
 }
 
-/// Returns the known name that differs from `name` by at most two adjacent characters, ignoring case and a byte order mark.
+/// Returns the known name that differs from `name` by at most two adjacent characters, ignoring case and a byte order
+/// mark.
 fn closest_name<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let plain = trim(name).to_ascii_uppercase();
     if known.contains(&name) || !plain.starts_with("APEXKV_") {
@@ -70,7 +72,9 @@ pub fn duration_warning(text: &str) -> Option<String> {
     let has_months = text.split(|ch: char| !ch.is_alphabetic()).any(|unit| unit == "M");
     let minutes = text.replace('M', "m");
     let months = text.replace('M', "months");
-    has_months.then(|| format!("the M in {text} means months: write {minutes} for minutes, or {months} to avoid this warning"))
+    has_months.then(|| {
+        format!("the M in {text} means months: write {minutes} for minutes, or {months} to avoid this warning")
+    })
 }
 
 #[cfg(test)]

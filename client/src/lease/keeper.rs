@@ -16,11 +16,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// A lease that a thread renews three times per TTL. Its keys are deleted when it is revoked, or one TTL after the process dies or loses
-/// contact with the cluster.
+/// A lease that a thread renews three times per TTL. Its keys are deleted when it is revoked, or one TTL after the
+/// process dies or loses contact with the cluster.
 ///
-/// It is revoked when it and all its [`Lock`](crate::Lock)s are dropped. Reuse it for successive locks, which then need no new connection.
-/// Once it is [lost](LeaseMonitor), take a new one.
+/// It is revoked when it and all its [`Lock`](crate::Lock)s are dropped. Reuse it for successive locks, which then need
+/// no new connection. Once it is [lost](LeaseMonitor), take a new one.
 #[derive(Debug)]
 #[must_use = "dropping a lease revokes it"]
 pub struct Lease(pub(super) Arc<Kept>);
@@ -45,8 +45,8 @@ pub(super) struct Worker {
 }
 
 impl Client {
-    /// Grants a lease with this TTL (at least 100 ms), and starts a thread that renews it. The lease has its own connections. Choose a TTL
-    /// of several times the duration of a failover, such as 10 s.
+    /// Grants a lease with this TTL (at least 100 ms), and starts a thread that renews it. The lease has its own
+    /// connections. Choose a TTL of several times the duration of a failover, such as 10 s.
     pub fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
         let ttl = checked_ttl(ttl)?;
         let mut client = Client::over(self.transport.fork());
@@ -55,10 +55,17 @@ impl Client {
         let renewer = client.for_renewals(ttl);
         let transport = client.transport.fork();
         let workers = Mutex::new(vec![Worker { client, stream: None }]);
-        let lease = Lease(Arc::new(Kept { monitor: monitor.clone(), transport, workers, needs_revoking: AtomicBool::new(true) }));
+        let lease = Lease(Arc::new(Kept {
+            monitor: monitor.clone(),
+            transport,
+            workers,
+            needs_revoking: AtomicBool::new(true),
+        }));
         match thread::Builder::new().name("apexkv-lease".to_owned()).spawn(move || keep_alive(renewer, &monitor)) {
             Ok(_) => Ok(lease),
-            Err(error) => Err(Error::LeaseLost { lease: id, reason: format!("cannot start the thread that renews it: {error}") }),
+            Err(error) => {
+                Err(Error::LeaseLost { lease: id, reason: format!("cannot start the thread that renews it: {error}") })
+            }
         }
     }
 }
@@ -84,7 +91,8 @@ impl Lease {
         result
     }
 
-    /// Ends the lease, and returns once its keys are deleted. Its locks are lost, so stop their work first. After an error, it expires.
+    /// Ends the lease, and returns once its keys are deleted. Its locks are lost, so stop their work first. After an
+    /// error, it expires.
     pub fn revoke(self) -> Result<(), Error> {
         self.0.revoke()
     }
@@ -129,7 +137,8 @@ fn keep_alive(mut client: Client, monitor: &LeaseMonitor) {
             monitor.notice(error);
         }
         // A refusal comes at once, and must not make the thread spin.
-        pause = if matches!(error, None | Some(Error::Unavailable { .. })) { Duration::ZERO } else { monitor.ttl() / 20 };
+        pause =
+            if matches!(error, None | Some(Error::Unavailable { .. })) { Duration::ZERO } else { monitor.ttl() / 20 };
         monitor.state().last_error = error;
     }
 }
@@ -142,8 +151,15 @@ fn renew(client: &mut Client, monitor: &LeaseMonitor) -> Result<(), Error> {
     for chunk in checks.chunks(TXN_PARTS_MAX) {
         let look = |transaction: Transaction, check: &Check| transaction.look(&check.key);
         match client.transact(&chunk.iter().fold(Transaction::new(), look))? {
-            Transacted::Done { keys, .. } if keys.len() == chunk.len() => versions.extend(keys.iter().map(|key| key.version)),
-            other => return Err(Error::Usage(format!("a read of {} keys returned {other:?}; update the client or the node", chunk.len()))),
+            Transacted::Done { keys, .. } if keys.len() == chunk.len() => {
+                versions.extend(keys.iter().map(|key| key.version))
+            }
+            other => {
+                return Err(Error::Usage(format!(
+                    "a read of {} keys returned {other:?}; update the client or the node",
+                    chunk.len()
+                )));
+            }
         }
     }
     monitor.state().tenure.confirm(sent, &checks, &versions, clock::now());

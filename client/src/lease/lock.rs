@@ -1,7 +1,8 @@
-//! Locks, semaphores and elections, which are one recipe: join the queue with a leased key, and wait until few enough keys precede it.
+//! Locks, semaphores and elections, which are one recipe: join the queue with a leased key, and wait until few enough
+//! keys precede it.
 //!
-//! A waiter for a single slot watches only the key before its own, so a release wakes one client. Every decision to hold is made on a state
-//! of the whole queue, which also shows that the waiter's own key is still there.
+//! A waiter for a single slot watches only the key before its own, so a release wakes one client. Every decision to
+//! hold is made on a state of the whole queue, which also shows that the waiter's own key is still there.
 
 use super::keeper::{Kept, Lease, Worker};
 use super::monitor::LeaseMonitor;
@@ -34,7 +35,8 @@ pub struct LockOptions {
 }
 
 impl LockOptions {
-    /// An exclusive lock, without a limit on the wait. Its keys start with `name` and a slash, and the user needs to read and write them.
+    /// An exclusive lock, without a limit on the wait. Its keys start with `name` and a slash, and the user needs to
+    /// read and write them.
     pub fn new(name: &[u8]) -> LockOptions {
         LockOptions { name: name.to_vec(), slots: 1, value: Vec::new(), timeout: TIMEOUT_MAX, cancel: None }
     }
@@ -66,8 +68,8 @@ impl LockOptions {
 
 /// A lock, a slot of a semaphore, or a won election. It keeps its lease alive, and is released when it is dropped.
 ///
-/// A holder can be paused at any moment and lose the lock unawares. Only the [condition](Lock::condition) and the [token](Lock::token)
-/// protect data from that.
+/// A holder can be paused at any moment and lose the lock unawares. Only the [condition](Lock::condition) and the
+/// [token](Lock::token) protect data from that.
 ///
 /// ```no_run
 /// use apexkv_client::{Client, Transacted};
@@ -97,7 +99,8 @@ impl Client {
         self.lease(ttl)?.lock(name)
     }
 
-    /// Returns the winner of an election, or the first holder of a lock: its key, its value, and its token as the version. Linearizable.
+    /// Returns the winner of an election, or the first holder of a lock: its key, its value, and its token as the
+    /// version. Linearizable.
     pub fn leader(&mut self, name: &[u8]) -> Result<Option<Pair>, Error> {
         check_name(name)?;
         let prefix = queue::prefix(name);
@@ -118,12 +121,13 @@ impl Lease {
         self.acquire(&LockOptions::new(name).value(value))
     }
 
-    /// Waits for a lock. Clients get it in the order in which they asked. The wait continues through failovers for as long as the lease
-    /// lives, and ends with more than half of the TTL remaining. A lease can hold many locks, but each only once.
+    /// Waits for a lock. Clients get it in the order in which they asked. The wait continues through failovers for as
+    /// long as the lease lives, and ends with more than half of the TTL remaining. A lease can hold many locks, but
+    /// each only once.
     ///
     /// # Errors
-    /// [`Error::LeaseLost`], [`Error::NotAcquired`], [`Error::Cancelled`], or [`Error::Refused`] without the permission. The client has
-    /// then left the queue.
+    /// [`Error::LeaseLost`], [`Error::NotAcquired`], [`Error::Cancelled`], or [`Error::Refused`] without the
+    /// permission. The client has then left the queue.
     pub fn acquire(&self, options: &LockOptions) -> Result<Lock, Error> {
         check_name(&options.name)?;
         if options.slots == 0 {
@@ -135,7 +139,9 @@ impl Lease {
         let is_claimed = wait.monitor.state().tenure.claim(&key);
         if !is_claimed {
             let name = options.name.escape_ascii();
-            return Err(Error::Usage(format!("this lease already holds or waits for the lock {name}; use one lease for each holder")));
+            return Err(Error::Usage(format!(
+                "this lease already holds or waits for the lock {name}; use one lease for each holder"
+            )));
         }
         // From here on, dropping the lock leaves the queue.
         let mut lock = Lock { lease: self.0.clone(), key, token: 0, is_released: false };
@@ -145,7 +151,8 @@ impl Lease {
             if stream.as_ref().is_some_and(|stream| stream.endpoint() != client.endpoint()) {
                 *stream = None;
             }
-            let stream = stream.get_or_insert_with(|| Stream::at_leader(client.settings(), client.transport.route.target()));
+            let stream =
+                stream.get_or_insert_with(|| Stream::at_leader(client.settings(), client.transport.route.target()));
             let waited = wait.until_first(stream, &lock.key, lock.token);
             if waited.is_err() {
                 stream.stop();
@@ -162,8 +169,8 @@ impl Lease {
 }
 
 impl Lock {
-    /// Returns the fencing token. Each holder of an exclusive lock has a higher one than those before it, so a resource outside the cluster
-    /// should reject a token below the highest that it has seen.
+    /// Returns the fencing token. Each holder of an exclusive lock has a higher one than those before it, so a resource
+    /// outside the cluster should reject a token below the highest that it has seen.
     pub fn token(&self) -> u64 {
         self.token
     }
@@ -188,8 +195,8 @@ impl Lock {
         self.lease.monitor.clone()
     }
 
-    /// Releases the lock. Fails with [`Error::LeaseLost`] if it had been lost. After any other error the whole lease is given up, so that
-    /// its expiry frees the lock.
+    /// Releases the lock. Fails with [`Error::LeaseLost`] if it had been lost. After any other error the whole lease is
+    /// given up, so that its expiry frees the lock.
     pub fn release(mut self) -> Result<(), Error> {
         self.leave()
     }
@@ -199,7 +206,8 @@ impl Lock {
         let monitor = &self.lease.monitor;
         let held = self.check();
         monitor.state().tenure.expect(&self.key, None);
-        let deleted = if self.token == 0 { Ok(()) } else { self.lease.with_worker(|worker| self.delete(&mut worker.client)) };
+        let deleted =
+            if self.token == 0 { Ok(()) } else { self.lease.with_worker(|worker| self.delete(&mut worker.client)) };
         monitor.state().tenure.unclaim(&self.key);
         held.and(deleted)
     }
@@ -303,7 +311,8 @@ impl Wait<'_> {
         }
     }
 
-    /// Returns the stream's next message. Reading the queue is not cut short by the timeout, unless no node is available.
+    /// Returns the stream's next message. Reading the queue is not cut short by the timeout, unless no node is
+    /// available.
     fn next(&self, stream: &mut Stream, is_queued: bool) -> Result<WatchMessage, Error> {
         loop {
             self.check()?;
@@ -323,5 +332,9 @@ impl Wait<'_> {
 }
 
 fn check_name(name: &[u8]) -> Result<(), Error> {
-    if name.is_empty() { Err(Error::Usage("the name is empty; a lock's name has at least 1 byte".to_owned())) } else { Ok(()) }
+    if name.is_empty() {
+        Err(Error::Usage("the name is empty; a lock's name has at least 1 byte".to_owned()))
+    } else {
+        Ok(())
+    }
 }

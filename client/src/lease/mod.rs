@@ -1,5 +1,5 @@
-//! Leases, and what is built on them: locks, semaphores, elections and registrations. [`crate::protocol::coordination`] specifies the wire
-//! format.
+//! Leases, and what is built on them: locks, semaphores, elections and registrations. [`crate::protocol::coordination`]
+//! specifies the wire format.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Shares a lease's tenure between its holder and the thread that renews it. The mutex is never held during I/O, so the holder learns of a
-//! loss on time even while a renewal hangs.
+//! Shares a lease's tenure between its holder and the thread that renews it. The mutex is never held during I/O, so the
+//! holder learns of a loss on time even while a renewal hangs.
 
 use super::tenure::{Loss, Tenure};
 use crate::clock;
@@ -11,10 +11,11 @@ use std::time::Duration;
 /// Timed waits stand still while the machine is suspended, so a waiter reads the clock at least this often.
 const WAIT_SLICE: Duration = Duration::from_millis(100);
 
-/// Tells whether a [`Lease`](crate::Lease) and its locks can still be relied on. It does no I/O, and does not keep the lease alive.
+/// Tells whether a [`Lease`](crate::Lease) and its locks can still be relied on. It does no I/O, and does not keep the
+/// lease alive.
 ///
-/// The lease is lost for good once nine tenths of its TTL have passed since the last successful renewal was sent. It is also lost when it
-/// is revoked, when a node reports it gone, or when a renewal finds one of its lock keys changed.
+/// The lease is lost for good once nine tenths of its TTL have passed since the last successful renewal was sent. It is
+/// also lost when it is revoked, when a node reports it gone, or when a renewal finds one of its lock keys changed.
 #[derive(Clone, Debug)]
 pub struct LeaseMonitor(Arc<Shared>);
 
@@ -44,8 +45,8 @@ impl LeaseMonitor {
         self.0.ttl
     }
 
-    /// Returns the time for which the lease cannot expire, even without another renewal; zero once it is lost. The clock includes the time
-    /// that the machine was suspended.
+    /// Returns the time for which the lease cannot expire, even without another renewal; zero once it is lost. The
+    /// clock includes the time that the machine was suspended.
     pub fn remaining(&self) -> Duration {
         self.state().tenure.remaining(clock::now())
     }
@@ -65,7 +66,8 @@ impl LeaseMonitor {
         Err(Error::LeaseLost { lease: self.0.id, reason })
     }
 
-    /// Waits until at most `remaining` is left, which includes the loss of the lease. Returns false if `timeout` passes first.
+    /// Waits until at most `remaining` is left, which includes the loss of the lease. Returns false if `timeout` passes
+    /// first.
     pub fn wait_until(&self, remaining: Duration, timeout: Duration) -> bool {
         let deadline = clock::now().saturating_add(timeout);
         let mut state = self.state();

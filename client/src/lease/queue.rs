@@ -1,5 +1,5 @@
-//! The queue of a lock: one key `NAME/<lease id in hex>` for each holder and waiter, ordered by creation. Keys and order are those of
-//! etcd's Go client. Does no I/O.
+//! The queue of a lock: one key `NAME/<lease id in hex>` for each holder and waiter, ordered by creation. Keys and
+//! order are those of etcd's Go client. Does no I/O.
 
 use crate::lease_id::LeaseId;
 use crate::watch::WatchItem;
@@ -22,7 +22,8 @@ pub(super) fn key(name: &[u8], lease: LeaseId) -> Vec<u8> {
     [name, format!("/{lease}").as_bytes()].concat()
 }
 
-/// Returns the queue among the keys that start with `prefix`. Other keys, such as those of the lock `NAME/other`, are not part of it.
+/// Returns the queue among the keys that start with `prefix`. Other keys, such as those of the lock `NAME/other`, are
+/// not part of it.
 pub(super) fn in_order(prefix: &[u8], mut items: Vec<WatchItem>) -> Vec<WatchItem> {
     let is_lease_id = |rest: &[u8]| (1..=16).contains(&rest.len()) && rest.iter().all(u8::is_ascii_hexdigit);
     items.retain(|item| item.key.strip_prefix(prefix).is_some_and(is_lease_id));

@@ -1,4 +1,5 @@
-//! A key that exists while its process runs. Unlike a lock, it excludes nobody, so it is simply put back after it was lost.
+//! A key that exists while its process runs. Unlike a lock, it excludes nobody, so it is simply put back after it was
+//! lost.
 
 use super::requests::checked_ttl;
 use crate::attempt::Effect;
@@ -12,11 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// A leased key that a thread keeps in place, for service discovery. It is deleted when the registration is dropped, or one TTL after the
-/// process dies or loses contact with the cluster.
+/// A leased key that a thread keeps in place, for service discovery. It is deleted when the registration is dropped, or
+/// one TTL after the process dies or loses contact with the cluster.
 ///
-/// If the key expires during an outage or is deleted, the thread puts it back. If another client overwrites it, the thread waits until that
-/// value is gone.
+/// If the key expires during an outage or is deleted, the thread puts it back. If another client overwrites it, the
+/// thread waits until that value is gone.
 #[derive(Debug)]
 #[must_use = "dropping a registration deletes its key"]
 pub struct Registration {
@@ -48,7 +49,8 @@ struct Registrar {
 }
 
 impl Client {
-    /// Stores a value under a new lease with this TTL (at least 100 ms), replacing any other, and starts a thread that keeps it there.
+    /// Stores a value under a new lease with this TTL (at least 100 ms), replacing any other, and starts a thread that
+    /// keeps it there.
     pub fn register(&self, key: &[u8], value: &[u8], ttl: Duration) -> Result<Registration, Error> {
         let ttl = checked_ttl(ttl)?;
         let mut client = Client::over(self.transport.fork());
@@ -59,8 +61,14 @@ impl Client {
             let _ = client.revoke_lease(lease);
             return Err(error);
         }
-        let registrar =
-            Registrar { client: client.for_renewals(ttl), key: key.to_vec(), value: value.to_vec(), ttl, lease, status: status.clone() };
+        let registrar = Registrar {
+            client: client.for_renewals(ttl),
+            key: key.to_vec(),
+            value: value.to_vec(),
+            ttl,
+            lease,
+            status: status.clone(),
+        };
         let (stop, stopped) = mpsc::channel();
         let work = move || {
             let last_lease = registrar.run(&stopped);
@@ -68,7 +76,9 @@ impl Client {
         };
         match thread::Builder::new().name("apexkv-register".to_owned()).spawn(work) {
             Ok(thread) => Ok(Registration { status, running: Some(Running { stop, thread }) }),
-            Err(error) => Err(Error::LeaseLost { lease, reason: format!("cannot start the thread that renews it: {error}") }),
+            Err(error) => {
+                Err(Error::LeaseLost { lease, reason: format!("cannot start the thread that renews it: {error}") })
+            }
         }
     }
 }
@@ -79,7 +89,8 @@ impl Registration {
         clock::now() < lock(&self.status).registered_until
     }
 
-    /// Fails once the thread has given up for good, because a node refused its requests: for example, the user has lost the permission.
+    /// Fails once the thread has given up for good, because a node refused its requests: for example, the user has lost
+    /// the permission.
     pub fn check(&self) -> Result<(), Error> {
         match &lock(&self.status).refusal {
             Some(error) => Err(error.clone()),

@@ -11,16 +11,21 @@ use std::time::Duration;
 
 /// Leases that the caller renews. [`Client::lease`] returns one that renews itself.
 impl Client {
-    /// Grants a lease that expires `ttl` after its last renewal, never earlier. The TTL is at least 100 ms, and its resolution is one
-    /// millisecond.
+    /// Grants a lease that expires `ttl` after its last renewal, never earlier. The TTL is at least 100 ms, and its
+    /// resolution is one millisecond.
     pub fn grant_lease(&mut self, ttl: Duration) -> Result<LeaseId, Error> {
-        let decode = |_, payload: &[u8]| decode_u64(payload).and_then(LeaseId::new).ok_or_else(|| "an invalid lease id".to_owned());
+        let decode = |_, payload: &[u8]| {
+            decode_u64(payload).and_then(LeaseId::new).ok_or_else(|| "an invalid lease id".to_owned())
+        };
         self.lease_request(LEASE_GRANT, checked_ttl(ttl)?.as_millis() as u64, None, decode)
     }
 
-    /// Starts the lease's TTL again, and returns it. Count it from before the call. Fails with [`Error::LeaseLost`] if the lease has ended.
+    /// Starts the lease's TTL again, and returns it. Count it from before the call. Fails with [`Error::LeaseLost`] if
+    /// the lease has ended.
     pub fn renew_lease(&mut self, lease: LeaseId) -> Result<Duration, Error> {
-        let decode = |_, payload: &[u8]| decode_u64(payload).map(Duration::from_millis).ok_or_else(|| "an invalid TTL".to_owned());
+        let decode = |_, payload: &[u8]| {
+            decode_u64(payload).map(Duration::from_millis).ok_or_else(|| "an invalid TTL".to_owned())
+        };
         self.lease_request(LEASE_RENEW, lease.get(), Some(lease), decode)
     }
 
@@ -32,7 +37,8 @@ impl Client {
         }
     }
 
-    /// Stores a value that is deleted when the lease ends, and returns its version. Fails with [`Error::LeaseLost`] if it has ended.
+    /// Stores a value that is deleted when the lease ends, and returns its version. Fails with [`Error::LeaseLost`] if
+    /// it has ended.
     pub fn set_leased(&mut self, key: &[u8], value: &[u8], lease: LeaseId) -> Result<u64, Error> {
         match self.transact(&Transaction::new().set_leased(key, value, lease))? {
             Transacted::Done { version, .. } => Ok(version),
@@ -40,7 +46,8 @@ impl Client {
         }
     }
 
-    /// Returns a client for the upkeep of a lease, which leaves a silent node while there is still time to find the next leader.
+    /// Returns a client for the upkeep of a lease, which leaves a silent node while there is still time to find the
+    /// next leader.
     pub(super) fn for_renewals(&self, ttl: Duration) -> Client {
         let mut transport = self.transport.fork();
         transport.settings.timeout = transport.settings.timeout.min(ttl);
@@ -48,7 +55,13 @@ impl Client {
         Client::over(transport)
     }
 
-    fn lease_request<T>(&mut self, action: u8, number: u64, lease: Option<LeaseId>, decode: impl DecodeResponse<T>) -> Result<T, Error> {
+    fn lease_request<T>(
+        &mut self,
+        action: u8,
+        number: u64,
+        lease: Option<LeaseId>,
+        decode: impl DecodeResponse<T>,
+    ) -> Result<T, Error> {
         let effect = if action == LEASE_REVOKE { Effect::Idempotent } else { Effect::Harmless };
         let kind = Kind { command: LEASE, effect, lease, returns_keys: false };
         self.transport.perform(&Request { kind, key: &[], value: &[&[action], &number.to_le_bytes()] }, decode)

@@ -1,7 +1,8 @@
-//! What a holder knows about its lease: until when it may rely on it, and which lock keys depend on it. Uses no sockets and no clock.
+//! What a holder knows about its lease: until when it may rely on it, and which lock keys depend on it. Uses no sockets
+//! and no clock.
 //!
-//! The cluster counts the TTL from when it handles a request, which is after the request was *sent*. So that is where the holder counts
-//! from; the response may have been delayed for any time. A lease that is lost stays lost.
+//! The cluster counts the TTL from when it handles a request, which is after the request was *sent*. So that is where
+//! the holder counts from; the response may have been delayed for any time. A lease that is lost stays lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,7 +33,8 @@ struct Claim {
     is_in_use: bool,
     /// The version that the key must have; `None` while it is being created or deleted.
     version: Option<u64>,
-    /// An attempt to create the key got no response. It may be applied after the release, and would block the lock while the lease lives.
+    /// An attempt to create the key got no response. It may be applied after the release, and would block the lock
+    /// while the lease lives.
     may_reappear: bool,
     generation: u64,
 }
@@ -77,7 +79,8 @@ impl Tenure {
         self.loss.get_or_insert(loss);
     }
 
-    /// Returns the keys to read after a renewal. Deleting a key leaves its lease alive, so the renewal alone proves nothing about a lock.
+    /// Returns the keys to read after a renewal. Deleting a key leaves its lease alive, so the renewal alone proves
+    /// nothing about a lock.
     pub(super) fn checks(&self) -> Vec<Check> {
         let mut checks = Vec::new();
         for (key, claim) in &self.claims {

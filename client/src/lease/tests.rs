@@ -1,5 +1,5 @@
-//! An exhaustive model of a lock, over the real tenure and queue. Requests and replies take any time, clients pause at any point, leases
-//! expire as early as they may, and a third party may delete a key.
+//! An exhaustive model of a lock, over the real tenure and queue. Requests and replies take any time, clients pause at
+//! any point, leases expire as early as they may, and a third party may delete a key.
 
 use super::queue::{self, Place};
 use super::tenure::{Check, Tenure};
@@ -23,7 +23,8 @@ enum Bug {
 #[derive(Clone, Copy)]
 struct Bounds {
     slots: usize,
-    /// How many of the clients have slow requests and renew. The others get their lease in an instant, and let it expire.
+    /// How many of the clients have slow requests and renew. The others get their lease in an instant, and let it
+    /// expire.
     slow_clients: usize,
     ticks: u64,
     deletes: bool,
@@ -85,7 +86,9 @@ impl Contender {
         let start = |sent| time(if bug == Bug::TtlFromReply { now } else { sent });
         self.request = match (self.request.take(), &mut self.tenure) {
             (None, None) => Some(Request::Sent(now)),
-            (None, Some(tenure)) => (time(now) >= tenure.renew_at() && self.expires_at.is_some()).then_some(Request::Sent(now)),
+            (None, Some(tenure)) => {
+                (time(now) >= tenure.renew_at() && self.expires_at.is_some()).then_some(Request::Sent(now))
+            }
             (Some(Request::Sent(_)), Some(_)) if self.expires_at.is_none() => None,
             (Some(Request::Sent(sent)), _) => {
                 self.expires_at = Some(now + TTL);
@@ -122,7 +125,9 @@ impl World {
                 client.version = self.revision;
                 client.phase = Phase::Queued(self.revision);
             }
-            Phase::Queued(token) if queue::place(queue, key, token, slots) == Place::Holder => client.phase = Phase::Elected(token),
+            Phase::Queued(token) if queue::place(queue, key, token, slots) == Place::Holder => {
+                client.phase = Phase::Elected(token)
+            }
             Phase::Elected(token) => client.phase = Phase::Holding(token),
             // Its lease no longer matters.
             Phase::Holding(_) => *client = Contender { phase: Phase::Released, ..Contender::default() },
@@ -196,9 +201,15 @@ fn in_every_schedule_a_lock_has_one_holder() {
         explore(2, Bounds { slow_clients: 2, ticks: 2, ..LOCK }).expect("no violation");
     }
     let worlds = explore(2, LOCK).expect("no violation");
-    let is_superseded = |world: &World| matches!(world.clients[0].phase, Phase::Holding(1)) && world.clients[1].token(world.now) == Some(2);
+    let is_superseded = |world: &World| {
+        matches!(world.clients[0].phase, Phase::Holding(1)) && world.clients[1].token(world.now) == Some(2)
+    };
     assert!(worlds.iter().any(is_superseded), "a paused holder is replaced");
-    assert!(worlds.iter().any(|world| world.now == 3 && world.clients[0].token(3) == Some(1) && world.clients[1].tenure.is_some()));
+    assert!(
+        worlds
+            .iter()
+            .any(|world| world.now == 3 && world.clients[0].token(3) == Some(1) && world.clients[1].tenure.is_some())
+    );
 }
 
 #[test]

@@ -20,7 +20,11 @@ fn a_redirect_loop_causes_a_pause() {
     assert_eq!(route.redirected(Some("b:1")), Duration::ZERO);
     assert_eq!(route.redirected(Some("a:1")), PAUSE_MIN);
     let itself = route.target().to_owned();
-    assert_eq!(route.redirected(Some(&itself)), Duration::ZERO, "a redirect to itself is ignored, so the other node is tried");
+    assert_eq!(
+        route.redirected(Some(&itself)),
+        Duration::ZERO,
+        "a redirect to itself is ignored, so the other node is tried"
+    );
 }
 
 #[test]

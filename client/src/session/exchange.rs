@@ -1,7 +1,7 @@
 //! Sends one request of a session and waits for its response.
 //!
-//! A silent node may be dead, or only busy with a large value or a slow disk. Sending the write again would make the second case worse. So
-//! the client keeps waiting for as long as the node answers a *probe* on a second connection.
+//! A silent node may be dead, or only busy with a large value or a slow disk. Sending the write again would make the
+//! second case worse. So the client keeps waiting for as long as the node answers a *probe* on a second connection.
 
 use super::machine::Session;
 use crate::attempt::{AttemptOutcome, EARLY_RESPONSE_TIMEOUT, decode_u64, is_rejection};
@@ -12,8 +12,8 @@ use crate::protocol::{Command, Extension, Status, encode_raw_request};
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-/// A frame up to this size is given up after half the timeout even if the node answers probes, because the network may have dropped just
-/// its connection. A larger one may still be on its way.
+/// A frame up to this size is given up after half the timeout even if the node answers probes, because the network may
+/// have dropped just its connection. A larger one may still be on its way.
 const RESEND_BYTES_MAX: usize = 64 << 10;
 
 /// A response that owns its payload.
@@ -60,7 +60,9 @@ impl Exchange<'_> {
         let mut probe_connection = None;
         while let Err(error) = connection.send(&self.frame[sent..], self.next_check()) {
             sent += error.accepted;
-            let is_stalled = error.source.kind() == ErrorKind::TimedOut && Instant::now() < self.deadline && !connection.has_response();
+            let is_stalled = error.source.kind() == ErrorKind::TimedOut
+                && Instant::now() < self.deadline
+                && !connection.has_response();
             if is_stalled {
                 if error.accepted > 0 {
                     continue;
@@ -73,7 +75,8 @@ impl Exchange<'_> {
             if sent == 0 {
                 return Exchanged::NotSent(error.to_string());
             }
-            // A node rejects an oversized frame from its header: it responds and closes while the rest is still being sent.
+            // A node rejects an oversized frame from its header: it responds and closes while the rest is still being
+            // sent.
             return match receive(connection, self.request_id, Instant::now() + EARLY_RESPONSE_TIMEOUT) {
                 Ok(early) if is_rejection(&early.response()) => Exchanged::Response(early, false),
                 _ => Exchanged::Broken(format!("sending failed after {sent} bytes: {}", error.source)),
@@ -135,7 +138,9 @@ impl Exchange<'_> {
             None => encode_raw_request(&mut frame, Command::Ping as u8, &[], &[], Extension::default()),
         }
         let received = connection.as_mut().and_then(|connection| ask(connection, &frame, deadline));
-        let Some(received) = received else { return Some(Exchanged::Silent("the node does not respond to a probe either".to_owned())) };
+        let Some(received) = received else {
+            return Some(Exchanged::Silent("the node does not respond to a probe either".to_owned()));
+        };
         let version = match received.status {
             Status::NotLeader => return Some(Exchanged::Silent("the node is no longer the leader".to_owned())),
             Status::Ok => received.payload.get(..8).and_then(decode_u64)?,

@@ -1,8 +1,8 @@
 //! The state machine of one exactly-once write. Uses no sockets and no clock.
 //!
-//! Every attempt expects the same version of the session, and applying one changes that version, so at most one is ever applied. The write
-//! is *in doubt* while an attempt without a known outcome exists. It may then be reported as failed, or move to another session, only after
-//! a proof that no such attempt was applied or still can be.
+//! Every attempt expects the same version of the session, and applying one changes that version, so at most one is ever
+//! applied. The write is *in doubt* while an attempt without a known outcome exists. It may then be reported as failed,
+//! or move to another session, only after a proof that no such attempt was applied or still can be.
 
 use std::time::Duration;
 
@@ -36,7 +36,8 @@ pub(super) enum Reply {
         version: u64,
         request_id: u64,
     },
-    /// This attempt had no effect, and another would get the same response: a failed condition, a missing permission, and so on.
+    /// This attempt had no effect, and another would get the same response: a failed condition, a missing permission,
+    /// and so on.
     Refused,
     /// This attempt had no effect, and another may succeed.
     NotNow,
@@ -78,9 +79,17 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    /// Starts a write. It uses the request ids `request_id` and `request_id ^ 1`, which no other write in the session may use.
+    /// Starts a write. It uses the request ids `request_id` and `request_id ^ 1`, which no other write in the session
+    /// may use.
     pub(super) fn new(session: Option<Session>, request_id: u64, ttl: Duration) -> Machine {
-        Machine { step: session.map_or(Step::Open, Step::Write), request_id, ttl, first_sent: None, in_doubt: false, is_refused: false }
+        Machine {
+            step: session.map_or(Step::Open, Step::Write),
+            request_id,
+            ttl,
+            first_sent: None,
+            in_doubt: false,
+            is_refused: false,
+        }
     }
 
     pub(super) fn step(&self) -> Step {
@@ -107,7 +116,8 @@ impl Machine {
         }
     }
 
-    /// Takes the reply to the step, which arrived before `now`. Without a verdict, the caller sends the next step or gives up.
+    /// Takes the reply to the step, which arrived before `now`. Without a verdict, the caller sends the next step or
+    /// gives up.
     pub(super) fn receive(&mut self, reply: Reply, now: Duration) -> Option<Verdict> {
         match (self.step, reply) {
             (Step::Open, Reply::Opened(session)) => self.go_to(Step::Write(session)),
@@ -116,15 +126,21 @@ impl Machine {
                 self.in_doubt = true;
                 None
             }
-            (Step::Write(session), Reply::Applied(version)) => self.end(Session { version, ..session }, Verdict::Applied),
+            (Step::Write(session), Reply::Applied(version)) => {
+                self.end(Session { version, ..session }, Verdict::Applied)
+            }
             (Step::Write(session), Reply::Refused) if self.in_doubt => {
                 self.is_refused = true;
                 self.go_to(Step::Fence(session))
             }
             (Step::Write(session), Reply::Refused) => self.end(session, Verdict::Refused),
             (Step::Write(_), Reply::Unsupported) if !self.in_doubt => self.start_over(),
-            (Step::Fence(session), Reply::Applied(version)) => self.end(Session { version, ..session }, Verdict::Refused),
-            (Step::Write(session) | Step::Fence(session), Reply::Repeated(version)) => self.session_changed(session, version, now),
+            (Step::Fence(session), Reply::Applied(version)) => {
+                self.end(Session { version, ..session }, Verdict::Refused)
+            }
+            (Step::Write(session) | Step::Fence(session), Reply::Repeated(version)) => {
+                self.session_changed(session, version, now)
+            }
             (Step::Write(session) | Step::Fence(session), Reply::Overtaken(version)) => {
                 self.in_doubt = true;
                 self.session_changed(session, version, now)
@@ -137,7 +153,9 @@ impl Machine {
                     _ => self.start_over(),
                 }
             }
-            (Step::Query(_), Reply::Found { .. } | Reply::Repeated(_)) => self.unknown("its session ended before the client could ask"),
+            (Step::Query(_), Reply::Found { .. } | Reply::Repeated(_)) => {
+                self.unknown("its session ended before the client could ask")
+            }
             _ => self.unknown("the node refused to tell what became of it"),
         }
     }
@@ -157,7 +175,8 @@ impl Machine {
             self.in_doubt = true;
             return self.go_to(Step::Query(session));
         }
-        // An applied attempt would have kept the session alive for a whole TTL. Half of it allows for clocks that run at different rates.
+        // An applied attempt would have kept the session alive for a whole TTL. Half of it allows for clocks that run
+        // at different rates.
         let none_applied = version == 0 && self.first_sent.is_some_and(|sent| now.saturating_sub(sent) < self.ttl / 2);
         if self.in_doubt && !none_applied {
             return self.unknown("its session has expired, or the cluster was restored from a backup");

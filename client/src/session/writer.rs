@@ -1,5 +1,5 @@
-//! Runs exactly-once writes over the network, and keeps the session between them. While the cluster offers no session, a write is a plain
-//! frame that is sent at most once.
+//! Runs exactly-once writes over the network, and keeps the session between them. While the cluster offers no session,
+//! a write is a plain frame that is sent at most once.
 
 use super::exchange::{Exchange, Exchanged, Received, receive};
 use super::machine::{Machine, Reply, Session, Step, Verdict};
@@ -48,7 +48,8 @@ impl SessionWriter {
         let is_fresh = began.saturating_sub(self.refreshed) < settings.session_ttl / 2;
         let session = if is_fresh { self.session } else { None };
         self.writes += 1;
-        // The time makes the ids of a forked process differ from its parent's. Bit 1 keeps both of the machine's ids above 0.
+        // The time makes the ids of a forked process differ from its parent's. Bit 1 keeps both of the machine's ids
+        // above 0.
         let request_id = self.hasher.hash_one((self.writes, began)) | 2;
         let mut write = Write {
             machine: Machine::new(session, request_id, settings.session_ttl),
@@ -86,7 +87,8 @@ struct Write<'a> {
     answer: Option<(String, Received)>,
     /// The node of the last attempt in doubt, and what happened to it.
     doubt: Option<(String, String)>,
-    /// The connection of the first attempt that was given up. If that was the one applied, only its response has the key states.
+    /// The connection of the first attempt that was given up. If that was the one applied, only its response has the
+    /// key states.
     abandoned: Option<Connection>,
 }
 
@@ -100,11 +102,13 @@ impl Write<'_> {
                     Verdict::NotApplied => return Err(error),
                     _ => return Err(self.unknown(&format!("then {error}"))),
                 },
-                AttemptOutcome::Done(connection) if self.declined.is_some() => match self.attempt_plain(connection, decode) {
-                    AttemptOutcome::Done(result) => return Ok(result),
-                    AttemptOutcome::Fail(error) => return Err(error),
-                    AttemptOutcome::Retry(failure) => Some(failure),
-                },
+                AttemptOutcome::Done(connection) if self.declined.is_some() => {
+                    match self.attempt_plain(connection, decode) {
+                        AttemptOutcome::Done(result) => return Ok(result),
+                        AttemptOutcome::Fail(error) => return Err(error),
+                        AttemptOutcome::Retry(failure) => Some(failure),
+                    }
+                }
                 AttemptOutcome::Done(connection) => {
                     let (reply, failure) = self.attempt_step(connection, &endpoint);
                     if let Some(verdict) = self.machine.receive(reply, clock::now()) {
@@ -129,7 +133,8 @@ impl Write<'_> {
     fn attempt_plain<T>(&mut self, connection: Connection, decode: &impl DecodeResponse<T>) -> AttemptOutcome<T> {
         self.request.encode(&mut self.operation.frame);
         let Operation { frame, deadline, .. } = &self.operation;
-        let request = EncodedRequest { kind: self.request.kind, frame, deadline: *deadline, idle_timeout: self.patience };
+        let request =
+            EncodedRequest { kind: self.request.kind, frame, deadline: *deadline, idle_timeout: self.patience };
         let outcome = self.transport.attempt_on(connection, &request, decode);
         // What delays the write, such as an upgrade in progress or a full disk, may be what prevented the session.
         let is_delayed = matches!(outcome, AttemptOutcome::Retry(Failure::Busy(_) | Failure::NotLeader { .. }));
@@ -146,15 +151,23 @@ impl Write<'_> {
         self.encode(step, request_id);
         let session = if let Step::Write(session) | Step::Fence(session) = step { Some(session) } else { None };
         let Operation { frame, deadline, .. } = &self.operation;
-        let exchange =
-            Exchange { settings: &self.transport.settings, frame, request_id, session, deadline: *deadline, patience: self.patience };
+        let exchange = Exchange {
+            settings: &self.transport.settings,
+            frame,
+            request_id,
+            session,
+            deadline: *deadline,
+            patience: self.patience,
+        };
         let (reply, failure) = match exchange.run(&mut connection) {
             Exchanged::Response(received, reusable) => {
                 self.transport.connection = reusable.then_some(connection);
                 let (reply, failure) = interpret(step, &received);
                 match (step, reply) {
                     (Step::Open, Reply::Refused | Reply::Unsupported) => self.decline(received.status),
-                    (Step::Write(_), Reply::Applied(_) | Reply::Refused) => self.answer = Some((endpoint.to_owned(), received)),
+                    (Step::Write(_), Reply::Applied(_) | Reply::Refused) => {
+                        self.answer = Some((endpoint.to_owned(), received))
+                    }
                     (Step::Query(_), Reply::Found { request_id, .. }) if request_id == self.request_id => {
                         // Without the request id, the payload is that of the lost response.
                         let payload = [&received.payload[..8], &received.payload[16..]].concat();
@@ -187,14 +200,23 @@ impl Write<'_> {
     fn encode(&mut self, step: Step, request_id: u64) {
         let frame = &mut self.operation.frame;
         let request = self.request;
-        let extension = |Session { id, version }| Extension { request_id, session: id, sequence: version, ..Extension::default() };
+        let extension =
+            |Session { id, version }| Extension { request_id, session: id, sequence: version, ..Extension::default() };
         frame.clear();
         match step {
             Step::Open => {
                 let ttl = (self.transport.settings.session_ttl.as_secs() as u16).to_le_bytes();
-                encode_raw_request(frame, SESSION, &[], &[&[SESSION_OPEN], &ttl], Extension { request_id, ..Extension::default() });
+                encode_raw_request(
+                    frame,
+                    SESSION,
+                    &[],
+                    &[&[SESSION_OPEN], &ttl],
+                    Extension { request_id, ..Extension::default() },
+                );
             }
-            Step::Write(session) => encode_raw_request(frame, request.kind.command, request.key, request.value, extension(session)),
+            Step::Write(session) => {
+                encode_raw_request(frame, request.kind.command, request.key, request.value, extension(session))
+            }
             Step::Fence(session) => encode_raw_request(frame, SESSION, &[], &[&[SESSION_FENCE]], extension(session)),
             Step::Query(session) => encode_raw_request(frame, SESSION, &[], &[&[SESSION_QUERY]], extension(session)),
         }
@@ -225,7 +247,8 @@ impl Write<'_> {
         if matches!(verdict, Verdict::Recovered(_))
             && let Some(connection) = &mut self.abandoned
         {
-            let late = receive(connection, self.request_id, self.operation.deadline.min(Instant::now() + self.patience));
+            let late =
+                receive(connection, self.request_id, self.operation.deadline.min(Instant::now() + self.patience));
             if let Ok(late) = late
                 && late.status == Status::Ok
             {
@@ -266,12 +289,16 @@ fn interpret(step: Step, received: &Received) -> (Reply, Option<Failure>) {
         (Status::Ok, Step::Open) => {
             number(0).filter(|id| *id != 0).zip(number(1)).map(|(id, version)| Reply::Opened(Session { id, version }))
         }
-        (Status::Ok, Step::Query(_)) => number(0).zip(number(1)).map(|(version, request_id)| Reply::Found { version, request_id }),
+        (Status::Ok, Step::Query(_)) => {
+            number(0).zip(number(1)).map(|(version, request_id)| Reply::Found { version, request_id })
+        }
         (Status::Ok, Step::Write(_) | Step::Fence(_)) => number(0).map(Reply::Applied),
         // The texts of a cluster below feature level 2, and of release 0.1.0. Other refusals have the same statuses.
         (Status::Error, _) if text().contains("apexkv-client upgrade") => Some(Reply::Unsupported),
         (Status::BadRequest, _) if text().contains("sessions are not supported") => Some(Reply::Unsupported),
-        (Status::Error | Status::NotFound | Status::Conflict | Status::BadRequest | Status::Denied, _) => Some(Reply::Refused),
+        (Status::Error | Status::NotFound | Status::Conflict | Status::BadRequest | Status::Denied, _) => {
+            Some(Reply::Refused)
+        }
         (Status::Unknown, _) => match *status_byte {
             GONE => Some(Reply::Refused),
             REPEATED => decode_u64(payload).map(Reply::Repeated),
@@ -283,6 +310,9 @@ fn interpret(step: Step, received: &Received) -> (Reply, Option<Failure>) {
     };
     match reply {
         Some(reply) => (reply, None),
-        None => (Reply::Lost, Some(Failure::Malformed(format!("status {status_byte} with a payload of {} bytes", payload.len())))),
+        None => (
+            Reply::Lost,
+            Some(Failure::Malformed(format!("status {status_byte} with a payload of {} bytes", payload.len()))),
+        ),
     }
 }

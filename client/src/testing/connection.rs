@@ -1,9 +1,12 @@
-//! Serves one connection of the in-memory node. After the first WATCH, a second thread sends the responses of the watches.
+//! Serves one connection of the in-memory node. After the first WATCH, a second thread sends the responses of the
+//! watches.
 
 use super::node::{NO_LEADER, Node, State};
 use super::reply::Reply;
 use crate::protocol::coordination::WATCH;
-use crate::protocol::{Command, DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, EXTENDED, EXTENDED_REQUEST_HEADER, REQUEST_HEADER, RequestHeader};
+use crate::protocol::{
+    Command, DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, EXTENDED, EXTENDED_REQUEST_HEADER, REQUEST_HEADER, RequestHeader,
+};
 use crate::protocol::{Status, encode_raw_response, encode_response, request_crc};
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};

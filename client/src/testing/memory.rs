@@ -1,10 +1,14 @@
-//! The keys and leases of the in-memory node, and the commands on them; see [`crate::testing`]. Requests are validated only for the errors
-//! that a user of this crate can make.
+//! The keys and leases of the in-memory node, and the commands on them; see [`crate::testing`]. Requests are validated
+//! only for the errors that a user of this crate can make.
 
 use super::reply::{Reply, random};
 use crate::protocol::coordination::{GONE, LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, LEASED};
-use crate::protocol::{AUTH_LOGIN, Command, DEFAULT_MAX_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT};
-use crate::protocol::{SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS};
+use crate::protocol::{
+    AUTH_LOGIN, Command, DEFAULT_MAX_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT,
+};
+use crate::protocol::{
+    SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -72,7 +76,10 @@ fn expiry_time(ttl_ms: u64) -> Option<Instant> {
 }
 
 fn gone(lease: u64) -> Reply {
-    Reply { status: GONE, payload: format!("lease {lease:x} has expired, was revoked, or never existed; grant a new one").into_bytes() }
+    Reply {
+        status: GONE,
+        payload: format!("lease {lease:x} has expired, was revoked, or never existed; grant a new one").into_bytes(),
+    }
 }
 
 impl MemoryStore {
@@ -80,7 +87,9 @@ impl MemoryStore {
         let is_key_allowed = match command {
             Command::Scan | Command::Peek | Command::Auth => true,
             Command::Ping | Command::Status | Command::Backup | Command::Txn | Command::Member => key.is_empty(),
-            Command::Set | Command::Get | Command::Del | Command::Cas | Command::Getv | Command::Update => !key.is_empty(),
+            Command::Set | Command::Get | Command::Del | Command::Cas | Command::Getv | Command::Update => {
+                !key.is_empty()
+            }
         };
         if !is_key_allowed || key.starts_with(RESERVED) {
             return Reply::bad_request("a key is missing, reserved or not allowed");
@@ -103,7 +112,9 @@ impl MemoryStore {
             Command::Update => self.update(key, value).unwrap_or_else(|| bad_request("a malformed UPDATE")),
             Command::Peek => self.peek(key, value),
             Command::Set => self.store(key, value, Expiry::Never),
-            Command::Get => self.values.get(key).map_or((Status::NotFound, vec![]), |stored| (Status::Ok, stored.value.clone())),
+            Command::Get => {
+                self.values.get(key).map_or((Status::NotFound, vec![]), |stored| (Status::Ok, stored.value.clone()))
+            }
             Command::Getv => self.versioned(key, &[]),
             Command::Del if !self.values.contains_key(key) => (Status::NotFound, vec![]),
             Command::Del => {
@@ -135,7 +146,9 @@ impl MemoryStore {
                 Reply::ok(&id.to_le_bytes())
             }
             LEASE_GRANT => Reply::bad_request("the TTL of a lease is from 100 ms to 2^62 ms"),
-            LEASE_RENEW | LEASE_REVOKE if !(1..LEASED).contains(&number) => Reply::bad_request("a lease id is from 1 to 2^63 - 1"),
+            LEASE_RENEW | LEASE_REVOKE if !(1..LEASED).contains(&number) => {
+                Reply::bad_request("a lease id is from 1 to 2^63 - 1")
+            }
             LEASE_RENEW if let Some(&StoredLease { ttl_ms, .. }) = self.leases.get(&number) => {
                 self.start_lease(number, ttl_ms);
                 Reply::ok(&ttl_ms.to_le_bytes())
@@ -209,7 +222,9 @@ impl MemoryStore {
 
     /// Returns key, version and value of each key from `first` on.
     pub(super) fn pairs_from(&self, first: &[u8]) -> impl Iterator<Item = (&[u8], u64, &[u8])> {
-        self.values.range::<[u8], _>((Included(first), Unbounded)).map(|(key, stored)| (&key[..], stored.version, &stored.value[..]))
+        self.values
+            .range::<[u8], _>((Included(first), Unbounded))
+            .map(|(key, stored)| (&key[..], stored.version, &stored.value[..]))
     }
 
     pub(super) fn next_version(&mut self) -> Vec<u8> {
@@ -248,17 +263,24 @@ impl MemoryStore {
 
     fn compare_and_set(&mut self, key: &[u8], expected: u64, value: &[u8]) -> StatusAndPayload {
         let current = self.version(key);
-        if current == expected { self.store(key, value, Expiry::Never) } else { (Status::Conflict, current.to_le_bytes().to_vec()) }
+        if current == expected {
+            self.store(key, value, Expiry::Never)
+        } else {
+            (Status::Conflict, current.to_le_bytes().to_vec())
+        }
     }
 
     fn versioned(&self, key: &[u8], header: &[u8]) -> StatusAndPayload {
-        let found = |stored: &StoredValue| (Status::Ok, [header, &stored.version.to_le_bytes(), &stored.value].concat());
+        let found =
+            |stored: &StoredValue| (Status::Ok, [header, &stored.version.to_le_bytes(), &stored.value].concat());
         self.values.get(key).map_or((Status::NotFound, header.to_vec()), found)
     }
 
     /// Serves a PEEK. A single node's data is never stale, so the age is 0.
     fn peek(&self, key: &[u8], value: &[u8]) -> StatusAndPayload {
-        let Some((_, options)) = value.split_at_checked(12) else { return bad_request("a PEEK has at least 12 bytes of value") };
+        let Some((_, options)) = value.split_at_checked(12) else {
+            return bad_request("a PEEK has at least 12 bytes of value");
+        };
         let header = [&self.last_version.to_le_bytes()[..], &[0; 4]].concat();
         if options.is_empty() { self.versioned(key, &header) } else { self.page(key, options, &header) }
     }
@@ -362,7 +384,8 @@ impl MemoryStore {
     fn transact(&mut self, mut value: &[u8]) -> Option<Reply> {
         let rest = &mut value;
         let counts = [take_u16(rest)?, take_u16(rest)?, take_u16(rest)?, take_u16(rest)?];
-        let mut parts = |group: usize| (0..counts[group]).map(|_| TxnPart::take(rest, group)).collect::<Option<Vec<_>>>();
+        let mut parts =
+            |group: usize| (0..counts[group]).map(|_| TxnPart::take(rest, group)).collect::<Option<Vec<_>>>();
         let conditions = parts(0)?;
         let writes = parts(1)?;
         let reads = parts(2)?;
@@ -371,7 +394,8 @@ impl MemoryStore {
             return None;
         }
         let mut all = [&conditions, &writes, &reads, &otherwise].into_iter().flatten();
-        if all.clone().count() > TXN_PARTS_MAX || all.any(|part| part.key.is_empty() || part.key.starts_with(RESERVED)) {
+        if all.clone().count() > TXN_PARTS_MAX || all.any(|part| part.key.is_empty() || part.key.starts_with(RESERVED))
+        {
             return Some(Reply::bad_request("a TXN of too many parts, or with a key that is empty or reserved"));
         }
         let bytes: usize = conditions.iter().chain(&writes).map(|part| 17 + part.key.len() + part.value.len()).sum();
@@ -379,7 +403,9 @@ impl MemoryStore {
         if keys.len() < writes.len() || (writes.len() > 1 && bytes > TXN_BYTES_MAX) {
             return Some(Reply::bad_request("a TXN that writes a key twice, or too many bytes"));
         }
-        if let Some(id) = writes.iter().filter_map(|write| write.number.checked_sub(LEASED)).find(|id| !self.leases.contains_key(id)) {
+        if let Some(id) =
+            writes.iter().filter_map(|write| write.number.checked_sub(LEASED)).find(|id| !self.leases.contains_key(id))
+        {
             return Some(gone(id));
         }
         let fails = |(number, part): (usize, &TxnPart<'_>)| {
@@ -419,7 +445,9 @@ impl MemoryStore {
         let bytes: usize = self.values.values().map(|stored| stored.value.len()).sum();
         let version = env!("CARGO_PKG_VERSION");
         let whole = [
-            format!(r#""id":"{address}","role":"leader","term":1,"leader":"{address}","commit_index":{index},"applied_index":{index}"#),
+            format!(
+                r#""id":"{address}","role":"leader","term":1,"leader":"{address}","commit_index":{index},"applied_index":{index}"#
+            ),
             format!(r#""last_index":{index},"durable_index":0,"keys":{keys},"disk_bytes":{bytes},"uptime_ms":0"#),
             format!(r#""version":"{version}","protocol":{PROTOCOL_VERSION},"cluster_id":"in memory","peers":[]"#),
         ];

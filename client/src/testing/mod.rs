@@ -1,5 +1,6 @@
-//! An in-memory node for testing applications. It runs inside the test process, speaks the native protocol with watches, leases and
-//! sessions, and looks like a healthy single-node cluster. Nothing is replicated or durable, so never use it for real data.
+//! An in-memory node for testing applications. It runs inside the test process, speaks the native protocol with
+//! watches, leases and sessions, and looks like a healthy single-node cluster. Nothing is replicated or durable, so
+//! never use it for real data.
 
 mod connection;
 mod memory;
@@ -16,8 +17,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// An in-memory node on a free loopback port. Dropping it stops the listener. Its methods cause the faults that an application must
-/// survive: a lost lease, a watch that has to resynchronize, broken connections and a cluster without a leader.
+/// An in-memory node on a free loopback port. Dropping it stops the listener. Its methods cause the faults that an
+/// application must survive: a lost lease, a watch that has to resynchronize, broken connections and a cluster without
+/// a leader.
 ///
 /// ```
 /// use apexkv_client::{Client, testing::MemoryNode};
@@ -67,7 +69,8 @@ impl MemoryNode {
         self.node.with(|state| state.store.lease_ids()).into_iter().filter_map(LeaseId::new).collect()
     }
 
-    /// Expires a lease now and deletes its keys, as if its holder had been paused for the whole TTL. Returns whether the lease existed.
+    /// Expires a lease now and deletes its keys, as if its holder had been paused for the whole TTL. Returns whether
+    /// the lease existed.
     pub fn expire_lease(&self, lease: LeaseId) -> bool {
         self.node.with(|state| state.store.end_lease(lease.get()))
     }
@@ -82,8 +85,9 @@ impl MemoryNode {
         self.node.with(|state| state.watches.count())
     }
 
-    /// Forgets all changes so far, as a restart of a real node does. The keys stay. A watch that has not been sent one of these changes
-    /// must resynchronize; to arrange that, make the changes while the watches are [paused](MemoryNode::pause_watches).
+    /// Forgets all changes so far, as a restart of a real node does. The keys stay. A watch that has not been sent one
+    /// of these changes must resynchronize; to arrange that, make the changes while the watches are
+    /// [paused](MemoryNode::pause_watches).
     pub fn drop_history(&self) {
         self.node.with(|state| state.watches.compact(state.store.revision()));
     }
@@ -93,8 +97,9 @@ impl MemoryNode {
         self.node.with(|state| state.are_watches_paused = paused);
     }
 
-    /// Sets whether the node serves requests. An unavailable node acts like one without a leader: it returns `NOT_LEADER` to everything but
-    /// PING, STATUS and stale reads, and ends watches with `BUSY`. Keys and leases that become due expire when it is available again.
+    /// Sets whether the node serves requests. An unavailable node acts like one without a leader: it returns
+    /// `NOT_LEADER` to everything but PING, STATUS and stale reads, and ends watches with `BUSY`. Keys and leases that
+    /// become due expire when it is available again.
     pub fn set_available(&self, available: bool) {
         self.node.with(|state| state.is_available = available);
     }

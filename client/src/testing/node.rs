@@ -1,5 +1,5 @@
-//! The state of the in-memory node under its lock, and the dispatch of requests. It has no timer: whoever takes the lock removes what has
-//! expired, and a thread that waits for a watch wakes up when something is due.
+//! The state of the in-memory node under its lock, and the dispatch of requests. It has no timer: whoever takes the
+//! lock removes what has expired, and a thread that waits for a watch wakes up when something is due.
 
 use super::memory::MemoryStore;
 use super::reply::Reply;
@@ -33,7 +33,9 @@ impl State {
         let command = Command::from_byte(header.command);
         let extension = header.extension.unwrap_or_default();
         match (command, header.command) {
-            (Some(command @ (Command::Ping | Command::Status | Command::Peek)), _) => self.store.handle(command, key, value, self.address),
+            (Some(command @ (Command::Ping | Command::Status | Command::Peek)), _) => {
+                self.store.handle(command, key, value, self.address)
+            }
             _ if !self.is_available => Reply::refusal(Status::NotLeader, ""),
             (Some(command), _) if extension.session != 0 && is_write(command, value) => {
                 self.sessions.write(extension, Some(command), || self.store.handle(command, key, value, self.address))
@@ -108,7 +110,10 @@ impl Node {
                         return true;
                     }
                     let wake = state.store.next_expiry().map_or(next, |expiry| expiry.min(next));
-                    self.changed.wait_timeout(state, wake.saturating_duration_since(now)).unwrap_or_else(PoisonError::into_inner).0
+                    self.changed
+                        .wait_timeout(state, wake.saturating_duration_since(now))
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .0
                 }
                 _ => self.changed.wait(state).unwrap_or_else(PoisonError::into_inner),
             };

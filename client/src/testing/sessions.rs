@@ -35,21 +35,32 @@ impl Sessions {
                 let now = Instant::now();
                 self.0.retain(|_, session| session.expires_at > now);
                 let id = u64::from(u16::from_le_bytes([low, high])) << RANDOM_BITS | random() >> (64 - RANDOM_BITS);
-                // Opening takes no revision, so that the writes of a test have the versions 1, 2, 3 with and without sessions.
+                // Opening takes no revision, so that the writes of a test have the versions 1, 2, 3 with and without
+                // sessions.
                 self.record(id, store.revision(), 0, &[]);
                 Reply::ok(&[id.to_le_bytes(), store.revision().to_le_bytes()].concat())
             }
-            [SESSION_FENCE | SESSION_QUERY] if extension.session == 0 => Reply::bad_request("the header names no session"),
+            [SESSION_FENCE | SESSION_QUERY] if extension.session == 0 => {
+                Reply::bad_request("the header names no session")
+            }
             [SESSION_FENCE] => self.write(extension, None, || Reply::ok(&store.next_version())),
             [SESSION_QUERY] => self.get(extension.session).map_or(repeated(0), |session| {
-                Reply::ok(&[&session.version.to_le_bytes()[..], &session.request_id.to_le_bytes(), &session.result].concat())
+                Reply::ok(
+                    &[&session.version.to_le_bytes()[..], &session.request_id.to_le_bytes(), &session.result].concat(),
+                )
             }),
             _ => Reply::bad_request("a malformed SESSION"),
         }
     }
 
-    /// Runs a write if its session has the version that the request names, and advances the session if the write succeeds.
-    pub(super) fn write(&mut self, extension: Extension, command: Option<Command>, write: impl FnOnce() -> Reply) -> Reply {
+    /// Runs a write if its session has the version that the request names, and advances the session if the write
+    /// succeeds.
+    pub(super) fn write(
+        &mut self,
+        extension: Extension,
+        command: Option<Command>,
+        write: impl FnOnce() -> Reply,
+    ) -> Reply {
         match self.get(extension.session) {
             Some(session) if session.version == extension.sequence => {}
             session => return repeated(session.map_or(0, |session| session.version)),

@@ -1,8 +1,11 @@
-//! The history and the watches of the in-memory node. As on a real node, a watch is a position in the history, and has no queue.
+//! The history and the watches of the in-memory node. As on a real node, a watch is a position in the history, and has
+//! no queue.
 
 use super::memory::{Change, MemoryStore, RESERVED};
 use super::reply::{Reply, random};
-use crate::protocol::coordination::{STATE_FIRST, STATE_LAST, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY};
+use crate::protocol::coordination::{
+    STATE_FIRST, STATE_LAST, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY,
+};
 use crate::protocol::coordination::{WATCH_STATE, WATCH_STATE_ONLY, WATCH_WITH_STATE};
 use crate::protocol::{Status, encode_response};
 use std::collections::{BTreeMap, VecDeque};
@@ -103,7 +106,8 @@ impl Watches {
         self.history_bytes += changes.iter().map(size).sum::<usize>();
         self.history.extend(changes);
         while self.history_bytes > HISTORY_BYTES
-            && let Some(oldest) = self.history.front().map(|change| change.revision).filter(|oldest| *oldest < store.revision())
+            && let Some(oldest) =
+                self.history.front().map(|change| change.revision).filter(|oldest| *oldest < store.revision())
         {
             self.compact(oldest);
         }
@@ -125,7 +129,9 @@ impl Watches {
             let (cluster, seen) = rest.split_first_chunk()?;
             Some((*flags, u128::from_le_bytes(*cluster), u64::from_le_bytes(seen.try_into().ok()?)))
         });
-        let Some((flags, cluster, seen)) = fields else { return Some(Reply::bad_request("a WATCH has 25 bytes of value")) };
+        let Some((flags, cluster, seen)) = fields else {
+            return Some(Reply::bad_request("a WATCH has 25 bytes of value"));
+        };
         if flags & WATCH_CANCEL != 0 {
             return Some(Reply::ok(&self.header(WATCH_ENDED, revision)));
         }
@@ -143,7 +149,10 @@ impl Watches {
         }
         let seen = if cluster == 0 || cluster == self.cluster { seen } else { 0 };
         let needs_state = seen == 0 || flags & (WATCH_WITH_STATE | WATCH_STATE_ONLY) != 0;
-        self.watches.insert(id, Watch { key: key.to_vec(), flags, seen, needs_state, is_pending: true, due: Instant::now() + PATIENCE });
+        self.watches.insert(
+            id,
+            Watch { key: key.to_vec(), flags, seen, needs_state, is_pending: true, due: Instant::now() + PATIENCE },
+        );
         None
     }
 
@@ -156,7 +165,8 @@ impl Watches {
     pub(super) fn respond(&mut self, connection: u64, store: &MemoryStore, out: &mut Vec<u8>) {
         let revision = store.revision();
         let now = Instant::now();
-        let due = self.watches.extract_if(of_connection(connection), |_, watch| watch.next_response(revision, now) <= now);
+        let due =
+            self.watches.extract_if(of_connection(connection), |_, watch| watch.next_response(revision, now) <= now);
         for (id, mut watch) in due.collect::<Vec<_>>() {
             let mut send = |payload: &[&[u8]]| encode_response(out, Status::Ok, payload, Some(id.1));
             if watch.seen > revision {
@@ -170,7 +180,10 @@ impl Watches {
                 watch.seen = self.send_events(&watch, revision, &mut send);
             }
             if watch.flags & WATCH_STATE_ONLY == 0 {
-                self.watches.insert(id, Watch { needs_state: false, is_pending: watch.seen < revision, due: now + PATIENCE, ..watch });
+                self.watches.insert(
+                    id,
+                    Watch { needs_state: false, is_pending: watch.seen < revision, due: now + PATIENCE, ..watch },
+                );
             } else {
                 send(&[&self.header(WATCH_ENDED, revision)]);
             }

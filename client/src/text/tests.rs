@@ -10,7 +10,9 @@ fn line_breaks_and_control_characters_are_escaped() {
 
 #[test]
 fn base64_gives_the_vectors_of_the_standard() {
-    for (bytes, text) in [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("foobar", "Zm9vYmFy")] {
+    for (bytes, text) in
+        [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("foobar", "Zm9vYmFy")]
+    {
         assert_eq!(base64(bytes.as_bytes()), text, "{bytes}");
         assert_eq!(from_base64(text).as_deref(), Some(bytes.as_bytes()), "{text}");
     }

@@ -1,4 +1,5 @@
-//! A minimal DER reader, used only to word error messages about unusable files and keys. No security decision depends on it.
+//! A minimal DER reader, used only to word error messages about unusable files and keys. No security decision depends
+//! on it.
 
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const OCTET_STRING: u8 = 0x04;

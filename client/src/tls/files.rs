@@ -1,4 +1,5 @@
-//! Loads TLS files from a directory, as `apexkv certs` creates it or Kubernetes mounts a secret. Each error names the file and the remedy.
+//! Loads TLS files from a directory, as `apexkv certs` creates it or Kubernetes mounts a secret. Each error names the
+//! file and the remedy.
 
 use super::{diagnosis, pem};
 use rustls::RootCertStore;
@@ -70,9 +71,11 @@ impl CertificateAndKey {
     fn load(path: PathBuf, key_path: &Path) -> Result<CertificateAndKey, String> {
         let identity = CertificateAndKey { chain: pem::certificates(&path)?, key: pem::key(key_path)?, path };
         let signer = rustls::crypto::ring::sign::any_supported_type(&identity.key);
-        let signer = signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::explain_key(&identity.key)))?;
-        let matches_key =
-            |certificate: &CertificateDer<'static>| CertifiedKey::new(vec![certificate.clone()], Arc::clone(&signer)).keys_match();
+        let signer =
+            signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::explain_key(&identity.key)))?;
+        let matches_key = |certificate: &CertificateDer<'static>| {
+            CertifiedKey::new(vec![certificate.clone()], Arc::clone(&signer)).keys_match()
+        };
         match matches_key(&identity.chain[0]) {
             Ok(()) => Ok(identity),
             Err(_) if identity.chain[1..].iter().any(|later| matches_key(later).is_ok()) => Err(format!(

@@ -1,5 +1,5 @@
-//! TLS 1.3: a client's settings, and the session of one client connection. The server shares the submodules. Nodes always authenticate with
-//! a certificate; clients do so if they have one.
+//! TLS 1.3: a client's settings, and the session of one client connection. The server shares the submodules. Nodes
+//! always authenticate with a certificate; clients do so if they have one.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -48,8 +48,8 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads `ca.pem` from a directory, and `user.pem` and `user.key` if present; `apexkv certs` creates them. A client with a certificate
-    /// needs no secret. Fails with [`Error::Usage`] if a file is missing or invalid.
+    /// Reads `ca.pem` from a directory, and `user.pem` and `user.key` if present; `apexkv certs` creates them. A client
+    /// with a certificate needs no secret. Fails with [`Error::Usage`] if a file is missing or invalid.
     pub fn from_dir(directory: &Path) -> Result<Tls, Error> {
         let cas = CaBundle::read(directory).map_err(Error::Usage)?;
         let identity = CertificateAndKey::read_user(directory).map_err(Error::Usage)?;
@@ -62,7 +62,8 @@ impl Tls {
     }
 }
 
-/// Builds the rustls configuration of the connecting side, which presents `identity` if there is one. The error describes an invalid file.
+/// Builds the rustls configuration of the connecting side, which presents `identity` if there is one. The error
+/// describes an invalid file.
 #[doc(hidden)]
 pub fn client_config(cas: &CaBundle, identity: Option<&CertificateAndKey>) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13]);
@@ -82,7 +83,8 @@ pub fn client_config(cas: &CaBundle, identity: Option<&CertificateAndKey>) -> Re
 #[doc(hidden)]
 #[expect(deprecated, reason = "it has no post-quantum key exchange; the provider that has one is three times as large")]
 pub fn provider() -> Arc<CryptoProvider> {
-    // P-384 is left out: rustls would prefer it to what clients offer first, which costs a round trip and six times the work.
+    // P-384 is left out: rustls would prefer it to what clients offer first, which costs a round trip and six times the
+    // work.
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() })
 }
@@ -100,16 +102,27 @@ impl ClientSession {
     /// The free space that [`ClientSession::read`] needs: a partially received record, plus what one socket read adds.
     pub(crate) const READ_MIN: usize = 2 * RECORD_BYTES;
 
-    /// Performs the handshake, and gives up at `deadline`. The node's certificate must be valid for the host of `endpoint`.
-    pub(crate) fn handshake(tls: &Tls, endpoint: &str, socket: &TcpStream, deadline: Instant) -> io::Result<ClientSession> {
+    /// Performs the handshake, and gives up at `deadline`. The node's certificate must be valid for the host of
+    /// `endpoint`.
+    pub(crate) fn handshake(
+        tls: &Tls,
+        endpoint: &str,
+        socket: &TcpStream,
+        deadline: Instant,
+    ) -> io::Result<ClientSession> {
         let host = endpoint::host(endpoint).map_err(invalid)?.to_owned();
         let name = ServerName::try_from(host).map_err(|error| invalid(format!("{endpoint}: {error}")))?;
         let session = ClientConnection::new(Arc::clone(&tls.config), name).map_err(invalid)?;
-        let tls = TlsSession::shake_hands(session.into(), Connection::process_new_packets, &mut DeadlineSocket { socket, deadline })?;
+        let tls = TlsSession::shake_hands(
+            session.into(),
+            Connection::process_new_packets,
+            &mut DeadlineSocket { socket, deadline },
+        )?;
         Ok(ClientSession { tls, received: vec![0; RECORD_BYTES], pending: 0 })
     }
 
-    /// Reads once from the socket and decrypts into `buffer`. Returns `WouldBlock`, like a timeout, if that yields no plaintext.
+    /// Reads once from the socket and decrypts into `buffer`. Returns `WouldBlock`, like a timeout, if that yields no
+    /// plaintext.
     pub(crate) fn read(&mut self, mut socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
         let received = socket.read(&mut self.received)?;
         if received == 0 {
@@ -123,8 +136,8 @@ impl ClientSession {
         if decrypted == 0 && is_open { Err(ErrorKind::WouldBlock.into()) } else { Ok(decrypted) }
     }
 
-    /// Sends a prefix of `bytes` as one record. A record can only be decrypted whole, so after an error the node has seen none of this
-    /// prefix. After a timeout, the next call must start with the same bytes.
+    /// Sends a prefix of `bytes` as one record. A record can only be decrypted whole, so after an error the node has
+    /// seen none of this prefix. After a timeout, the next call must start with the same bytes.
     pub(crate) fn write(&mut self, mut socket: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
         if self.pending == 0 {
             self.pending = self.tls.seal(bytes)?;

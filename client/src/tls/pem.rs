@@ -1,5 +1,5 @@
-//! Reads certificates and keys from PEM files, tolerating what editors and shells do to them. If a file holds something else, the error
-//! says what it is and how to convert it.
+//! Reads certificates and keys from PEM files, tolerating what editors and shells do to them. If a file holds something
+//! else, the error says what it is and how to convert it.
 
 use super::der;
 use rustls::pki_types::pem::{self, PemObject};
@@ -23,7 +23,9 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
 /// The message for a file that cannot be opened.
 pub(super) fn unreadable(path: &Path, error: &io::Error) -> String {
     let remedy = match error.kind() {
-        ErrorKind::PermissionDenied => "; let the user that runs this program read the file and its directory (chown, chmod)",
+        ErrorKind::PermissionDenied => {
+            "; let the user that runs this program read the file and its directory (chown, chmod)"
+        }
         ErrorKind::NotADirectory => "; name the directory of the TLS files, not one of the files",
         _ => "",
     };
@@ -54,8 +56,9 @@ fn read<T>(path: &Path, wanted: PemKind, parse: impl Fn(&[u8]) -> Result<T, pem:
     })
 }
 
-/// Decodes a UTF-8 or UTF-16 file and undoes two side effects of `cat`: a byte order mark in the middle, and two lines joined because the
-/// first file has no final newline. With either, the parser would silently skip the second certificate.
+/// Decodes a UTF-8 or UTF-16 file and undoes two side effects of `cat`: a byte order mark in the middle, and two lines
+/// joined because the first file has no final newline. With either, the parser would silently skip the second
+/// certificate.
 fn normalize(bytes: &[u8]) -> String {
     let utf16 = |unit: fn(u16) -> u16| {
         let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(u16::from_le_bytes(*pair))).collect();
@@ -86,7 +89,9 @@ fn binary_format(bytes: &[u8], wanted: PemKind) -> Option<String> {
 
 /// Explains why a text has no usable PEM section of the wanted kind.
 fn explain_text(text: &str, wanted: PemKind, error: &pem::Error) -> String {
-    let has = |label: &str| text.lines().any(|line| line.starts_with("-----BEGIN ") && line.trim_end().ends_with(&format!("{label}-----")));
+    let has = |label: &str| {
+        text.lines().any(|line| line.starts_with("-----BEGIN ") && line.trim_end().ends_with(&format!("{label}-----")))
+    };
     let name = wanted.name();
     let is_key = wanted == PemKind::Key;
     if is_key && (has("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")) {
@@ -103,14 +108,28 @@ fn explain_text(text: &str, wanted: PemKind, error: &pem::Error) -> String {
     }
     let cause = match error {
         pem::Error::MissingSectionEnd { .. } => "is truncated before its END line; copy the whole file",
-        pem::Error::NoItemsFound if has("CERTIFICATE REQUEST") => "holds a certificate request (CSR); use what the CA has issued for it",
-        pem::Error::NoItemsFound if is_key && has("CERTIFICATE") => "holds a certificate, not a private key; are the two files swapped?",
-        pem::Error::NoItemsFound if has("OPENSSH PRIVATE KEY") => "holds an SSH key; use the key for which the certificate was issued",
+        pem::Error::NoItemsFound if has("CERTIFICATE REQUEST") => {
+            "holds a certificate request (CSR); use what the CA has issued for it"
+        }
+        pem::Error::NoItemsFound if is_key && has("CERTIFICATE") => {
+            "holds a certificate, not a private key; are the two files swapped?"
+        }
+        pem::Error::NoItemsFound if has("OPENSSH PRIVATE KEY") => {
+            "holds an SSH key; use the key for which the certificate was issued"
+        }
         pem::Error::NoItemsFound if has("PUBLIC KEY") => return format!("holds a public key, not a {name}"),
-        pem::Error::NoItemsFound if has("PKCS7") => "is PKCS#7; convert it: openssl pkcs7 -print_certs -in FILE -out NEW",
-        pem::Error::NoItemsFound if has("TRUSTED CERTIFICATE") => "has OpenSSL's trust format; convert it: openssl x509 -in FILE -out NEW",
-        pem::Error::NoItemsFound if text.contains(" -----BEGIN ") => "is indented; remove the spaces at the start of its lines",
-        pem::Error::NoItemsFound if text.trim_start().starts_with("LS0tLS1") => "is PEM encoded as base64 once more; decode it: base64 -d",
+        pem::Error::NoItemsFound if has("PKCS7") => {
+            "is PKCS#7; convert it: openssl pkcs7 -print_certs -in FILE -out NEW"
+        }
+        pem::Error::NoItemsFound if has("TRUSTED CERTIFICATE") => {
+            "has OpenSSL's trust format; convert it: openssl x509 -in FILE -out NEW"
+        }
+        pem::Error::NoItemsFound if text.contains(" -----BEGIN ") => {
+            "is indented; remove the spaces at the start of its lines"
+        }
+        pem::Error::NoItemsFound if text.trim_start().starts_with("LS0tLS1") => {
+            "is PEM encoded as base64 once more; decode it: base64 -d"
+        }
         pem::Error::NoItemsFound => return format!("holds no {name} in PEM format; `apexkv certs` creates such files"),
         other => return format!("is not valid PEM ({other}); copy the file again"),
     };

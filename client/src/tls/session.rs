@@ -1,5 +1,5 @@
-//! An established TLS session, independent of its socket: it turns ciphertext into plaintext and back. Clients and nodes both use it, each
-//! with its own way of waiting for the socket.
+//! An established TLS session, independent of its socket: it turns ciphertext into plaintext and back. Clients and
+//! nodes both use it, each with its own way of waiting for the socket.
 
 use super::diagnosis;
 use rustls::pki_types::CertificateDer;
@@ -7,7 +7,8 @@ use rustls::{Connection, InvalidMessage, IoState};
 use std::error::Error;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
-/// The maximum size of a TLS record, encrypted or not. This also holds for TLS 1.2, because only its AEAD ciphers are used.
+/// The maximum size of a TLS record, encrypted or not. This also holds for TLS 1.2, because only its AEAD ciphers are
+/// used.
 pub const RECORD_BYTES: usize = (16 << 10) + 256 + 5;
 /// The maximum plaintext in one record.
 const PLAINTEXT_BYTES: usize = 16 << 10;
@@ -17,8 +18,9 @@ const PLAINTEXT_BYTES: usize = 16 << 10;
 pub struct TlsSession(Box<Connection>);
 
 impl TlsSession {
-    /// Performs the handshake. `process` must call [`Connection::process_new_packets`], which does the CPU-heavy work. Timeouts are those
-    /// of `socket`. If the other side is at fault, it is sent an alert. Fails with [`ErrorKind::Unsupported`] if it does not speak TLS.
+    /// Performs the handshake. `process` must call [`Connection::process_new_packets`], which does the CPU-heavy work.
+    /// Timeouts are those of `socket`. If the other side is at fault, it is sent an alert. Fails with
+    /// [`ErrorKind::Unsupported`] if it does not speak TLS.
     pub fn shake_hands(
         mut session: Connection,
         process: impl Fn(&mut Connection) -> Result<IoState, rustls::Error>,
@@ -33,7 +35,10 @@ impl TlsSession {
             }
             let received = retry_on_interrupt(|| session.read_tls(socket))?;
             if received == 0 {
-                return Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side closed the connection during the TLS handshake"));
+                return Err(io::Error::new(
+                    ErrorKind::UnexpectedEof,
+                    "the other side closed the connection during the TLS handshake",
+                ));
             }
             if let Err(error) = process(&mut session) {
                 // Try to send the alert. Ignore errors: the handshake error matters more.
@@ -48,8 +53,9 @@ impl TlsSession {
         self.0.peer_certificates().and_then(<[_]>::first)
     }
 
-    /// Decrypts all of `ciphertext` and passes the plaintext to `take`. The plaintext is at most as long as `ciphertext`, plus one record
-    /// that was partially received earlier. Returns false once the other side has sent close_notify.
+    /// Decrypts all of `ciphertext` and passes the plaintext to `take`. The plaintext is at most as long as
+    /// `ciphertext`, plus one record that was partially received earlier. Returns false once the other side has sent
+    /// close_notify.
     pub fn open(&mut self, mut ciphertext: &[u8], mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         loop {
             let mut reader = self.0.reader();
@@ -73,11 +79,12 @@ impl TlsSession {
         }
     }
 
-    /// Encrypts a prefix of `bytes` as one record, and returns the length of that prefix. All earlier records must have been sent.
+    /// Encrypts a prefix of `bytes` as one record, and returns the length of that prefix. All earlier records must have
+    /// been sent.
     pub fn seal(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let part = &bytes[..bytes.len().min(PLAINTEXT_BYTES)];
-        // Occasionally a TLS 1.3 session updates its keys instead and accepts no bytes. TLS 1.2 cannot: with AES-GCM it fails after 2^24
-        // records.
+        // Occasionally a TLS 1.3 session updates its keys instead and accepts no bytes. TLS 1.2 cannot: with AES-GCM it
+        // fails after 2^24 records.
         match self.0.writer().write(part)? {
             0 => self.0.writer().write(part),
             encrypted => Ok(encrypted),
@@ -92,8 +99,8 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Encrypts `bytes` and writes to a non-blocking socket until it is full. Returns the number of plaintext bytes encrypted and the
-    /// number of ciphertext bytes sent.
+    /// Encrypts `bytes` and writes to a non-blocking socket until it is full. Returns the number of plaintext bytes
+    /// encrypted and the number of ciphertext bytes sent.
     pub fn offer(&mut self, bytes: &[u8], socket: &mut impl Write) -> io::Result<(usize, usize)> {
         let mut encrypted = 0;
         let mut sent = 0;

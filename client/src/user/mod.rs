@@ -1,9 +1,10 @@
-//! Users: their stored records, secrets and permissions. The only I/O is generating a secret and reading one from a file.
+//! Users: their stored records, secrets and permissions. The only I/O is generating a secret and reading one from a
+//! file.
 //!
 //! A record is a JSON object, for example
-//! `{"secrets":["sha256:…"],"grants":[{"prefix":"shop/","may":"read-write"}],"admin":false,"disabled":false}`. A prefix that is not UTF-8
-//! is stored in `prefix_base64`. A record with an unknown field grants nothing, because a newer release may use that field to restrict the
-//! user. An empty record marks a removed user.
+//! `{"secrets":["sha256:…"],"grants":[{"prefix":"shop/","may":"read-write"}],"admin":false,"disabled":false}`. A prefix
+//! that is not UTF-8 is stored in `prefix_base64`. A record with an unknown field grants nothing, because a newer
+//! release may use that field to restrict the user. An empty record marks a removed user.
 
 mod requests;
 
@@ -127,7 +128,9 @@ impl User {
         }
         match need {
             Need::User => true,
-            Need::Read(key) | Need::ReadAll(key) => self.grants.iter().any(|grant| grant.read && key.starts_with(&grant.prefix)),
+            Need::Read(key) | Need::ReadAll(key) => {
+                self.grants.iter().any(|grant| grant.read && key.starts_with(&grant.prefix))
+            }
             Need::Write(key) => self.grants.iter().any(|grant| grant.write && key.starts_with(&grant.prefix)),
             Need::Admin => false,
         }
@@ -152,7 +155,8 @@ impl User {
         .into_bytes()
     }
 
-    /// Decodes a record. Returns `None` if the user was removed, or if this release does not understand the whole record.
+    /// Decodes a record. Returns `None` if the user was removed, or if this release does not understand the whole
+    /// record.
     pub fn decode(record: &[u8]) -> Option<User> {
         let Value::Object(mut fields) = serde_json::from_slice(record).ok()? else { return None };
         let Value::Array(secrets) = fields.remove("secrets")? else { return None };
@@ -232,7 +236,11 @@ pub fn read_secret(path: &Path) -> Result<Vec<u8>, String> {
     let mut secret = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
     secret.truncate(secret.trim_ascii_end().len());
     if !(SECRET_BYTES_MIN..=SECRET_BYTES_MAX).contains(&secret.len()) {
-        return Err(format!("{}: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, this one {}", path.display(), secret.len()));
+        return Err(format!(
+            "{}: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, this one {}",
+            path.display(),
+            secret.len()
+        ));
     }
     Ok(secret)
 }

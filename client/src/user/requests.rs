@@ -21,8 +21,9 @@ pub struct UserEntry {
 }
 
 impl Client {
-    /// Stores a user if its record has the version `expected` (0 if the user has never existed). Returns the new version, or
-    /// [`Error::Conflict`] with the current one. Every request that starts after this call returns is checked against the new record.
+    /// Stores a user if its record has the version `expected` (0 if the user has never existed). Returns the new
+    /// version, or [`Error::Conflict`] with the current one. Every request that starts after this call returns is
+    /// checked against the new record.
     pub fn put_user(&mut self, name: &str, expected: u64, user: &User) -> Result<u64, Error> {
         self.put_record(name, expected, &user.encode())
     }
@@ -32,8 +33,8 @@ impl Client {
         self.put_record(name, expected, &[])
     }
 
-    /// If the outcome is unknown, as after a lost response without a session, retries once to learn it. This is safe because at most one
-    /// attempt can match the expected version.
+    /// If the outcome is unknown, as after a lost response without a session, retries once to learn it. This is safe
+    /// because at most one attempt can match the expected version.
     fn put_record(&mut self, name: &str, expected: u64, record: &[u8]) -> Result<u64, Error> {
         let value: [&[u8]; 3] = [&[AUTH_PUT], &expected.to_le_bytes(), record];
         let put = |client: &mut Client| client.perform(Command::Auth, name.as_bytes(), &value, decode_version);
@@ -44,7 +45,12 @@ impl Client {
         match put(self) {
             Ok(version) => Ok(version),
             Err(Error::Conflict { current }) => {
-                let ours = UserEntry { name: name.to_owned(), version: current, user: User::decode(record), removed: record.is_empty() };
+                let ours = UserEntry {
+                    name: name.to_owned(),
+                    version: current,
+                    user: User::decode(record),
+                    removed: record.is_empty(),
+                };
                 let is_stored = self.users().is_ok_and(|all| all.contains(&ours));
                 if is_stored { Ok(current) } else { Err(lost) }
             }
@@ -62,7 +68,12 @@ impl Client {
             let page = self.perform(Command::Auth, b"", &value, decode)?;
             let entry = |pair: Pair| {
                 let name = String::from_utf8_lossy(&pair.key).into_owned();
-                UserEntry { name, version: pair.version, user: User::decode(&pair.value), removed: pair.value.is_empty() }
+                UserEntry {
+                    name,
+                    version: pair.version,
+                    user: User::decode(&pair.value),
+                    removed: pair.value.is_empty(),
+                }
             };
             all.extend(page.pairs.into_iter().map(entry));
             if !page.more {

@@ -1,4 +1,5 @@
-//! Turns a watch's messages into [`Changes`]. Remembers which keys it has reported, to tell which ones a new state lacks. Does no I/O.
+//! Turns a watch's messages into [`Changes`]. Remembers which keys it has reported, to tell which ones a new state
+//! lacks. Does no I/O.
 
 use super::wire::{WatchItem, WatchMessage};
 use crate::scan::Pair;
@@ -28,7 +29,8 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub(super) fn new(revision: u64, items: Vec<WatchItem>) -> Snapshot {
-        let pair = |item: WatchItem| Pair { key: item.key, version: item.version, value: item.value.unwrap_or_default() };
+        let pair =
+            |item: WatchItem| Pair { key: item.key, version: item.version, value: item.value.unwrap_or_default() };
         Snapshot { revision, pairs: items.into_iter().map(pair).collect() }
     }
 }
@@ -41,10 +43,10 @@ pub struct Changes {
     pub revision: u64,
     /// The changes in revision order. Empty only if there is a `state`.
     pub events: Vec<Event>,
-    /// Whether changes were missed, because the node's history no longer has them or the cluster was replaced. The `events` are then the
-    /// net differences: a put for each key that was written since, and a deletion at `revision` for each missing key that this watch has
-    /// reported. A watch that [began with the state](crate::WatchOptions::with_state) has reported all keys; otherwise compare with
-    /// `state`.
+    /// Whether changes were missed, because the node's history no longer has them or the cluster was replaced. The
+    /// `events` are then the net differences: a put for each key that was written since, and a deletion at `revision`
+    /// for each missing key that this watch has reported. A watch that [began with the
+    /// state](crate::WatchOptions::with_state) has reported all keys; otherwise compare with `state`.
     pub resynchronized: bool,
     /// The whole range, if the watch begins with the state or was resynchronized.
     pub state: Option<Snapshot>,

@@ -1,5 +1,5 @@
-//! Keeps one watch open at some node. When that node fails, resumes the watch at the next one from the same position. Successive watches
-//! share the connection.
+//! Keeps one watch open at some node. When that node fails, resumes the watch at the next one from the same position.
+//! Successive watches share the connection.
 
 use super::wire::{Position, WatchMessage};
 use crate::attempt::{AttemptOutcome, not_leader};
@@ -70,7 +70,8 @@ impl Stream {
         Stream { turn: 0, ping_after: Duration::from_secs(6), ..Stream::at_leader(settings, leader) }
     }
 
-    /// Returns a stream that tries `leader` first, which is the first to apply each write, and that leaves a hung node quickly.
+    /// Returns a stream that tries `leader` first, which is the first to apply each write, and that leaves a hung node
+    /// quickly.
     pub(crate) fn at_leader(settings: Builder, leader: &str) -> Stream {
         let mut endpoints = settings.endpoints.clone();
         let turn = endpoints.iter().position(|endpoint| endpoint == leader).unwrap_or(endpoints.len());
@@ -102,7 +103,13 @@ impl Stream {
         let Some(link) = self.link.as_mut().filter(|link| link.is_watching) else { return };
         link.is_watching = false;
         let mut frame = Vec::new();
-        encode_raw_request(&mut frame, WATCH, &[], &[&[WATCH_CANCEL], &[0; 24]], Extension { request_id: self.id, ..Extension::default() });
+        encode_raw_request(
+            &mut frame,
+            WATCH,
+            &[],
+            &[&[WATCH_CANCEL], &[0; 24]],
+            Extension { request_id: self.id, ..Extension::default() },
+        );
         if link.connection.send(&frame, Instant::now() + self.settings.read_attempt).is_err() {
             self.link = None;
         }
@@ -131,8 +138,8 @@ impl Stream {
         }
     }
 
-    /// Returns the next message, or `None` once `until` has passed. Connecting to a node may take longer. After an error, the next poll
-    /// tries again from the same position.
+    /// Returns the next message, or `None` once `until` has passed. Connecting to a node may take longer. After an
+    /// error, the next poll tries again from the same position.
     pub(crate) fn poll(&mut self, until: Instant) -> Result<Option<WatchMessage>, Error> {
         loop {
             let is_watching = self.subscribe(until)?;
@@ -191,7 +198,10 @@ impl Stream {
         loop {
             let check_at = link.pinged.map_or(link.heard + self.ping_after, |pinged| pinged + ping_timeout);
             let buffered = link.connection.buffered();
-            let has_response = link.connection.await_response(until.min(check_at), Duration::MAX).map_err(|error| no_answer(&error))?;
+            let has_response = link
+                .connection
+                .await_response(until.min(check_at), Duration::MAX)
+                .map_err(|error| no_answer(&error))?;
             if has_response {
                 link.heard = Instant::now();
                 link.pinged = None;
@@ -203,7 +213,10 @@ impl Stream {
                 if response.status != Status::Ok {
                     return Err(rejection(&self.endpoints[self.turn], &response));
                 }
-                let message = self.position.advance(response.payload).map_err(|reason| Fault::Failure(Failure::Malformed(reason)))?;
+                let message = self
+                    .position
+                    .advance(response.payload)
+                    .map_err(|reason| Fault::Failure(Failure::Malformed(reason)))?;
                 link.served = link.heard;
                 if let Some(message) = message {
                     link.is_watching = !self.position.ends_after_state();
@@ -285,7 +298,9 @@ fn rejection(endpoint: &str, response: &Response<'_>) -> Fault {
         Status::Busy => Fault::Failure(Failure::Busy(message)),
         Status::NotLeader => Fault::Failure(not_leader(response.payload)),
         Status::Denied => Fault::Fatal(Error::Refused { status, endpoint: endpoint.to_owned(), message }),
-        Status::BadRequest | Status::Error => Fault::Refusal(Error::Refused { status, endpoint: endpoint.to_owned(), message }),
+        Status::BadRequest | Status::Error => {
+            Fault::Refusal(Error::Refused { status, endpoint: endpoint.to_owned(), message })
+        }
         _ => Fault::Failure(Failure::Malformed(format!("status {} to a WATCH", response.status_byte))),
     }
 }

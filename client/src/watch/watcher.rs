@@ -12,7 +12,8 @@ use crate::protocol::coordination::{WATCH_EXACT, WATCH_KEYS_ONLY, WATCH_WITH_STA
 use crate::transaction::{Transacted, Transaction};
 use std::time::{Duration, Instant};
 
-/// What to watch, and from when. By default a watch reports every write that begins after [`Client::watch`] has returned.
+/// What to watch, and from when. By default a watch reports every write that begins after [`Client::watch`] has
+/// returned.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct WatchOptions {
@@ -33,15 +34,15 @@ impl WatchOptions {
         WatchOptions { flags: WATCH_EXACT, ..WatchOptions::prefix(key) }
     }
 
-    /// Starts with the changes after this revision, such as that of a [`Snapshot`] or of an earlier watch. With 0, starts with the
-    /// state.
+    /// Starts with the changes after this revision, such as that of a [`Snapshot`] or of an earlier watch. With 0,
+    /// starts with the state.
     pub fn after(mut self, revision: u64) -> WatchOptions {
         self.after = (revision > 0).then_some(revision);
         if revision == 0 { self.with_state() } else { self }
     }
 
-    /// Starts with the current state: the first [`Changes`] has a put for each key. It reflects every write that completed before
-    /// [`Client::watch`] was called, or, with [`WatchOptions::after`], everything up to that revision.
+    /// Starts with the current state: the first [`Changes`] has a put for each key. It reflects every write that
+    /// completed before [`Client::watch`] was called, or, with [`WatchOptions::after`], everything up to that revision.
     pub fn with_state(mut self) -> WatchOptions {
         self.flags |= WATCH_WITH_STATE;
         self
@@ -60,8 +61,8 @@ impl WatchOptions {
     }
 }
 
-/// The changes of a key or prefix, in order, each once and without gaps. If its node fails, the watch resumes at another. It has its own
-/// connection and no thread, and keeps the names of the keys that it has reported.
+/// The changes of a key or prefix, in order, each once and without gaps. If its node fails, the watch resumes at
+/// another. It has its own connection and no thread, and keeps the names of the keys that it has reported.
 ///
 /// ```no_run
 /// use apexkv_client::{Client, WatchOptions};
@@ -86,8 +87,9 @@ impl Watch {
     /// Waits for the next changes.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] if no node has served the watch for the client's timeout, [`Error::Refused`] without the permission or if no
-    /// node supports watches, and [`Error::Cancelled`]. The watch stays valid: the next wait continues without a gap.
+    /// [`Error::Unavailable`] if no node has served the watch for the client's timeout, [`Error::Refused`] without the
+    /// permission or if no node supports watches, and [`Error::Cancelled`]. The watch stays valid: the next wait
+    /// continues without a gap.
     pub fn wait(&mut self) -> Result<Changes, Error> {
         loop {
             if let Some(changes) = self.wait_timeout(TIMEOUT_MAX)? {
@@ -113,7 +115,8 @@ impl Watch {
         }
     }
 
-    /// Returns the revision up to which all changes have been returned. During a wait, it also advances without changes.
+    /// Returns the revision up to which all changes have been returned. During a wait, it also advances without
+    /// changes.
     pub fn revision(&self) -> u64 {
         self.stream.seen()
     }
@@ -130,8 +133,8 @@ impl Watch {
 }
 
 impl Client {
-    /// Starts a watch. Any node can serve it; the configured endpoints are tried in order. Unless it starts [after](WatchOptions::after) a
-    /// revision, it first asks the leader for the current one.
+    /// Starts a watch. Any node can serve it; the configured endpoints are tried in order. Unless it starts
+    /// [after](WatchOptions::after) a revision, it first asks the leader for the current one.
     pub fn watch(&mut self, options: &WatchOptions) -> Result<Watch, Error> {
         let WatchOptions { key, flags, after, cancel } = options;
         if key.is_empty() && flags & WATCH_EXACT != 0 {
@@ -148,8 +151,8 @@ impl Client {
         Ok(Watch { stream, mirror: Mirror::new(flags & WATCH_WITH_STATE != 0 || seen == 0), cancel: cancel.clone() })
     }
 
-    /// Reads all keys that start with `prefix` at one revision. Linearizable: the result reflects every write that completed before the
-    /// call. Unlike a scan, it holds all pairs in memory, and uses a connection of its own.
+    /// Reads all keys that start with `prefix` at one revision. Linearizable: the result reflects every write that
+    /// completed before the call. Unlike a scan, it holds all pairs in memory, and uses a connection of its own.
     pub fn snapshot(&mut self, prefix: &[u8]) -> Result<Snapshot, Error> {
         self.read_state(prefix).map(|(revision, items)| Snapshot::new(revision, items))
     }
@@ -179,7 +182,10 @@ impl Client {
 
 fn check_length(key: &[u8]) -> Result<(), Error> {
     if key.len() > LARGEST_KEY {
-        return Err(Error::Usage(format!("the key or prefix has {} bytes, the maximum is {LARGEST_KEY}; use a shorter one", key.len())));
+        return Err(Error::Usage(format!(
+            "the key or prefix has {} bytes, the maximum is {LARGEST_KEY}; use a shorter one",
+            key.len()
+        )));
     }
     Ok(())
 }

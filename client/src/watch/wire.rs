@@ -1,7 +1,9 @@
-//! The position of one watch: encodes the request that resumes it, and advances it by the responses. Does no I/O. A response that would
-//! repeat or reorder events is rejected, and a state counts only once its last page has arrived.
+//! The position of one watch: encodes the request that resumes it, and advances it by the responses. Does no I/O. A
+//! response that would repeat or reorder events is rejected, and a state counts only once its last page has arrived.
 
-use crate::protocol::coordination::{STATE_FIRST, STATE_LAST, WATCH, WATCH_EVENTS, WATCH_STATE, WATCH_STATE_ONLY, WATCH_WITH_STATE};
+use crate::protocol::coordination::{
+    STATE_FIRST, STATE_LAST, WATCH, WATCH_EVENTS, WATCH_STATE, WATCH_STATE_ONLY, WATCH_WITH_STATE,
+};
 use crate::protocol::{Extension, encode_raw_request};
 use byteorder::{LE, ReadBytesExt};
 
@@ -23,7 +25,8 @@ pub(crate) struct WatchItem {
 pub(crate) enum WatchMessage {
     /// The next changes; possibly none.
     Events(Vec<WatchItem>),
-    /// The whole range. The client already had all changes up to the revision `after`, which is 0 if they were another cluster's.
+    /// The whole range. The client already had all changes up to the revision `after`, which is 0 if they were another
+    /// cluster's.
     State { items: Vec<WatchItem>, after: u64 },
 }
 
@@ -55,7 +58,8 @@ impl Position {
         encode_raw_request(frame, WATCH, &self.key, &value, Extension { request_id, ..Extension::default() });
     }
 
-    /// Takes the payload of an `OK`. Returns `None` for a page that is not the last. After an error, the position is unchanged.
+    /// Takes the payload of an `OK`. Returns `None` for a page that is not the last. After an error, the position is
+    /// unchanged.
     pub(super) fn advance(&mut self, mut payload: &[u8]) -> Result<Option<WatchMessage>, String> {
         let length = payload.len();
         let malformed = || format!("a malformed WATCH response of {length} bytes");
@@ -69,7 +73,10 @@ impl Position {
                 }
                 let is_new = |item: &WatchItem| self.seen < item.version && item.version <= revision;
                 if !items.iter().all(is_new) || !items.is_sorted_by_key(|item| item.version) {
-                    return Err(format!("events that are not in order between the revisions {} and {revision}", self.seen));
+                    return Err(format!(
+                        "events that are not in order between the revisions {} and {revision}",
+                        self.seen
+                    ));
                 }
                 self.cluster = cluster;
                 self.seen = self.seen.max(revision);

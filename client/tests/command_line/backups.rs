@@ -19,7 +19,10 @@ fn backup_opened(id: u64) -> Act {
 
 fn backup_part(position: u64, records: &[u8]) -> Act {
     let more = u8::from(!records.is_empty());
-    Act::Send(response(Status::Ok, &[&[more][..], &position.to_le_bytes(), &u32::from(more).to_le_bytes(), records].concat()))
+    Act::Send(response(
+        Status::Ok,
+        &[&[more][..], &position.to_le_bytes(), &u32::from(more).to_le_bytes(), records].concat(),
+    ))
 }
 
 #[test]
@@ -70,7 +73,8 @@ fn an_interrupted_backup_restarts_and_is_renamed_when_complete() {
 #[test]
 fn a_backup_replaces_an_existing_temporary_file_and_has_mode_0600() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (file, temporary, victim) = (dir.path().join("backup"), dir.path().join("backup.tmp"), dir.path().join("victim"));
+    let (file, temporary, victim) =
+        (dir.path().join("backup"), dir.path().join("backup.tmp"), dir.path().join("victim"));
     let back_up = || {
         let node = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
         assert_eq!(code(&run(&node.endpoint, &["backup", "--force", file.to_str().expect("a plain name")])), 0);
@@ -98,7 +102,10 @@ fn a_failed_backup_leaves_no_file() {
     assert_eq!(code(&run_to_timeout(&dead_endpoint(), &["backup", path])), 4);
     assert_eq!(code(&run(&dead_endpoint(), &["backup", "/dev/null"])), 2);
     let node = FakeNode::start(|_, _| backup_opened(7));
-    assert_eq!(code(&run(&node.endpoint, &["backup", dir.path().join("missing/backup").to_str().expect("a plain name")])), 7);
+    assert_eq!(
+        code(&run(&node.endpoint, &["backup", dir.path().join("missing/backup").to_str().expect("a plain name")])),
+        7
+    );
     assert_eq!(std::fs::read_dir(dir.path()).expect("ours").count(), 0, "no file is left");
 }
 
@@ -132,11 +139,18 @@ fn a_backup_to_standard_output_has_the_bytes_of_the_file_and_its_summary_on_stan
     let written = std::fs::read(&file).expect("it was written");
     for name in ["-", "/dev/stdout"] {
         let output = run(&node().endpoint, &["backup", name]);
-        assert_eq!((code(&output), &output.stdout), (0, &written), "it restarts if nothing was written yet: {output:?}");
+        assert_eq!(
+            (code(&output), &output.stdout),
+            (0, &written),
+            "it restarts if nothing was written yet: {output:?}"
+        );
         assert!(summary.starts_with(b"the state") && output.stderr.ends_with(&summary), "{output:?}");
     }
     let output = run(&node().endpoint, &["-o", "json", "backup", "-"]);
-    assert!(output.stdout == written && String::from_utf8_lossy(&output.stderr).contains(r#""file":"-","bytes":80"#), "{output:?}");
+    assert!(
+        output.stdout == written && String::from_utf8_lossy(&output.stderr).contains(r#""file":"-","bytes":80"#),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -156,7 +170,10 @@ fn a_backup_interrupted_after_partial_output_fails_without_a_restart() {
     let (node, (reader, writer)) = (node(), std::io::pipe().expect("a pipe"));
     drop(reader);
     let output = command(&node.endpoint).args(["backup", "-"]).stdout(writer).output().expect("the binary starts");
-    assert!(code(&output) != 0 && String::from_utf8_lossy(&output.stderr).contains("the output is incomplete"), "{output:?}");
+    assert!(
+        code(&output) != 0 && String::from_utf8_lossy(&output.stderr).contains("the output is incomplete"),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -171,7 +188,10 @@ fn a_backup_does_not_go_to_a_terminal() {
 /// A node of a cluster at level 2 whose id begins with this byte. `record` is its response when a backup is recorded.
 fn node_of_cluster(first_byte: u8, record: Status) -> FakeNode {
     FakeNode::start(move |frame, _| match frame[9] {
-        BACKUP_OPEN => Act::Send(response(Status::Ok, &[7, 0, u64::from(first_byte) << 56, 2, 3, 100].map(u64::to_le_bytes).concat())),
+        BACKUP_OPEN => Act::Send(response(
+            Status::Ok,
+            &[7, 0, u64::from(first_byte) << 56, 2, 3, 100].map(u64::to_le_bytes).concat(),
+        )),
         BACKUP_RECORD => Act::Send(response(record, b"")),
         _ if frame[18] == 0 => backup_part(1, &level_record(2)),
         _ => backup_part(2, b""),
@@ -183,7 +203,8 @@ fn recorded(node: &FakeNode) -> usize {
 }
 
 fn names_in(dir: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(dir).expect("ours").map(|entry| entry.expect("ours").file_name().display().to_string());
+    let entries =
+        std::fs::read_dir(dir).expect("ours").map(|entry| entry.expect("ours").file_name().display().to_string());
     entries.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
@@ -198,7 +219,10 @@ fn only_a_backup_that_is_durable_in_a_file_is_recorded() {
 
     let refusing = node_of_cluster(1, Status::Error);
     let output = run(&refusing.endpoint, &["backup", &path("second")]);
-    assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("has not recorded it"), "{output:?}");
+    assert!(
+        code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("has not recorded it"),
+        "{output:?}"
+    );
     assert_eq!(code(&run(&refusing.endpoint, &["backup", "--record"])), 1);
 }
 
@@ -220,10 +244,14 @@ fn keep_deletes_the_lowest_numbers_of_its_own_cluster_and_the_files_of_interrupt
         "state.backup.tmp",
     ];
     deleted.iter().chain(&kept).for_each(|name| std::fs::write(dir.path().join(name), "").expect("written"));
-    let output = run(&node.endpoint, &["-o", "json", "backup", "--keep", "2", dir.path().to_str().expect("a plain name")]);
+    let output =
+        run(&node.endpoint, &["-o", "json", "backup", "--keep", "2", dir.path().to_str().expect("a plain name")]);
     assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("other clusters (1)"), "{output:?}");
     let (old, new): (Vec<_>, Vec<_>) = names_in(dir.path()).into_iter().partition(|name| kept.contains(&name.as_str()));
-    assert!(old.len() == kept.len() && new.len() == 1 && new[0].starts_with("apexkv-ab000000-1000001-"), "{old:?} {new:?}");
+    assert!(
+        old.len() == kept.len() && new.len() == 1 && new[0].starts_with("apexkv-ab000000-1000001-"),
+        "{old:?} {new:?}"
+    );
     assert_eq!((&objects(&output)[0]["file"], recorded(&node)), (&json!(dir.path().join(&new[0])), 1));
 }
 
@@ -235,10 +263,18 @@ fn keep_deletes_nothing_after_a_failure_or_beside_another_run() {
     assert_eq!((back_up(&node), back_up(&node)), (0, 0));
     let before = names_in(dir.path());
     assert!(before.len() == 1 && before[0].contains("-000002-"), "{before:?}");
-    let corrupt = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { Act::Send(response(Status::Error, b"corrupt")) });
+    let corrupt =
+        FakeNode::start(
+            |_, before| if before == 0 { backup_opened(7) } else { Act::Send(response(Status::Error, b"corrupt")) },
+        );
     assert_eq!(back_up(&corrupt), 1);
-    for wrong in [["--keep", "0", path], ["--keep", "1", "-"], ["--keep", "1", ""], ["--keep=1", "--force", path], ["--record", "--", path]]
-    {
+    for wrong in [
+        ["--keep", "0", path],
+        ["--keep", "1", "-"],
+        ["--keep", "1", ""],
+        ["--keep=1", "--force", path],
+        ["--record", "--", path],
+    ] {
         assert_eq!(code(&run(&node.endpoint, &[&["backup"], &wrong[..]].concat())), 2, "{wrong:?}");
     }
     let other_run = File::open(dir.path()).expect("ours");

@@ -11,7 +11,8 @@ use std::process::Output;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Reruns the command while it exits with code 4: on a slow machine, a short measurement may end before the first response.
+/// Reruns the command while it exits with code 4: on a slow machine, a short measurement may end before the first
+/// response.
 fn measure(endpoint: &str, arguments: &[&str]) -> Output {
     let mut output = None;
     wait_until("a measurement with a response", || code(output.insert(run(endpoint, arguments))) != 4);
@@ -20,7 +21,8 @@ fn measure(endpoint: &str, arguments: &[&str]) -> Output {
 
 #[test]
 fn bench_reports_what_it_measured() {
-    let node = FakeNode::start(|frame, _| Act::Send(if frame[0] == 1 { version(1) } else { response(Status::Ok, b"value") }));
+    let node =
+        FakeNode::start(|frame, _| Act::Send(if frame[0] == 1 { version(1) } else { response(Status::Ok, b"value") }));
     let short = ["--connections", "2", "--depth", "4", "--keys", "200", "--duration", "200ms", "--warmup", "0s"];
     for workload in ["set", "get", "mixed", "incr", "txn"] {
         let output = measure(&node.endpoint, &[&["bench", "-o", "json", "--workload", workload][..], &short].concat());
@@ -38,8 +40,21 @@ fn bench_reports_what_it_measured() {
 fn bench_runs_the_blocking_client_with_and_without_sessions() {
     let node = MemoryNode::start().expect("a free port");
     for client in ["blocking", "exactly-once"] {
-        let flags =
-            ["bench", "-o", "json", "--client", client, "--connections", "2", "--keys", "1", "--duration", "50ms", "--warmup", "0s"];
+        let flags = [
+            "bench",
+            "-o",
+            "json",
+            "--client",
+            client,
+            "--connections",
+            "2",
+            "--keys",
+            "1",
+            "--duration",
+            "50ms",
+            "--warmup",
+            "0s",
+        ];
         let result = &objects(&measure(&node.endpoint(), &flags))[0];
         assert_eq!((&result["client"], &result["errors"]), (&json!(client), &json!({})));
         assert_eq!(code(&run(&node.endpoint(), &["bench", "--client", client, "--depth", "2"])), 2);
@@ -67,7 +82,10 @@ fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
     let missed = &objects(&run(&node.endpoint, &[&flags[..], &["--rate", "1k"]].concat()))[0];
     let (done, unsent) = (missed["operations"].as_u64().unwrap_or(0), missed["errors"]["unsent"].as_u64().unwrap_or(0));
     assert!(done + unsent == 1_000 && unsent >= 890, "{missed}");
-    assert!(missed["max_us"].as_f64().is_some_and(|max| max > 500_000.0), "a latency includes the wait before sending: {missed}");
+    assert!(
+        missed["max_us"].as_f64().is_some_and(|max| max > 500_000.0),
+        "a latency includes the wait before sending: {missed}"
+    );
 }
 
 #[test]
@@ -80,7 +98,8 @@ fn bench_counts_failures_by_kind_and_keeps_them_out_of_the_latencies() {
         _ => Act::Send(version(1)),
     });
     let flags = ["bench", "-o", "json", "--connections", "1", "--warmup", "0s", "--duration", "300ms"];
-    let counts = |result: &serde_json::Value, kind: &str| result["errors"][kind].as_u64().is_some_and(|count| count > 0);
+    let counts =
+        |result: &serde_json::Value, kind: &str| result["errors"][kind].as_u64().is_some_and(|count| count > 0);
     wait_until("a run that counts all three kinds", || {
         let result = &objects(&run(&node.endpoint, &flags))[0];
         ["BUSY", "UNKNOWN", "connection"].iter().all(|kind| counts(result, kind))
@@ -120,7 +139,11 @@ fn all_keys_are_written_before_the_measurement_despite_failures() {
     assert_eq!(written.lock().expect("no script panics").len(), KEYS);
 
     let full = FakeNode::start(|frame, _| {
-        Act::Send(if frame[0] == 1 { response(Status::BadRequest, b"too large") } else { response(Status::Ok, b"value") })
+        Act::Send(if frame[0] == 1 {
+            response(Status::BadRequest, b"too large")
+        } else {
+            response(Status::Ok, b"value")
+        })
     });
     let output = run(&full.endpoint, &flags);
     assert_ne!(code(&output), 0);
@@ -132,7 +155,10 @@ fn all_keys_are_written_before_the_measurement_despite_failures() {
 fn bench_prints_csv_with_a_header() {
     let node = FakeNode::always(version(1));
     let flags = ["--csv", "--workload", "mixed", "--reads", "95", "--distribution", "zipfian", "--keys", "100"];
-    let output = measure(&node.endpoint, &[&["bench", "--duration", "100ms", "--warmup", "0s", "--connections", "2"][..], &flags].concat());
+    let output = measure(
+        &node.endpoint,
+        &[&["bench", "--duration", "100ms", "--warmup", "0s", "--connections", "2"][..], &flags].concat(),
+    );
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split(',').collect()).collect();
     assert_eq!((code(&output), lines.len(), lines[0].len()), (0, 2, lines[1].len()), "{text}");

@@ -14,13 +14,19 @@ fn node_with(keys: impl IntoIterator<Item = String>) -> (MemoryNode, Client) {
     let node = MemoryNode::start().expect("a free port");
     let mut client = Client::builder().endpoints([node.endpoint()]).build().expect("the settings are valid");
     for batch in keys.into_iter().collect::<Vec<_>>().chunks(20) {
-        client.transact(&batch.iter().fold(Transaction::new(), |all, key| all.set(key.as_bytes(), b""))).expect("the node serves");
+        client
+            .transact(&batch.iter().fold(Transaction::new(), |all, key| all.set(key.as_bytes(), b"")))
+            .expect("the node serves");
     }
     (node, client)
 }
 
 fn results(output: &Output) -> (i32, &str, &str) {
-    (code(output), std::str::from_utf8(&output.stdout).expect("text"), std::str::from_utf8(&output.stderr).expect("text"))
+    (
+        code(output),
+        std::str::from_utf8(&output.stdout).expect("text"),
+        std::str::from_utf8(&output.stderr).expect("text"),
+    )
 }
 
 #[test]
@@ -39,7 +45,9 @@ fn several_keys_are_deleted_as_if_by_one_command_each() {
 
 #[test]
 fn several_keys_stop_at_an_error_which_names_its_key() {
-    let node = FakeNode::start(|_, before| Act::Send(if before == 0 { version(7) } else { response(Status::Denied, b"no permission") }));
+    let node = FakeNode::start(|_, before| {
+        Act::Send(if before == 0 { version(7) } else { response(Status::Denied, b"no permission") })
+    });
     let output = run(&node.endpoint, &["del", "a", "b", "c"]);
     let (code, printed, complaints) = results(&output);
     assert_eq!((code, printed, node.frames().len()), (5, "7\n", 2));
@@ -56,15 +64,22 @@ fn a_prefix_is_deleted_in_batches_that_fit_into_a_transaction() {
     assert_eq!(results(&run(&node.endpoint(), &["del", "--prefix", "p/", "--yes"])), (0, "2560\n", ""));
     assert_eq!(client.count(b""), Ok(2));
     let again = run(&node.endpoint(), &["-o", "json", "del", "p/", "--prefix", "-y"]);
-    assert_eq!((code(&again), objects(&again)), (0, vec![json!({"ok": true, "status": "OK", "prefix": "p/", "deleted": 0})]));
+    assert_eq!(
+        (code(&again), objects(&again)),
+        (0, vec![json!({"ok": true, "status": "OK", "prefix": "p/", "deleted": 0})])
+    );
     assert!(results(&run(&node.endpoint(), &["count", "p*"])).2.contains("not a pattern"));
 }
 
 #[test]
 fn a_doubtful_prefix_is_refused_before_anything_is_sent() {
     let node = FakeNode::always(version(1));
-    let cases =
-        [(&["p/"][..], "no terminal"), (&["", "--yes"], "is empty"), (&["--yes"], "<KEY>"), (&["my", "keys", "--yes"], "one prefix")];
+    let cases = [
+        (&["p/"][..], "no terminal"),
+        (&["", "--yes"], "is empty"),
+        (&["--yes"], "<KEY>"),
+        (&["my", "keys", "--yes"], "one prefix"),
+    ];
     for (arguments, reason) in cases {
         let output = run(&node.endpoint, &[&["del", "--prefix"], arguments].concat());
         assert!(code(&output) == 2 && results(&output).2.contains(reason), "{output:?}");
@@ -80,9 +95,19 @@ fn on_a_terminal_only_a_yes_deletes_a_prefix() {
         let (mut user, program) = (File::from(terminal.master), File::from(terminal.slave));
         user.write_all(answer.as_bytes()).expect("the terminal is open");
         let [input, errors] = [(); 2].map(|()| program.try_clone().expect("a free descriptor"));
-        let output = command(&node.endpoint()).args(["del", "--prefix", "p/"]).stdin(input).stderr(errors).output().expect("it starts");
+        let output = command(&node.endpoint())
+            .args(["del", "--prefix", "p/"])
+            .stdin(input)
+            .stderr(errors)
+            .output()
+            .expect("it starts");
         assert_eq!((code(&output), client.count(b"")), (expected_code, Ok(remaining)), "{answer:?}");
-        let shown = BufReader::new(user).bytes().map_while(Result::ok).take_while(|byte| *byte != b'?').map(char::from).collect::<String>();
+        let shown = BufReader::new(user)
+            .bytes()
+            .map_while(Result::ok)
+            .take_while(|byte| *byte != b'?')
+            .map(char::from)
+            .collect::<String>();
         assert!(shown.ends_with("This deletes 2 keys with the prefix 'p/'. Continue"), "{shown}");
     }
 }
@@ -110,5 +135,8 @@ fn a_prefix_is_deleted_across_a_lost_response_and_an_error_says_how_far_it_came(
     let mut replies = [version(8), response(Status::Denied, b"no permission")].into_iter();
     let node = node_of_two_pages(move || Act::Send(replies.next().expect("two writes")));
     let output = run(&node.endpoint, &["del", "--prefix", "p", "--yes"]);
-    assert!(matches!(results(&output), (5, "", complaints) if complaints.contains("stopped after 2 of 4 keys")), "{output:?}");
+    assert!(
+        matches!(results(&output), (5, "", complaints) if complaints.contains("stopped after 2 of 4 keys")),
+        "{output:?}"
+    );
 }

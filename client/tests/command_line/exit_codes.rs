@@ -32,7 +32,11 @@ fn each_outcome_has_its_exit_code_and_its_object() {
         assert!(text.starts_with("apexkv-client: ") && text.lines().count() == 1, "{text}");
 
         let mut plain = Command::new(env!("CARGO_BIN_EXE_apexkv-client"));
-        let output = plain.args(["--endpoints", &node.endpoint, "-o", "json"]).args(arguments).output().expect("the binary starts");
+        let output = plain
+            .args(["--endpoints", &node.endpoint, "-o", "json"])
+            .args(arguments)
+            .output()
+            .expect("the binary starts");
         let objects = objects(&output);
         assert_eq!((code(&output), objects.len()), (expected, 1), "{arguments:?}");
         assert_eq!((&objects[0]["ok"], &objects[0]["status"]), (&json!(false), &json!(status)));
@@ -85,12 +89,18 @@ fn bad_usage_is_exit_2_before_anything_is_sent() {
 fn a_closed_reader_is_no_error_but_a_full_disk_is() {
     let large = vec![b'x'; 4 << 20];
     let node = FakeNode::always(response(Status::Ok, &large));
-    let mut child: Child = command(&node.endpoint).args(["get", "k"]).stdout(Stdio::piped()).spawn().expect("the binary starts");
+    let mut child: Child =
+        command(&node.endpoint).args(["get", "k"]).stdout(Stdio::piped()).spawn().expect("the binary starts");
     drop(child.stdout.take());
     assert_eq!(child.wait().expect("the child ends").code(), Some(0));
 
     let full = File::options().write(true).open("/dev/full").expect("Linux has a device that is always full");
-    let output = command(&node.endpoint).args(["get", "k"]).stdout(full).stderr(Stdio::piped()).output().expect("the binary starts");
+    let output = command(&node.endpoint)
+        .args(["get", "k"])
+        .stdout(full)
+        .stderr(Stdio::piped())
+        .output()
+        .expect("the binary starts");
     assert_eq!(code(&output), 7);
     assert!(String::from_utf8_lossy(&output.stderr).contains("standard output"));
 }
@@ -116,7 +126,10 @@ fn completion_scripts_know_the_commands() {
     for shell in ["bash", "zsh", "fish"] {
         let output = run_with_invalid_environment(&["completions", shell]);
         let script = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(code(&output) == 0 && script.contains("apexkv-client") && script.contains("keys-only"), "{shell}: {script}");
+        assert!(
+            code(&output) == 0 && script.contains("apexkv-client") && script.contains("keys-only"),
+            "{shell}: {script}"
+        );
     }
 }
 

@@ -32,7 +32,14 @@ fn values_come_out_byte_for_byte() {
     let output = run(&node.endpoint, &["getv", "k"]);
     assert_eq!((code(&output), &output.stdout[..]), (0, &b"7\ta\n\xff"[..]));
     let output = run(&node.endpoint, &["-o", "json", "getv", "k"]);
-    let expected = json!({"ok": true, "status": "OK", "key": "k", "endpoint": node.endpoint, "version": 7, "value_base64": "YQr/"});
+    let expected = json!({
+        "ok": true,
+        "status": "OK",
+        "key": "k",
+        "endpoint": node.endpoint,
+        "version": 7,
+        "value_base64": "YQr/",
+    });
     assert_eq!(objects(&output), [expected]);
 }
 
@@ -69,7 +76,9 @@ fn page(more: u8, pairs: &[(&[u8], &[u8])]) -> Vec<u8> {
 fn a_scan_prints_all_pages_escaped_and_stops_at_its_limit() {
     let first = page(1, &[(b"p\t1", b"a\\b"), (b"p\xff", b"line\nbreak")]);
     let second = page(0, &[(b"p\xff\x01", b"")]);
-    let node = FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"\xff") { second.clone() } else { first.clone() }));
+    let node = FakeNode::start(move |frame, _| {
+        Act::Send(if frame.ends_with(b"\xff") { second.clone() } else { first.clone() })
+    });
     let output = run(&node.endpoint, &["scan", "p"]);
     let expected = "p\\t1\t1\ta\\\\b\np\\xff\t2\tline\\nbreak\np\\xff\\x01\t1\t\n";
     assert_eq!((code(&output), String::from_utf8_lossy(&output.stdout).as_ref()), (0, expected));
@@ -89,7 +98,11 @@ fn counters_append_and_ttls() {
     let endpoint = node.endpoint();
     let prints = |arguments: &[&str], expected: &str| {
         let output = run(&endpoint, arguments);
-        assert_eq!((code(&output), String::from_utf8_lossy(&output.stdout).trim_end()), (0, expected), "{arguments:?}: {output:?}");
+        assert_eq!(
+            (code(&output), String::from_utf8_lossy(&output.stdout).trim_end()),
+            (0, expected),
+            "{arguments:?}: {output:?}"
+        );
     };
     prints(&["incr", "n"], "1");
     prints(&["incr", "n", "-5"], "-4");
@@ -122,7 +135,12 @@ fn counters_append_and_ttls() {
 #[test]
 fn a_transaction_takes_its_parts_as_lines_or_arguments() {
     let node = MemoryNode::start().expect("a free port");
-    let mut child = command(&node.endpoint()).arg("txn").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the binary starts");
+    let mut child = command(&node.endpoint())
+        .arg("txn")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the binary starts");
     let lines = b"# a comment\ncheck a 0\nset a 'one two'\nset b 2 1h\nget a\n";
     child.stdin.take().expect("a pipe was asked for").write_all(lines).expect("the child reads");
     let output = child.wait_with_output().expect("the child ends");
@@ -130,7 +148,8 @@ fn a_transaction_takes_its_parts_as_lines_or_arguments() {
     let output = run(&node.endpoint(), &["txn", "check a 0", "remove a", "else a"]);
     assert_eq!((code(&output), &output.stdout[..]), (1, &b"a\t1\tone two\n"[..]));
     assert_eq!(code(&run(&node.endpoint(), &["txn", "frobnicate a"])), 2);
-    let other_key = command(&node.endpoint()).arg("txn").arg(OsStr::from_bytes(b"set \xff 1")).output().expect("the binary starts");
+    let other_key =
+        command(&node.endpoint()).arg("txn").arg(OsStr::from_bytes(b"set \xff 1")).output().expect("the binary starts");
     assert_eq!(code(&other_key), 2, "bytes that are not UTF-8 would name another key");
 }
 

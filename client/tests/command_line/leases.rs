@@ -40,7 +40,8 @@ fn the_keys_of_a_lease_end_with_it() {
 #[test]
 fn a_key_is_registered_while_its_command_or_its_client_runs() {
     let (node, mut client) = cluster();
-    let mut service = Running::start(&node, &["register", "web/1", "a:1", "--ttl", "1h", "--", "sh", "-c", "echo up; cat; exit 3"]);
+    let mut service =
+        Running::start(&node, &["register", "web/1", "a:1", "--ttl", "1h", "--", "sh", "-c", "echo up; cat; exit 3"]);
     assert_eq!((&*service.line(), client.get(b"web/1")), ("up", Ok(Some(b"a:1".to_vec()))));
     drop(service.child.stdin.take());
     assert_eq!((service.finish().0, client.get(b"web/1")), (3, Ok(None)));
@@ -66,7 +67,9 @@ fn a_command_that_the_node_lacks_names_the_upgrade() {
 
 #[test]
 fn upgrade_asks_until_it_is_done() {
-    let node = FakeNode::start(|_, before| Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00level 2" })));
+    let node = FakeNode::start(|_, before| {
+        Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00level 2" }))
+    });
     let output = run(&node.endpoint, &["upgrade"]);
     assert_eq!((code(&output), &*output.stdout), (0, &b"waiting\nlevel 2\n"[..]));
     assert_eq!(node.frames(), [b"\x12\0\0\0\0\x06\0\0\0\x06\0\0\0\0\0"; 2]);
@@ -78,7 +81,9 @@ fn read_leases_are_switched_with_an_optional_promise_time() {
     let cases: [(&[&str], &[u8]); 3] =
         [(&["on"], b"\x01\0\0\0\0"), (&["on", "--promise", "300ms"], b"\x01\x2c\x01\0\0"), (&["off"], b"\0\0\0\0\0")];
     for (arguments, fields) in cases {
-        let node = FakeNode::start(|_, before| Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00done" })));
+        let node = FakeNode::start(|_, before| {
+            Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00done" }))
+        });
         let output = run(&node.endpoint, &[&["read-leases"], arguments].concat());
         assert_eq!((code(&output), &*output.stdout), (0, &b"waiting\ndone\n"[..]));
         assert_eq!(node.frames(), vec![[b"\x12\0\0\0\0\x06\0\0\0\x07", fields].concat(); 2]);

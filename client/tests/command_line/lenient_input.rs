@@ -13,7 +13,8 @@ fn text(bytes: &[u8]) -> String {
 }
 
 fn with_input(command: &mut Command, input: &[u8]) -> Output {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts");
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the binary starts");
     child.stdin.take().expect("piped").write_all(input).expect("it reads");
     child.wait_with_output().expect("it ends when its input does")
 }
@@ -27,11 +28,16 @@ fn get(node: &MemoryNode, key: &str) -> Option<String> {
 fn a_value_that_loses_quotes_or_backslashes_is_stored_as_in_sh_with_a_warning() {
     let node = MemoryNode::start().expect("a free port");
     for reader in ["shell", "txn"] {
-        for (typed, stored, warns) in [(r#"{"a":1}"#, "{a:1}", true), (r"C:\temp", "C:temp", true), (r#"'{"a":1}'"#, r#"{"a":1}"#, false)] {
+        for (typed, stored, warns) in
+            [(r#"{"a":1}"#, "{a:1}", true), (r"C:\temp", "C:temp", true), (r#"'{"a":1}'"#, r#"{"a":1}"#, false)]
+        {
             let output = with_input(command(&node.endpoint()).arg(reader), format!("set k {typed}\n").as_bytes());
             assert_eq!((code(&output), get(&node, "k").as_deref()), (0, Some(stored)), "{reader}: {typed}");
             let warning = format!("apexkv-client: warning: {typed} is read as {stored}");
-            assert!(if warns { text(&output.stderr).starts_with(&warning) } else { output.stderr.is_empty() }, "{output:?}");
+            assert!(
+                if warns { text(&output.stderr).starts_with(&warning) } else { output.stderr.is_empty() },
+                "{output:?}"
+            );
         }
     }
 }
@@ -45,7 +51,11 @@ fn scripts_may_be_saved_on_windows_and_have_commands_in_capitals() {
         assert_eq!(code(&run(&node.endpoint(), &["set", "b", "2"])), 0);
         let output = with_input(command(&node.endpoint()).arg(reader), bytes);
         assert_eq!((code(&output), text(&output.stderr).as_str()), (0, ""), "{reader}");
-        assert_eq!(["a", "b", "C"].map(|key| get(&node, key)), [Some("1".to_owned()), None, Some("3".to_owned())], "{reader}");
+        assert_eq!(
+            ["a", "b", "C"].map(|key| get(&node, key)),
+            [Some("1".to_owned()), None, Some("3".to_owned())],
+            "{reader}"
+        );
     }
     let node = MemoryNode::start().expect("a free port");
     let output = with_input(command(&node.endpoint()).arg("shell"), &utf16);
@@ -72,9 +82,14 @@ fn a_capital_m_stays_months_and_is_warned_of_everywhere() {
         command(&node.endpoint()).arg("status").env("APEXKV_WAIT_LEADER", "5M").output().expect("the binary starts"),
         run(&node.endpoint(), &["set", "k", "v", "--ttl", "5M"]),
     ] {
-        assert_eq!((code(&output), text(&output.stderr).matches("the M in 5M means months").count()), (0, 1), "{output:?}");
+        assert_eq!(
+            (code(&output), text(&output.stderr).matches("the M in 5M means months").count()),
+            (0, 1),
+            "{output:?}"
+        );
     }
-    let ttl: f64 = text(&run(&node.endpoint(), &["ttl", "k"]).stdout).trim().trim_end_matches('s').parse().expect("seconds");
+    let ttl: f64 =
+        text(&run(&node.endpoint(), &["ttl", "k"]).stdout).trim().trim_end_matches('s').parse().expect("seconds");
     assert_eq!((ttl / 86_400.0).round(), 152.0);
     assert!(run(&node.endpoint(), &["set", "k", "5M", "--ttl", "5m"]).stderr.is_empty());
 }
@@ -105,7 +120,8 @@ fn connecting_to_the_wrong_kind_of_port_is_diagnosed() {
         let other = FakeNode::start(move |_, _| Act::SendAndClose(answer.to_vec()));
         let output = run(&other.endpoint, &["ping"]);
         let port: i32 = other.endpoint.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port");
-        let remedy = if offset == 0 { String::new() } else { format!(", clients connect to 127.0.0.1:{}", port + offset) };
+        let remedy =
+            if offset == 0 { String::new() } else { format!(", clients connect to 127.0.0.1:{}", port + offset) };
         assert!(code(&output) == 4 && text(&output.stderr).contains(&format!("{cause}{remedy}")), "{output:?}");
     }
 }
@@ -119,7 +135,10 @@ fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
         command.args(["get", "k"]).output().expect("the binary starts")
     };
     let output = run(&[("APEXKV_OUTPUT", "json\r"), ("APEXKV_TIMEOUT", "'2s'"), ("APEXKV_USER", "")]);
-    assert!(code(&output) == 0 && text(&output.stdout).contains(r#""value":"v""#) && output.stderr.is_empty(), "{output:?}");
+    assert!(
+        code(&output) == 0 && text(&output.stdout).contains(r#""value":"v""#) && output.stderr.is_empty(),
+        "{output:?}"
+    );
     for (variable, value, expected, cause) in [
         ("APEXKV_TLS_DIR", "\r", 2, "APEXKV_TLS_DIR is set, but empty"),
         ("APEXKV_TIMEOUT", "5\r", 2, "the value comes from APEXKV_TIMEOUT"),
@@ -130,7 +149,12 @@ fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
         assert!(code(&output) == expected && text(&output.stderr).contains(cause), "{output:?}");
     }
     // This command needs no node, so even if the test fails, it contacts none.
-    let output = bare_command().env("APEXKV_ENDPOINTS", "").arg("shell").stdin(Stdio::null()).output().expect("the binary starts");
+    let output = bare_command()
+        .env("APEXKV_ENDPOINTS", "")
+        .arg("shell")
+        .stdin(Stdio::null())
+        .output()
+        .expect("the binary starts");
     assert!(code(&output) == 2 && text(&output.stderr).contains("APEXKV_ENDPOINTS is set, but empty"), "{output:?}");
 }
 
@@ -139,7 +163,8 @@ const SECRET: &str = "0123456789abcdef0123456789abcdef";
 /// A node that accepts the user `shop` with exactly this secret.
 fn with_secret(secret: String) -> FakeNode {
     FakeNode::start(move |frame, _| {
-        let is_wrong = frame[0] == Request::Auth as u8 && frame[9..] != [b"shop", &[AUTH_LOGIN][..], secret.as_bytes()].concat();
+        let is_wrong =
+            frame[0] == Request::Auth as u8 && frame[9..] != [b"shop", &[AUTH_LOGIN][..], secret.as_bytes()].concat();
         Act::Send(if is_wrong { response(Status::Denied, b"another secret") } else { version(1) })
     })
 }
@@ -151,12 +176,17 @@ fn a_secret_logs_in_whether_or_not_the_cluster_knows_it_with_what_an_editor_adde
         let written = format!("{before}{SECRET}{after}");
         std::fs::write(home.path().join("secret"), format!("{written}\r\n")).expect("written");
         // A secret file is always read without its trailing newline.
-        for (variable, value, exact) in [("APEXKV_SECRET", &*written, &*written), ("APEXKV_SECRET_FILE", "~/secret\r", written.trim_end())]
+        for (variable, value, exact) in
+            [("APEXKV_SECRET", &*written, &*written), ("APEXKV_SECRET_FILE", "~/secret\r", written.trim_end())]
         {
             for (known, expected) in [(SECRET, 0), (exact, 0), ("another one", 5)] {
                 let node = with_secret(known.to_owned());
                 let mut command = command(&node.endpoint);
-                let output = command.env("HOME", home.path()).env(variable, value).args(["--user", "shop", "set", "k", "v"]).output();
+                let output = command
+                    .env("HOME", home.path())
+                    .env(variable, value)
+                    .args(["--user", "shop", "set", "k", "v"])
+                    .output();
                 let output = output.expect("the binary starts");
                 assert_eq!(code(&output), expected, "{variable}, {written:?}, {known:?}: {output:?}");
             }
@@ -166,10 +196,12 @@ fn a_secret_logs_in_whether_or_not_the_cluster_knows_it_with_what_an_editor_adde
 
 #[test]
 fn members_are_named_by_the_address_that_status_shows() {
-    let members =
-        [(1, "a:8001"), (2, "b:8001"), (0, "c:8001")].map(|(number, id)| json!({"number": (number > 0).then_some(number), "id": id}));
+    let members = [(1, "a:8001"), (2, "b:8001"), (0, "c:8001")]
+        .map(|(number, id)| json!({"number": (number > 0).then_some(number), "id": id}));
     let follower = FakeNode::always(response(Status::Ok, br#"{"id":"b:8001"}"#));
-    let status = json!({"id": "a:8001", "members": members, "peers": [{"id": "b:8001", "client_addr": follower.endpoint}]}).to_string();
+    let status =
+        json!({"id": "a:8001", "members": members, "peers": [{"id": "b:8001", "client_addr": follower.endpoint}]})
+            .to_string();
     let leader = FakeNode::start(move |frame, _| match Request::from_byte(frame[0]) {
         Some(Request::Status) => Act::Send(response(Status::Ok, status.as_bytes())),
         _ => Act::Send(response(Status::Ok, b"\0done")),
@@ -184,7 +216,9 @@ fn members_are_named_by_the_address_that_status_shows() {
         let output = run(&leader.endpoint, arguments);
         assert_eq!((code(&output), &leader.frames().last().expect("a request")[9..]), (0, request), "{output:?}");
     }
-    for (name, cause) in [("c:8001", "c:8001 is not a member yet, but asks to join"), ("d:8001", "the members are a:8001, b:8001\n")] {
+    for (name, cause) in
+        [("c:8001", "c:8001 is not a member yet, but asks to join"), ("d:8001", "the members are a:8001, b:8001\n")]
+    {
         let output = run(&leader.endpoint, &["member", "remove", name]);
         assert!(code(&output) == 2 && text(&output.stderr).contains(cause), "{output:?}");
     }

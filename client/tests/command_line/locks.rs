@@ -1,5 +1,5 @@
-//! The commands `lock`, `elect` and `leader`, and the life of a COMMAND. Its processes share standard output, so the end of that shows that
-//! all are dead.
+//! The commands `lock`, `elect` and `leader`, and the life of a COMMAND. Its processes share standard output, so the
+//! end of that shows that all are dead.
 
 use crate::program::{code, objects, run};
 use crate::running::{Running, cluster, count_keys};
@@ -21,15 +21,22 @@ fn locked(node: &MemoryNode, flags: &[&str], script: &str) -> Running {
 /// Starts [`STUBBORN`] under a short TTL, again if a slow machine lets the lease lapse before it runs.
 fn stubborn_holder(node: &MemoryNode) -> Running {
     let mut holder = None;
-    wait_until("the command runs", || holder.insert(locked(node, &["--ttl", "2s"], STUBBORN)).next_line().as_deref() == Some("running"));
+    wait_until("the command runs", || {
+        holder.insert(locked(node, &["--ttl", "2s"], STUBBORN)).next_line().as_deref() == Some("running")
+    });
     holder.expect("it has started")
 }
 
 #[test]
 fn the_exit_code_is_passed_on_and_the_lock_is_released() {
     let (node, mut client) = cluster();
-    let cases: [(&[&str], i32); 5] =
-        [(&["true"], 0), (&["sh", "-c", "exit 42"], 42), (&["sh", "-c", "kill -9 $$"], 137), (&["/absent"], 127), (&["/"], 126)];
+    let cases: [(&[&str], i32); 5] = [
+        (&["true"], 0),
+        (&["sh", "-c", "exit 42"], 42),
+        (&["sh", "-c", "kill -9 $$"], 137),
+        (&["/absent"], 127),
+        (&["/"], 126),
+    ];
     for (command, expected) in cases {
         let output = run(&node.endpoint(), &[&["lock", "job", "--ttl", "1h", "--wait", "0", "--"], command].concat());
         assert_eq!((code(&output), output.stdout.len()), (expected, 0), "{output:?}");
@@ -44,7 +51,10 @@ fn the_command_gets_the_token_and_others_wait_or_give_up() {
     let mut first = locked(&node, &["--ttl", "1h"], script);
     let line = first.line();
     let (key, token) = line.split_once(' ').expect("two words");
-    assert_eq!(client.get_versioned(key.as_bytes()).expect("a leader").map(|(version, _)| version.to_string()).as_deref(), Some(token));
+    assert_eq!(
+        client.get_versioned(key.as_bytes()).expect("a leader").map(|(version, _)| version.to_string()).as_deref(),
+        Some(token)
+    );
 
     for (flags, expected) in [(&["--wait", "0"][..], 8), (&["--wait", "20ms"], 8), (&["--wait", "0", "--or-skip"], 0)] {
         let refused = locked(&node, flags, "echo ran");
@@ -69,7 +79,8 @@ fn the_command_gets_the_token_and_others_wait_or_give_up() {
 fn the_lock_is_held_until_the_whole_group_has_ended() {
     let (node, mut client) = cluster();
     // The background process reports when the script has been reaped, and then waits for its input.
-    let script = "exec 3<&0; (while kill -0 $$ 2>/dev/null; do sleep 0.01; done; echo alone; read line <&3; echo $line; cat <&3) & exit 5";
+    let script = "exec 3<&0; (while kill -0 $$ 2>/dev/null; do sleep 0.01; done; echo alone; read line <&3; echo \
+                  $line; cat <&3) & exit 5";
     let mut holder = locked(&node, &["--ttl", "1h"], script);
     assert_eq!(holder.line(), "alone");
     assert_eq!(locked(&node, &["--wait", "100ms"], "true").finish().0, 8);
@@ -162,9 +173,16 @@ fn candidates_lead_in_turn() {
     let first = Running::start(&node, &["elect", "master", "a:1", "--ttl", "1h"]);
     let line = first.line();
     let (key, token) = line.split_once('\t').expect("key and token");
-    let mut second = Running::start(&node, &["elect", "master", "b:1", "--ttl", "1h", "--", "sh", "-c", "echo leading; cat"]);
+    let mut second =
+        Running::start(&node, &["elect", "master", "b:1", "--ttl", "1h", "--", "sh", "-c", "echo leading; cat"]);
     wait_until("both stand", || count_keys(&mut client, "master/") == 2);
-    let expected = json!({"ok": true, "status": "OK", "key": key, "token": token.parse::<u64>().expect("a token"), "value": "a:1"});
+    let expected = json!({
+        "ok": true,
+        "status": "OK",
+        "key": key,
+        "token": token.parse::<u64>().expect("a token"),
+        "value": "a:1",
+    });
     assert_eq!(objects(&run(&node.endpoint(), &["leader", "master", "-o", "json"])), [expected]);
     first.signal(Signal::SIGTERM);
     assert_eq!((first.finish().0, &*second.line(), &*leader().stdout), (0, "leading", &b"b:1"[..]));

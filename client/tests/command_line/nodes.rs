@@ -8,8 +8,10 @@ use serde_json::json;
 
 #[test]
 fn status_shows_every_endpoint_including_unreachable_ones() {
-    let node =
-        FakeNode::always(response(Status::Ok, br#"{"role":"leader","term":3,"leader":null,"disk_bytes":1572864,"uptime_ms":61000}"#));
+    let node = FakeNode::always(response(
+        Status::Ok,
+        br#"{"role":"leader","term":3,"leader":null,"disk_bytes":1572864,"uptime_ms":61000}"#,
+    ));
     let dead = dead_endpoint();
     let both = format!("{},{dead}", node.endpoint);
     let output = run(&both, &["status"]);
@@ -27,14 +29,21 @@ fn status_shows_every_endpoint_including_unreachable_ones() {
 
 #[test]
 fn status_finds_all_nodes_from_any_one_endpoint() {
-    let other = FakeNode::always(response(Status::Ok, br#"{"id":"b:1","role":"follower","trouble":"Its disk is full."}"#));
+    let other =
+        FakeNode::always(response(Status::Ok, br#"{"id":"b:1","role":"follower","trouble":"Its disk is full."}"#));
     let peers = format!(r#"[{{"id":"b:1","client_addr":"{}"}},{{"id":"c:1","client_addr":null}}]"#, other.endpoint);
-    let node = FakeNode::always(response(Status::Ok, format!(r#"{{"id":"a:1","role":"leader","term":1,"peers":{peers}}}"#).as_bytes()));
+    let node = FakeNode::always(response(
+        Status::Ok,
+        format!(r#"{{"id":"a:1","role":"leader","term":1,"peers":{peers}}}"#).as_bytes(),
+    ));
     let output = run(&node.endpoint, &["status"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let lines: Vec<&str> = text.lines().skip(1).collect();
     assert_eq!((code(&output), lines.len()), (0, 4), "{text}");
-    assert!(lines[0].contains("leader") && lines[1].starts_with(&other.endpoint) && lines[1].contains("follower"), "{text}");
+    assert!(
+        lines[0].contains("leader") && lines[1].starts_with(&other.endpoint) && lines[1].contains("follower"),
+        "{text}"
+    );
     assert!(lines[2].starts_with("c:1") && lines[2].contains("unreachable"), "{text}");
     assert_eq!(lines[3], format!("{}: Its disk is full.", other.endpoint));
 }
@@ -55,14 +64,18 @@ fn wait_leader_returns_when_a_leader_serves_or_on_timeout() {
 
 #[test]
 fn without_a_quorum_the_error_says_how_many_nodes_are_alive() {
-    let status = br#"{"quorum":{"voters":3,"live":1,"needed":2,"text":"3 voters, 1 live, 2 needed: nothing can be written"}}"#;
+    let status =
+        br#"{"quorum":{"voters":3,"live":1,"needed":2,"text":"3 voters, 1 live, 2 needed: nothing can be written"}}"#;
     let alone = FakeNode::start(|frame, _| match frame[0] {
         8 => Act::Send(response(Status::Ok, status)),
         _ => Act::Send(response(Status::NotLeader, b"")),
     });
     let output = run_to_timeout(&alone.endpoint, &["get", "k"]);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(code(&output) == 4 && text.contains("no leader: 3 voters, 1 live, 2 needed") && text.contains("--max-age"), "{text}");
+    assert!(
+        code(&output) == 4 && text.contains("no leader: 3 voters, 1 live, 2 needed") && text.contains("--max-age"),
+        "{text}"
+    );
 }
 
 #[test]

@@ -27,7 +27,11 @@ pub(crate) fn run(endpoints: &str, arguments: &[&str]) -> Output {
 
 /// Runs a command that is expected to time out.
 pub(crate) fn run_to_timeout(endpoints: &str, arguments: &[&str]) -> Output {
-    bare_command().args(["--endpoints", endpoints, "--timeout", "2s"]).args(arguments).output().expect("the binary starts")
+    bare_command()
+        .args(["--endpoints", endpoints, "--timeout", "2s"])
+        .args(arguments)
+        .output()
+        .expect("the binary starts")
 }
 
 /// The exit code.

@@ -31,15 +31,20 @@ fn a_shell_continues_after_a_failure_and_exits_with_its_code() {
     let (code, printed, complaints) = shell(&node.endpoint(), &[], "get nothing\nset k v\nexit\nset k w\n");
     assert_eq!((code, printed.as_str()), (3, "1\n"), "{complaints}");
     assert!(complaints.contains("key not found: nothing"), "{complaints}");
-    for (line, reason) in
-        [("sett k v", "'set'"), ("set k", "<VALUE>"), ("set k 'v", "quote"), ("set k -", "standard input"), ("shell", "already")]
-    {
+    for (line, reason) in [
+        ("sett k v", "'set'"),
+        ("set k", "<VALUE>"),
+        ("set k 'v", "quote"),
+        ("set k -", "standard input"),
+        ("shell", "already"),
+    ] {
         let (code, printed, complaints) = shell(&node.endpoint(), &[], &format!("{line}\n"));
         assert_eq!((code, printed.as_str()), (2, ""), "{line}: {complaints}");
         assert!(complaints.contains(reason), "{line}: {complaints}");
     }
     let (code, printed, _) = shell(&node.endpoint(), &["-o", "json"], "getv k\nget nothing\n");
-    let objects: Vec<Value> = printed.lines().map(|line| serde_json::from_str(line).expect("an object a line")).collect();
+    let objects: Vec<Value> =
+        printed.lines().map(|line| serde_json::from_str(line).expect("an object a line")).collect();
     assert_eq!((code, &objects[0]["value"], &objects[1]["status"]), (3, &json!("v"), &json!("NOT_FOUND")));
 }
 

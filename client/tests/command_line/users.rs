@@ -10,7 +10,9 @@ use std::os::unix::fs::PermissionsExt;
 fn with_shop(record: &[u8]) -> FakeNode {
     let lengths = [4_u32.to_le_bytes(), (record.len() as u32).to_le_bytes()].concat();
     let list = [&[0][..], &lengths, &7_u64.to_le_bytes(), b"shop", record].concat();
-    FakeNode::start(move |frame, _| Act::Send(if frame[9..].starts_with(b"shop") { version(8) } else { response(Status::Ok, &list) }))
+    FakeNode::start(move |frame, _| {
+        Act::Send(if frame[9..].starts_with(b"shop") { version(8) } else { response(Status::Ok, &list) })
+    })
 }
 
 #[test]
@@ -40,8 +42,9 @@ fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
     // An empty record is a user that was removed.
     for (action, record) in [("add", Vec::new()), ("secret", User::default().encode())] {
         let (node, file) = (with_shop(&record), dir.path().join(action));
-        let write_to =
-            |file: &std::path::Path| run(&node.endpoint, &["user", action, "shop", "--secret-to", file.to_str().expect("UTF-8")]);
+        let write_to = |file: &std::path::Path| {
+            run(&node.endpoint, &["user", action, "shop", "--secret-to", file.to_str().expect("UTF-8")])
+        };
         let output = write_to(&file);
         assert_eq!((code(&output), output.stdout.len(), output.stderr.len()), (0, 0, 0), "{output:?}");
         let secret = read_secret(&file).expect("a secret");
@@ -58,8 +61,9 @@ fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
 fn a_secret_file_is_kept_unless_the_cluster_definitely_did_not_store_the_secret() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for (status, expected, stays) in [(Status::Denied, 5, false), (Status::Unknown, 6, true)] {
-        let node =
-            FakeNode::start(move |_, before| Act::Send(if before == 0 { response(Status::Ok, &[0]) } else { response(status, b"no") }));
+        let node = FakeNode::start(move |_, before| {
+            Act::Send(if before == 0 { response(Status::Ok, &[0]) } else { response(status, b"no") })
+        });
         let file = dir.path().join(status.name());
         let output = run(&node.endpoint, &["user", "add", "shop", "--secret-to", file.to_str().expect("a plain name")]);
         assert_eq!((code(&output), file.exists()), (expected, stays), "{output:?}");
@@ -72,7 +76,12 @@ fn a_secret_that_is_redirected_to_a_public_file_is_warned_of() {
     for (mode, warns) in [(0o644, true), (0o600, false)] {
         let (node, file) = (with_shop(b""), tempfile::tempfile().expect("a file"));
         file.set_permissions(PermissionsExt::from_mode(mode)).expect("it is ours");
-        let output = command(&node.endpoint).args(["user", "add", "shop"]).stdout(file).output().expect("the binary starts");
-        assert_eq!((code(&output), String::from_utf8_lossy(&output.stderr).contains("--secret-to")), (0, warns), "{output:?}");
+        let output =
+            command(&node.endpoint).args(["user", "add", "shop"]).stdout(file).output().expect("the binary starts");
+        assert_eq!(
+            (code(&output), String::from_utf8_lossy(&output.stderr).contains("--secret-to")),
+            (0, warns),
+            "{output:?}"
+        );
     }
 }

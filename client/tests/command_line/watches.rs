@@ -22,11 +22,17 @@ fn each_event_is_a_line_of_json_as_soon_as_it_happens() -> Result<(), Error> {
     wait_until("the watch is open", || node.watches() == 1);
     client.set(b"b", b"elsewhere")?;
     client.set(b"a/1", b"one")?;
-    assert_eq!(object(&watch), json!({"ok": true, "status": "OK", "event": "put", "key": "a/1", "value": "one", "version": 3}));
+    assert_eq!(
+        object(&watch),
+        json!({"ok": true, "status": "OK", "event": "put", "key": "a/1", "value": "one", "version": 3})
+    );
     node.disconnect();
     client.transact(&Transaction::new().remove(b"a/1").set(b"a/2", b"\xff"))?;
     let version = client.get_versioned(b"a/2")?.expect("it was set").0;
-    assert_eq!(object(&watch), json!({"ok": true, "status": "OK", "event": "delete", "key": "a/1", "value": null, "version": version}));
+    assert_eq!(
+        object(&watch),
+        json!({"ok": true, "status": "OK", "event": "delete", "key": "a/1", "value": null, "version": version})
+    );
     assert_eq!(object(&watch)["value_base64"], "/w==");
     watch.signal(Signal::SIGINT);
     assert_eq!((watch.next_line(), watch.finish().0), (None, 130));
@@ -49,7 +55,11 @@ fn a_watch_starts_at_a_revision_or_with_the_state() -> Result<(), Error> {
     ];
     for (arguments, expected) in cases {
         let output = run(&node.endpoint(), &[&["watch"], arguments].concat());
-        assert_eq!((code(&output), &*String::from_utf8_lossy(&output.stdout)), (0, expected), "{arguments:?}: {output:?}");
+        assert_eq!(
+            (code(&output), &*String::from_utf8_lossy(&output.stdout)),
+            (0, expected),
+            "{arguments:?}: {output:?}"
+        );
     }
     Ok(())
 }
@@ -78,13 +88,25 @@ fn a_resynchronization_is_announced_before_the_differences() -> Result<(), Error
 #[test]
 fn a_watch_ends_quietly_without_a_reader_and_fails_without_a_cluster() {
     let (node, _) = cluster();
-    let mut watch =
-        command(&node.endpoint()).args(["watch", "k"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+    let mut watch = command(&node.endpoint())
+        .args(["watch", "k"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("it starts");
     drop(watch.stdout.take());
     let output = watch.wait_with_output().expect("it ends");
     assert_eq!((code(&output), &*output.stderr), (0, &b""[..]));
     for start in ["--initial", "--from=7"] {
-        let watch = Running::of(bare_command().args(["--endpoints", &dead_endpoint(), "--timeout", "50ms", "watch", "k", start]));
+        let watch = Running::of(bare_command().args([
+            "--endpoints",
+            &dead_endpoint(),
+            "--timeout",
+            "50ms",
+            "watch",
+            "k",
+            start,
+        ]));
         assert_eq!(watch.finish().0, 4, "{start}");
     }
 }
@@ -93,8 +115,10 @@ fn a_watch_ends_quietly_without_a_reader_and_fails_without_a_cluster() {
 fn the_command_runs_after_changes_also_if_it_failed_before() -> Result<(), Error> {
     let (node, mut client) = cluster();
     client.set(b"k", b"1")?;
-    let watch =
-        Running::start(&node, &["watch", "k", "--initial", "--limit", "2", "--", "sh", "-c", "echo $APEXKV_WATCH_REVISION; exit 3"]);
+    let watch = Running::start(
+        &node,
+        &["watch", "k", "--initial", "--limit", "2", "--", "sh", "-c", "echo $APEXKV_WATCH_REVISION; exit 3"],
+    );
     assert_eq!([watch.line(), watch.line()], ["put\tk\t1\t1", "1"]);
     client.set(b"k", b"2")?;
     assert_eq!([watch.line(), watch.line()], ["put\tk\t2\t2", "2"]);

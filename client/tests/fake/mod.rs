@@ -1,5 +1,5 @@
-//! A scripted fake node, shared by the test binaries in this directory. It reads whole requests, and for each one the script decides
-//! whether to respond, stay silent or close the connection.
+//! A scripted fake node, shared by the test binaries in this directory. It reads whole requests, and for each one the
+//! script decides whether to respond, stay silent or close the connection.
 
 #![allow(dead_code)] // Each test binary uses its part.
 
@@ -41,8 +41,8 @@ pub(crate) struct FakeNode {
 }
 
 impl FakeNode {
-    /// Starts a node. `script` gets each request and the number of earlier requests on all connections. Like release 0.1.0, the node
-    /// refuses to open a session, and the script does not see that request.
+    /// Starts a node. `script` gets each request and the number of earlier requests on all connections. Like release
+    /// 0.1.0, the node refuses to open a session, and the script does not see that request.
     pub(crate) fn start(script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
         FakeNode::listen(false, script)
     }
@@ -97,7 +97,11 @@ fn serve(mut socket: TcpStream, has_sessions: bool, script: &NodeScript, seen: &
             continue;
         }
         if frame[0] == SESSION | EXTENDED && !has_sessions {
-            let _ = socket.write_all(&reply_to(&frame, Status::BadRequest as u8, b"command 0x0f is not known to this server"));
+            let _ = socket.write_all(&reply_to(
+                &frame,
+                Status::BadRequest as u8,
+                b"command 0x0f is not known to this server",
+            ));
             continue;
         }
         let before = {

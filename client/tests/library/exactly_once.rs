@@ -21,7 +21,8 @@ enum Reply {
     Conflict(u64),
     Repeated(u64),
     Gone,
-    /// The result of a query: the version, which earlier request has written it (by its position), and the result of an UPDATE.
+    /// The result of a query: the version, which earlier request has written it (by its position), and the result of an
+    /// UPDATE.
     Found(u64, usize, &'static [u64]),
     Close,
     Silence,
@@ -57,7 +58,9 @@ fn scripted(script: &[Reply]) -> FakeNode {
             Conflict(current) => send(Status::Conflict as u8, &numbers(&[current])),
             Repeated(version) => send(REPEATED, &numbers(&[version])),
             Gone => send(GONE, b"no such lease"),
-            Found(version, writer, result) => send(0, &numbers(&[&[version, ids.get(writer).map_or(99, |id| *id)], result].concat())),
+            Found(version, writer, result) => {
+                send(0, &numbers(&[&[version, ids.get(writer).map_or(99, |id| *id)], result].concat()))
+            }
             Close => Act::Close,
             Silence => Act::Silence,
             CloseAfter(pause) => {
@@ -86,14 +89,18 @@ fn requests(node: &FakeNode) -> String {
 
 /// Settings under which a slow machine causes no probe.
 fn patient(node: &FakeNode) -> Builder {
-    Client::builder().endpoints([&node.endpoint]).timeout(Duration::from_secs(100)).read_attempt_timeout(Duration::from_secs(20))
+    Client::builder()
+        .endpoints([&node.endpoint])
+        .timeout(Duration::from_secs(100))
+        .read_attempt_timeout(Duration::from_secs(20))
 }
 
 fn build(builder: Builder) -> Client {
     builder.build().expect("good settings")
 }
 
-/// Makes two writes. Returns the result of the first, and all requests. The second shows which session the first has left behind.
+/// Makes two writes. Returns the result of the first, and all requests. The second shows which session the first has
+/// left behind.
 fn two_writes(script: &[Reply]) -> (Result<u64, Error>, String) {
     let node = scripted(&[script, &[Succeed]].concat());
     let mut client = build(patient(&node));
@@ -108,11 +115,19 @@ fn each_reply_leads_to_the_right_request_and_result() {
     let (unknown, no_leader) = (Text(Status::Unknown, "leadership lost"), Text(Status::NotLeader, ""));
     let rows: [(&[Reply], Result<u64, Error>, &str); 14] = [
         (&[OPENED, Reply::Ok(&[11])], Ok(11), "open, write 1@10, write 1@11"),
-        (&[no_leader, BUSY, unknown, Close, OPENED, Reply::Ok(&[11])], Ok(11), "open, open, open, open, open, write 1@10, write 1@11"),
+        (
+            &[no_leader, BUSY, unknown, Close, OPENED, Reply::Ok(&[11])],
+            Ok(11),
+            "open, open, open, open, open, write 1@10, write 1@11",
+        ),
         (&[OPENED, unknown, Close, Reply::Ok(&[11])], Ok(11), "open, write 1@10, write 1@10, write 1@10, write 1@11"),
         // A refusal needs a fence only after an attempt in doubt.
         (&[OPENED, no_leader, BUSY, Conflict(4)], conflict(), "open, write 1@10, write 1@10, write 1@10, write 1@10"),
-        (&[OPENED, Close, Conflict(4), Reply::Ok(&[12])], conflict(), "open, write 1@10, write 1@10, fence 1@10, write 1@12"),
+        (
+            &[OPENED, Close, Conflict(4), Reply::Ok(&[12])],
+            conflict(),
+            "open, write 1@10, write 1@10, fence 1@10, write 1@12",
+        ),
         (
             &[OPENED, Close, Conflict(4), Close, Repeated(12), Found(12, 3, &[])],
             conflict(),
@@ -135,8 +150,16 @@ fn each_reply_leads_to_the_right_request_and_result() {
             "open, write 1@10, query 1@10, open, write 2@20, write 2@21",
         ),
         // The session is gone, too early for an attempt to have been applied.
-        (&[OPENED, Close, Repeated(0), REOPENED, Reply::Ok(&[21])], Ok(21), "open, write 1@10, write 1@10, open, write 2@20, write 2@21"),
-        (&[OPENED, Close, Conflict(4), Repeated(0)], conflict(), "open, write 1@10, write 1@10, fence 1@10, open, write 3@30"),
+        (
+            &[OPENED, Close, Repeated(0), REOPENED, Reply::Ok(&[21])],
+            Ok(21),
+            "open, write 1@10, write 1@10, open, write 2@20, write 2@21",
+        ),
+        (
+            &[OPENED, Close, Conflict(4), Repeated(0)],
+            conflict(),
+            "open, write 1@10, write 1@10, fence 1@10, open, write 3@30",
+        ),
         // The cluster was restored: to an older version of the session, to feature level 1, or under release 0.1.0.
         (&[OPENED, Repeated(9), REOPENED, Reply::Ok(&[21])], Ok(21), "open, write 1@10, open, write 2@20, write 2@21"),
         (&[OPENED, NO_LEVEL, DENIED, Reply::Ok(&[5])], Ok(5), "open, write 1@10, open, plain, open, write 3@30"),
@@ -231,7 +254,10 @@ fn every_kind_of_write_gets_its_result_from_the_session() {
     let take = Transaction::new().take(b"k");
     recovered(&[], &|client| {
         let result = client.transact(&take);
-        assert!(matches!(&result, Err(Error::Unknown { reason, .. }) if reason.contains("at version 12")), "{result:?}");
+        assert!(
+            matches!(&result, Err(Error::Unknown { reason, .. }) if reason.contains("at version 12")),
+            "{result:?}"
+        );
     });
     recovered(&[], &|client| {
         assert_eq!(client.transact(&take.clone().reads_optional()), Ok(Transacted::Done { version: 12, keys: vec![] }))
@@ -243,7 +269,10 @@ fn a_missing_lease_is_a_refusal() {
     let (node, lease) = (scripted(&[OPENED, Close, Gone, Reply::Ok(&[11])]), LeaseId::new(7).expect("a valid id"));
     let result = build(patient(&node)).set_leased(b"k", b"v", lease);
     assert!(
-        matches!(&result, Err(Error::LeaseLost { lease: lost, reason, .. }) if *lost == lease && reason == "no such lease"),
+        matches!(
+            &result,
+            Err(Error::LeaseLost { lease: lost, reason, .. }) if *lost == lease && reason == "no such lease"
+        ),
         "{result:?}"
     );
     assert_eq!(requests(&node), "open, write 1@10, write 1@10, fence 1@10");
@@ -253,7 +282,9 @@ fn a_missing_lease_is_a_refusal() {
 fn reads_and_clients_without_exactly_once_open_no_session() {
     let node = scripted(&[Reply::Ok(&[5])]);
     let mut client = build(patient(&node));
-    assert!(client.get(b"k").is_ok() && client.transact(&Transaction::new().present(b"k")).is_ok() && !client.has_session());
+    assert!(
+        client.get(b"k").is_ok() && client.transact(&Transaction::new().present(b"k")).is_ok() && !client.has_session()
+    );
     assert_eq!(build(patient(&node).exactly_once(false)).set(b"k", b"v"), Ok(5));
     assert_eq!(requests(&node), "plain, plain, plain");
 }
@@ -286,9 +317,13 @@ fn without_a_session_writes_are_plain_until_one_can_be_opened() {
 fn a_write_leaves_a_leader_that_hangs_or_was_deposed() {
     for probe in [Silence, Text(Status::NotLeader, "")] {
         let (old, new) = (scripted(&[OPENED, Silence, probe]), scripted(&[Reply::Ok(&[11])]));
-        let builder = patient(&old).endpoints([&old.endpoint, &new.endpoint]).read_attempt_timeout(Duration::from_millis(500));
+        let builder =
+            patient(&old).endpoints([&old.endpoint, &new.endpoint]).read_attempt_timeout(Duration::from_millis(500));
         assert_eq!(build(builder).set(b"k", b"v"), Ok(11));
-        assert_eq!((requests(&old), requests(&new)), ("open, write 1@10, query 1@10".to_owned(), "write 1@10".to_owned()));
+        assert_eq!(
+            (requests(&old), requests(&new)),
+            ("open, write 1@10, query 1@10".to_owned(), "write 1@10".to_owned())
+        );
     }
 }
 
@@ -309,9 +344,15 @@ fn a_slow_write_is_sent_once_and_keeps_its_reads() {
     });
     let mut client = build(patient(&node).read_attempt_timeout(Duration::from_millis(500)));
     let done = client.transact(&Transaction::new().replace(b"k", &[0; 1 << 20]));
-    assert!(matches!(&done, Ok(Transacted::Done { version: 11, keys }) if keys[0].value.as_deref() == Some(b"old")), "{done:?}");
+    assert!(
+        matches!(&done, Ok(Transacted::Done { version: 11, keys }) if keys[0].value.as_deref() == Some(b"old")),
+        "{done:?}"
+    );
     let sent = requests(&node);
-    assert!(sent.starts_with("open, write 1@10, query 1@10, query 1@10") && sent.matches("write").count() == 1, "{sent}");
+    assert!(
+        sent.starts_with("open, write 1@10, query 1@10, query 1@10") && sent.matches("write").count() == 1,
+        "{sent}"
+    );
 }
 
 #[test]

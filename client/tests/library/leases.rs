@@ -5,7 +5,9 @@ use crate::fake::{Act, FakeNode, reply_to};
 use apexkv_client::protocol::Command;
 use apexkv_client::protocol::coordination::{LEASE, LEASE_GRANT, LEASE_RENEW};
 use apexkv_client::testing::MemoryNode;
-use apexkv_client::{Cancel, Client, Connection, Error, Lease, LeaseMonitor, Lock, LockOptions, Registration, Transacted, Watch};
+use apexkv_client::{
+    Cancel, Client, Connection, Error, Lease, LeaseMonitor, Lock, LockOptions, Registration, Transacted, Watch,
+};
 use apexkv_kit::wait_until;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -67,11 +69,13 @@ fn a_lease_lives_until_it_and_its_locks_are_dropped() {
     let (node, mut client) = started();
     let lease = client.lease(Duration::MAX).expect("a leader");
     lease.set(b"k", b"v").expect("the lease exists");
-    let (lock, nested, monitor) = (lease.lock(b"l").expect("it is free"), lease.lock(b"l/a").expect("it is another lock"), lease.monitor());
+    let (lock, nested, monitor) =
+        (lease.lock(b"l").expect("it is free"), lease.lock(b"l/a").expect("it is another lock"), lease.monitor());
     assert_eq!(lock.key(), format!("l/{}", lease.id()).as_bytes());
     assert!(matches!(lease.lock(b"l"), Err(Error::Usage(_))), "a second time");
     assert!(
-        matches!(lease.lock(b""), Err(Error::Usage(_))) && matches!(lease.acquire(&LockOptions::new(b"m").slots(0)), Err(Error::Usage(_)))
+        matches!(lease.lock(b""), Err(Error::Usage(_)))
+            && matches!(lease.acquire(&LockOptions::new(b"m").slots(0)), Err(Error::Usage(_)))
     );
     drop((lease, nested));
     assert_eq!((lock.check(), queue_length(&mut client), node.leases().len()), (Ok(()), 1, 1));
@@ -161,7 +165,8 @@ fn a_waiter_whose_key_was_deleted_does_not_take_the_lock() {
 fn a_renewal_extends_the_deadline_or_finds_the_loss() {
     let (node, mut client) = started();
     let leases = [(); 3].map(|()| client.lease(SHORT).expect("a leader"));
-    let [kept, deleted, expired] = [0, 1, 2].map(|number| leases[number].lock(&[b'a' + number as u8]).expect("it is free"));
+    let [kept, deleted, expired] =
+        [0, 1, 2].map(|number| leases[number].lock(&[b'a' + number as u8]).expect("it is free"));
     client.delete(deleted.key()).expect("a leader");
     assert!(node.expire_lease(leases[2].id()));
     assert!(is_lost(deleted.monitor().wait_lost(LONG).map_or(Ok(()), Err), "was deleted"));
@@ -173,7 +178,12 @@ fn a_renewal_extends_the_deadline_or_finds_the_loss() {
 fn the_holder_learns_of_its_deadline_while_renewals_hang() {
     let (node, ttl) = (started().0, Duration::from_secs(1));
     let hanging =
-        proxy(&node, |frame, response| if frame[0] == LEASE && frame[9] == LEASE_RENEW { Act::Silence } else { Act::Send(response) });
+        proxy(
+            &node,
+            |frame, response| {
+                if frame[0] == LEASE && frame[9] == LEASE_RENEW { Act::Silence } else { Act::Send(response) }
+            },
+        );
     let lease = client([&hanging.endpoint]).lease(ttl).expect("a leader");
     let (granted, monitor) = (Instant::now(), lease.monitor());
     assert!(monitor.wait_until(ttl / 2, Duration::MAX) && monitor.remaining() <= ttl / 2);
@@ -196,7 +206,8 @@ fn a_delayed_grant_leaves_less_time() {
 #[test]
 fn a_lock_survives_the_lost_response_to_its_creation() {
     let (node, mut direct) = started();
-    let lossy = proxy(&node, |frame, response| if frame[0] == Command::Txn as u8 { Act::Close } else { Act::Send(response) });
+    let lossy =
+        proxy(&node, |frame, response| if frame[0] == Command::Txn as u8 { Act::Close } else { Act::Send(response) });
     // The key's creation is applied through the proxy, and then repeated at the node.
     let lease = client([&lossy.endpoint, &node.endpoint()]).lease(LONG).expect("a leader");
     let lock = lease.lock(b"l").expect("it is free");
@@ -208,7 +219,12 @@ fn a_lock_survives_the_lost_response_to_its_creation() {
 #[test]
 fn a_release_that_fails_gives_up_the_lease() {
     let (node, client) = started();
-    let lease = client.settings().timeout(Duration::from_secs(2)).build().and_then(|client| client.lease(LONG)).expect("a leader");
+    let lease = client
+        .settings()
+        .timeout(Duration::from_secs(2))
+        .build()
+        .and_then(|client| client.lease(LONG))
+        .expect("a leader");
     let lock = lease.lock(b"l").expect("it is free");
     node.set_available(false);
     assert!(matches!(lock.release(), Err(Error::Unavailable { .. })));
@@ -220,7 +236,8 @@ fn a_registration_comes_back_and_leaves_the_value_of_another_client_alone() {
     let ((node, mut client), ttl) = (started(), Duration::from_millis(900));
     client.set(b"service", b"stale").expect("a leader");
     let registration = client.register(b"service", b"mine", ttl).expect("a leader");
-    let is_back = |client: &mut Client| client.get(b"service") == Ok(Some(b"mine".to_vec())) && registration.is_registered();
+    let is_back =
+        |client: &mut Client| client.get(b"service") == Ok(Some(b"mine".to_vec())) && registration.is_registered();
     wait_until("it is registered", || is_back(&mut client));
     for lease in node.leases() {
         node.expire_lease(lease);

@@ -48,7 +48,14 @@ fn a_watch_starts_now_or_after_a_revision_or_with_the_state() {
     let (_node, mut client) = started();
     client.set(b"p/a", b"1").expect("a leader");
     let prefix = || WatchOptions::prefix(b"p/");
-    let options = [prefix(), prefix().after(1), WatchOptions::key(b"p/a"), prefix().keys_only(), prefix().with_state(), prefix().after(0)];
+    let options = [
+        prefix(),
+        prefix().after(1),
+        WatchOptions::key(b"p/a"),
+        prefix().keys_only(),
+        prefix().with_state(),
+        prefix().after(0),
+    ];
     let mut watches = options.map(|options| client.watch(&options).expect("a node"));
     for watch in &mut watches[4..] {
         let first = next(watch);
@@ -104,7 +111,10 @@ fn a_watch_that_falls_behind_the_history_reports_the_differences() {
     node.drop_history();
     node.pause_watches(false);
     let changes = next(&mut watch);
-    assert_eq!((describe(&changes.events).as_str(), changes.resynchronized), ("p/changed=3@4 p/new=4@5 -p/deleted@5", true));
+    assert_eq!(
+        (describe(&changes.events).as_str(), changes.resynchronized),
+        ("p/changed=3@4 p/new=4@5 -p/deleted@5", true)
+    );
     client.delete(b"p/old").expect("a leader");
     assert_eq!(events_until(&mut watch, 6), "-p/old@6");
 }
@@ -115,7 +125,13 @@ fn a_watch_skips_nodes_that_are_dead_old_busy_or_hung() {
     writer.set(b"p/a", b"1").expect("a leader");
     let (old, busy) = (refusing(Status::BadRequest), refusing(Status::Busy));
     let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let endpoints = [&dead_endpoint(), &old.endpoint, &busy.endpoint, &hung.local_addr().expect("bound").to_string(), &node.endpoint()];
+    let endpoints = [
+        &dead_endpoint(),
+        &old.endpoint,
+        &busy.endpoint,
+        &hung.local_addr().expect("bound").to_string(),
+        &node.endpoint(),
+    ];
     let mut watch = client(endpoints).watch(&WatchOptions::prefix(b"p/").after(1)).expect("a node");
     assert_eq!(events_until(&mut watch, 2), "p/a=1@2");
     assert_eq!(watch.endpoint(), Some(node.endpoint().as_str()));

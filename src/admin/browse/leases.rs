@@ -1,4 +1,5 @@
-//! Leases and locks. As on the client port, a user sees its own leases and an admin all; a lock needs read permission on `NAME/`.
+//! Leases and locks. As on the client port, a user sees its own leases and an admin all; a lock needs read permission
+//! on `NAME/`.
 
 use crate::admin::browse::reader::{Reader, ViewResult};
 use crate::admin::browse::scope::Found;
@@ -6,7 +7,8 @@ use crate::admin::browse::text::{escape, escape_start};
 use crate::dispatch::lease::split;
 use crate::replica::permissions::Permissions;
 use crate::service::limits::{
-    BROWSE_LEASE_KEYS_MAX, BROWSE_NAME_BYTES_MAX, BROWSE_NAMES_BYTES_MAX, BROWSE_ROWS_MAX, BROWSE_SHOWN_KEYS_MAX, BROWSE_VISITS_MAX,
+    BROWSE_LEASE_KEYS_MAX, BROWSE_NAME_BYTES_MAX, BROWSE_NAMES_BYTES_MAX, BROWSE_ROWS_MAX, BROWSE_SHOWN_KEYS_MAX,
+    BROWSE_VISITS_MAX,
 };
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::reserved::{LEASES, SESSIONS, is_reserved, lease_in, lease_key, lease_of_key, user_key};
@@ -42,7 +44,8 @@ pub(super) fn leases(reader: &Reader<'_>) -> ViewResult {
         let lease = entry.and_then(|entry| Some((lease_of_key(entry.key())?, entry.pin())));
         drop(index);
         let Some((id, located)) = &lease else { break (end - first, true) };
-        let is_full = rows.len() >= BROWSE_ROWS_MAX || bytes >= BROWSE_NAMES_BYTES_MAX || rank - from >= BROWSE_VISITS_MAX as u64;
+        let is_full =
+            rows.len() >= BROWSE_ROWS_MAX || bytes >= BROWSE_NAMES_BYTES_MAX || rank - from >= BROWSE_VISITS_MAX as u64;
         if is_full {
             break (end - first, false);
         }
@@ -89,7 +92,9 @@ pub(super) fn locks(reader: &Reader<'_>) -> ViewResult {
         }
         let Some(found) = rest.first() else { break };
         let lock = lease_in(found.located.life).and_then(|lease| lock_prefix(&found.name, lease));
-        let lock = lock.filter(|lock| lock.starts_with(&prefix) && reader.permissions.include(Need::ReadAll(lock))).map(<[u8]>::to_vec);
+        let lock = lock
+            .filter(|lock| lock.starts_with(&prefix) && reader.permissions.include(Need::ReadAll(lock)))
+            .map(<[u8]>::to_vec);
         if queues.len() == BROWSE_ROWS_MAX && lock.as_ref().is_some_and(|lock| !queues.contains_key(lock)) {
             break;
         }

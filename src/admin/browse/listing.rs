@@ -1,5 +1,5 @@
-//! Pages of keys and of queues. Names are grouped into folders at `:` and `/`. A folder is counted and skipped by rank, so a page costs the
-//! same however many keys there are.
+//! Pages of keys and of queues. Names are grouped into folders at `:` and `/`. A folder is counted and skipped by rank,
+//! so a page costs the same however many keys there are.
 
 use crate::admin::browse::names::resolve;
 use crate::admin::browse::reader::{Reader, ViewResult};
@@ -47,7 +47,13 @@ impl Listing<'_> {
     fn deepest(&self, folder: &[u8]) -> Vec<u8> {
         let inside = self.all.with_prefix(folder);
         let Some((first, last)) = inside.first().zip(inside.last()) else { return folder.to_vec() };
-        let common = first.name.iter().zip(&last.name).take(BROWSE_NAME_BYTES_MAX).take_while(|(first, last)| first == last).count();
+        let common = first
+            .name
+            .iter()
+            .zip(&last.name)
+            .take(BROWSE_NAME_BYTES_MAX)
+            .take_while(|(first, last)| first == last)
+            .count();
         match first.name[..common].iter().rposition(is_separator) {
             Some(separator) => first.name[..=separator].to_vec(),
             None => folder.to_vec(),
@@ -72,7 +78,8 @@ impl Listing<'_> {
 
 fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewResult {
     let prefix = reader.prefix();
-    let listing = Listing { all: reader.keys.with_prefix(&prefix).with_subset(subset), prefix_len: prefix.len(), unfolded_max };
+    let listing =
+        Listing { all: reader.keys.with_prefix(&prefix).with_subset(subset), prefix_len: prefix.len(), unfolded_max };
     let reference = reader.query.values("from").next().unwrap_or_default();
     let from = resolve(&reader.keys, reference).unwrap_or_else(|close| close);
     let mut rest = listing.all.starting_at(&from);

@@ -1,5 +1,5 @@
-//! The data browser of the status page (`--browse`). Its routes read this node's applied state, and never involve the Raft thread. They are
-//! for the page only, and may change with it.
+//! The data browser of the status page (`--browse`). Its routes read this node's applied state, and never involve the
+//! Raft thread. They are for the page only, and may change with it.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -33,12 +33,13 @@ use serde_json::{Value, json};
 /// All its routes start with this.
 pub(super) const PATH: &str = "/browse/";
 
-const OFF: &str = "the data browser is off on this node. To turn it on, restart the node with `--browse`, with `APEXKV_BROWSE=true`, or \
-                   with `browse = true` in its settings file";
-const FOR_THE_PAGE: &str = "this route is for the status page only; open / in a browser, or read keys with apexkv-client";
+const OFF: &str = "the data browser is off on this node. To turn it on, restart the node with `--browse`, with \
+                   `APEXKV_BROWSE=true`, or with `browse = true` in its settings file";
+const FOR_THE_PAGE: &str =
+    "this route is for the status page only; open / in a browser, or read keys with apexkv-client";
 const NO_STATE: &str = "this node is still loading or fetching its data; wait, or open another node";
-const STALE: &str = "this node is out of touch with the leader or far behind it, so it cannot tell who may read what. Open another node, \
-                     or restore the majority. Only root can browse a node in this state";
+const STALE: &str = "this node is out of touch with the leader or far behind it, so it cannot tell who may read what. \
+                     Open another node, or restore the majority. Only root can browse a node in this state";
 const CHANGED: &str = "this user has just been changed; try again";
 
 type View = fn(&Reader<'_>) -> ViewResult;
@@ -67,7 +68,8 @@ pub(super) fn route(name: &str, request: &HttpRequest, caller: &Caller, status: 
         return HttpResponse::text("403 Forbidden", FOR_THE_PAGE);
     }
     match answer(*view, request, caller, status) {
-        Ok(view) => HttpResponse::page("application/json", view.to_string()).with_headers("Cross-Origin-Resource-Policy: same-origin\r\n"),
+        Ok(view) => HttpResponse::page("application/json", view.to_string())
+            .with_headers("Cross-Origin-Resource-Policy: same-origin\r\n"),
         Err(refusal) => refusal,
     }
 }
@@ -84,8 +86,8 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
     let unavailable = |reason| HttpResponse::text("503 Service Unavailable", reason);
     let values = status.values.get().ok_or_else(|| unavailable(NO_STATE))?;
     let age_ms = values.time.age().ok_or_else(|| unavailable(NO_STATE))?;
-    // The permissions are looked up after the age, so they are at least as recent. An older state may lack a revocation, or the first user.
-    // Root's secret is in a file, and does not depend on the state.
+    // The permissions are looked up after the age, so they are at least as recent. An older state may lack a
+    // revocation, or the first user. Root's secret is in a file, and does not depend on the state.
     let permissions = caller.permissions();
     if age_ms > BROWSE_AGE_MS_MAX && !matches!(permissions, Permissions::Root) {
         return Err(unavailable(STALE));
@@ -115,8 +117,8 @@ fn slow_view(reader: &Reader<'_>) -> ViewResult {
     Ok(json!({ "rows": slow_requests(reader.permissions), "threshold_ms": threshold_ms }))
 }
 
-/// Returns the slow requests, without the keys that the user may not read. Only the start of a key is known, so a grant must cover that.
-/// That start has lost its trailing zeros, one of which may end the prefix of reserved keys.
+/// Returns the slow requests, without the keys that the user may not read. Only the start of a key is known, so a grant
+/// must cover that. That start has lost its trailing zeros, one of which may end the prefix of reserved keys.
 pub(super) fn slow_requests(permissions: &Permissions) -> Value {
     slow::list(|start| !start.starts_with(&PREFIX[..PREFIX.len() - 1]) && permissions.include(Need::ReadAll(start)))
 }

@@ -1,5 +1,6 @@
-//! How the page refers to a key. A short name is its escaped text. A long one would not fit into a URL, so it is its start, then
-//! [`CUT`], and `RANK.LENGTH.DIGEST`. The rank counts the readable keys with that start, and only says where to search.
+//! How the page refers to a key. A short name is its escaped text. A long one would not fit into a URL, so it is its
+//! start, then [`CUT`], and `RANK.LENGTH.DIGEST`. The rank counts the readable keys with that start, and only says
+//! where to search.
 
 use crate::admin::browse::scope::Scope;
 use crate::admin::browse::text::{CUT, escape, unescape, whole_characters};
@@ -21,16 +22,20 @@ pub(super) fn reference(keys: &Scope<'_>, name: &[u8]) -> String {
     format!("{}{CUT}{}.{}", escape(start), keys.with_prefix(start).before(name).count(), fingerprint(name))
 }
 
-/// Returns the name that a reference stands for. If it is a long one that `keys` does not have, the error is a name close to it.
+/// Returns the name that a reference stands for. If it is a long one that `keys` does not have, the error is a name
+/// close to it.
 pub(super) fn resolve(keys: &Scope<'_>, reference: &str) -> Result<Vec<u8>, Vec<u8>> {
     let (start, rest) = unescape(reference);
     let Some(rest) = rest else { return Ok(start) };
     let Some((rank, wanted)) = rest.split_once('.') else { return Err(start) };
     let Ok(rank) = rank.parse::<u64>() else { return Err(start) };
     let alike = keys.with_prefix(&start);
-    let near = (1..=BROWSE_NEIGHBOURS_MAX).flat_map(|distance| [rank.checked_sub(distance), rank.checked_add(distance)]).flatten();
+    let near = (1..=BROWSE_NEIGHBOURS_MAX)
+        .flat_map(|distance| [rank.checked_sub(distance), rank.checked_add(distance)])
+        .flatten();
     let mut candidates = [rank].into_iter().chain(near).filter_map(|rank| alike.nth(rank));
-    let found = candidates.find(|found| wanted.starts_with(&format!("{}.", found.name.len())) && fingerprint(&found.name) == wanted);
+    let found = candidates
+        .find(|found| wanted.starts_with(&format!("{}.", found.name.len())) && fingerprint(&found.name) == wanted);
     match found {
         Some(found) => Ok(found.name),
         None => Err(alike.nth(rank).map_or(start, |found| found.name)),

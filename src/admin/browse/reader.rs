@@ -20,7 +20,10 @@ pub(super) type ViewResult<T = Value> = Result<T, HttpResponse>;
 
 impl From<Error> for HttpResponse {
     fn from(error: Error) -> HttpResponse {
-        HttpResponse::text("500 Internal Server Error", format!("this node cannot read a value: {error}; open another node"))
+        HttpResponse::text(
+            "500 Internal Server Error",
+            format!("this node cannot read a value: {error}; open another node"),
+        )
     }
 }
 
@@ -37,13 +40,19 @@ pub(super) struct Reader<'a> {
 /// Returns a parameter that is a number, or 0 without it.
 fn number(query: &Query, name: &str) -> ViewResult<u64> {
     let Some(text) = query.values(name).next() else { return Ok(0) };
-    text.parse().map_err(|_| HttpResponse::text("400 Bad Request", format!("`{name}` is not a number; remove it from the address")))
+    text.parse().map_err(|_| {
+        HttpResponse::text("400 Bad Request", format!("`{name}` is not a number; remove it from the address"))
+    })
 }
 
 impl<'a> Reader<'a> {
     pub(super) fn new(values: &'a Values, permissions: &'a Permissions, query: &'a Query) -> ViewResult<Reader<'a>> {
-        let Some(database) = u8::try_from(number(query, "db")?).ok().filter(|database| *database < DATABASE_COUNT) else {
-            return Err(HttpResponse::text("400 Bad Request", format!("`db` is not a database; choose 0 to {}", DATABASE_COUNT - 1)));
+        let Some(database) = u8::try_from(number(query, "db")?).ok().filter(|database| *database < DATABASE_COUNT)
+        else {
+            return Err(HttpResponse::text(
+                "400 Bad Request",
+                format!("`db` is not a database; choose 0 to {}", DATABASE_COUNT - 1),
+            ));
         };
         let keys = Scope::new(&values.store, permissions, database);
         Ok(Reader { values, permissions, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
@@ -63,7 +72,9 @@ impl<'a> Reader<'a> {
 
     /// Counts the readable keys of a subset in each database.
     pub(super) fn databases(&self, subset: Option<Subset>) -> Vec<u64> {
-        (0..DATABASE_COUNT).map(|database| Scope::new(&self.values.store, self.permissions, database).with_subset(subset).count()).collect()
+        (0..DATABASE_COUNT)
+            .map(|database| Scope::new(&self.values.store, self.permissions, database).with_subset(subset).count())
+            .collect()
     }
 
     /// Charges a read that verifies `bytes`. Returns false if the request cannot afford it.
@@ -83,11 +94,17 @@ impl<'a> Reader<'a> {
             return Ok(None);
         }
         let mut start = Vec::new();
-        self.values.read(&self.keys.stored_key(name), located, 0..length.min(BROWSE_PREVIEW_BYTES) as u32, &mut start)?;
+        self.values.read(
+            &self.keys.stored_key(name),
+            located,
+            0..length.min(BROWSE_PREVIEW_BYTES) as u32,
+            &mut start,
+        )?;
         Ok(Some(escape_start(&start, start.len() == length, BROWSE_PREVIEW_BYTES)))
     }
 
-    /// Returns the milliseconds until a key or a lease expires: null for never, and -1 if this node has not heard the leader's time yet.
+    /// Returns the milliseconds until a key or a lease expires: null for never, and -1 if this node has not heard the
+    /// leader's time yet.
     pub(super) fn ttl_ms(&self, located: &Located) -> Value {
         let deadline = match lease_in(located.life) {
             Some(lease) => self.values.store.lookup(&lease_key(lease)).map_or(1, |lease| lease.life),

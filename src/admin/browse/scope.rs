@@ -1,7 +1,8 @@
-//! The keys of one database that a user may read. **The browser finds and counts keys only through a [`Scope`]**, so it cannot reveal
-//! others, nor reserved ones.
+//! The keys of one database that a user may read. **The browser finds and counts keys only through a [`Scope`]**, so it
+//! cannot reveal others, nor reserved ones.
 //!
-//! A scope is a few ranges of the keydir, and each operation costs a few ranks for each. The index lock is held for one range at a time.
+//! A scope is a few ranges of the keydir, and each operation costs a few ranks for each. The index lock is held for one
+//! range at a time.
 
 use crate::replica::permissions::Permissions;
 use crate::storage::files::reserved::{DATABASES, PREFIX, database_key};
@@ -53,7 +54,9 @@ fn readable_prefixes(permissions: &Permissions) -> Vec<&[u8]> {
     }
     let Permissions::User(record) = permissions else { return Vec::new() };
     match &record.user {
-        Some(user) if !user.disabled => user.grants.iter().filter(|grant| grant.read).map(|grant| &grant.prefix[..]).collect(),
+        Some(user) if !user.disabled => {
+            user.grants.iter().filter(|grant| grant.read).map(|grant| &grant.prefix[..]).collect()
+        }
         _ => Vec::new(),
     }
 }
@@ -72,11 +75,13 @@ impl<'a> Scope<'a> {
         let mut prefixes = readable_prefixes(permissions);
         prefixes.sort_unstable();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
-        let mut ranges: Vec<_> = prefixes.iter().map(|prefix| KeyRange::of_prefix(&database_key(database, prefix))).collect();
+        let mut ranges: Vec<_> =
+            prefixes.iter().map(|prefix| KeyRange::of_prefix(&database_key(database, prefix))).collect();
         if database == 0 {
             let below = KeyRange { start: Vec::new(), end: Some(PREFIX.to_vec()) };
             let above = KeyRange { start: successor(PREFIX).expect("it does not end with 255"), end: None };
-            ranges = ranges.iter().flat_map(|range| [range.intersect(&below), range.intersect(&above)]).flatten().collect();
+            ranges =
+                ranges.iter().flat_map(|range| [range.intersect(&below), range.intersect(&above)]).flatten().collect();
         }
         Scope { store, database, subset: None, ranges }
     }
@@ -135,7 +140,11 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn count(&self) -> u64 {
-        self.ranges.iter().map(|range| self.ranks(&self.store.index(), range)).map(|ranks| ranks.end - ranks.start).sum()
+        self.ranges
+            .iter()
+            .map(|range| self.ranks(&self.store.index(), range))
+            .map(|ranks| ranks.end - ranks.start)
+            .sum()
     }
 
     /// Returns the key that `skipped` others precede.

@@ -34,7 +34,11 @@ impl Node {
         users.attach(Arc::clone(&storage.store));
         values.time.publish_fresh(LEADS | (LEADS - 1));
         values.time.publish_known(NOW);
-        let status = StatusView { is_browsable, values: values.clone().into(), ..StatusView::new("n:1", "/".as_ref(), Arc::default()) };
+        let status = StatusView {
+            is_browsable,
+            values: values.clone().into(),
+            ..StatusView::new("n:1", "/".as_ref(), Arc::default())
+        };
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound");
         crate::admin::start(&[listener], &["n:1"], None, &users, &Arc::new(status)).expect("the port starts");
@@ -42,7 +46,8 @@ impl Node {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8], life: u64) {
-        let operation = if life == 0 { Operation::Set { key, value } } else { Operation::SetWithLife { key, value, life } };
+        let operation =
+            if life == 0 { Operation::Set { key, value } } else { Operation::SetWithLife { key, value, life } };
         let mut record = Vec::new();
         encode_operations(&mut record, &[operation]);
         fixture::apply(&mut self.storage, &record);
@@ -56,7 +61,11 @@ impl Node {
 
     fn add_user(&mut self, name: &str, grants: &[(&str, &[u8])]) {
         let grants = grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix)).collect();
-        self.put(&user_key(name.as_bytes()), &User { secrets: vec![Hash::of(b"secret")], grants, ..User::default() }.encode(), 0);
+        self.put(
+            &user_key(name.as_bytes()),
+            &User { secrets: vec![Hash::of(b"secret")], grants, ..User::default() }.encode(),
+            0,
+        );
     }
 
     fn grant(&mut self, id: u64, owner: &str) {
@@ -117,14 +126,28 @@ fn a_page_of_another_origin_gets_no_data_and_nothing_is_cached() {
         }
         let response = node.exchange(&target, PAGE);
         assert!(response.starts_with("HTTP/1.1 200 ") && !response.contains("Access-Control"), "{response}");
-        assert!(response.contains("Cache-Control: no-store\r\n") && response.contains("Resource-Policy: same-origin\r\n"), "{response}");
+        assert!(
+            response.contains("Cache-Control: no-store\r\n") && response.contains("Resource-Policy: same-origin\r\n"),
+            "{response}"
+        );
     }
 }
 
 #[test]
 fn keys_are_grouped_into_folders_and_reserved_ones_never_show() {
     let mut node = Node::new(true, true);
-    node.set_all(&[&b"/r/pods/a"[..], b"/r/pods/b", b"a", b"only:one", b"u:1:x", b"u:1:y", b"u:2", b"\xffa", b"\xff\xff/1", b"\xff\xff/2"]);
+    node.set_all(&[
+        &b"/r/pods/a"[..],
+        b"/r/pods/b",
+        b"a",
+        b"only:one",
+        b"u:1:x",
+        b"u:1:y",
+        b"u:2",
+        b"\xffa",
+        b"\xff\xff/1",
+        b"\xff\xff/2",
+    ]);
     node.set_all(&[database_key(15, b"\xff/1"), database_key(15, b"\xff/2"), database_key(3, b"x")]);
     node.add_user("other", &[]);
     node.put(b"a", b"<\n", NOW + 500);
@@ -154,7 +177,8 @@ fn a_user_learns_nothing_about_keys_that_it_may_not_read() {
     node.set_all(&["app/shop/1", "app/shop/2", "color"]);
     node.grant(0xa, "shop");
     node.put(b"c/lock/a", b"host", LEASED + 0xa);
-    let targets = ["keys", "keys?prefix=app/", "keys?from=b", "keys?db=1", "queues", "locks", "leases", "value?key=color"];
+    let targets =
+        ["keys", "keys?prefix=app/", "keys?from=b", "keys?db=1", "queues", "locks", "leases", "value?key=color"];
     let views = |node: &Node| {
         targets.map(|target| {
             let mut view = node.view("shop", target);
@@ -164,7 +188,10 @@ fn a_user_learns_nothing_about_keys_that_it_may_not_read() {
     };
     let before = views(&node);
     assert_eq!(names(&before[0]), ["app/shop/ 2", "c/lock/a", "color"]);
-    assert_eq!(json!([before[5]["rows"][0]["clients"][0]["owner"], before[6]["rows"][0]["keys"]]), json!(["shop", ["c/lock/a"]]));
+    assert_eq!(
+        json!([before[5]["rows"][0]["clients"][0]["owner"], before[6]["rows"][0]["keys"]]),
+        json!(["shop", ["c/lock/a"]])
+    );
 
     node.set_all(&[&b"app/bank/1"[..], b"app/shop", b"app/z", b"b", b"z", &database_key(1, b"bank")]);
     node.grant(0xb, "bank");
@@ -225,7 +252,11 @@ fn data_needs_a_valid_login_and_a_state_recent_enough_to_check_it() {
 #[test]
 fn the_user_default_browses_without_a_login_and_can_ask_for_one() {
     let mut node = Node::new(true, true);
-    node.put(&user_key(b"default"), &User { grants: Grant::named("read", b"a").into_iter().collect(), ..User::default() }.encode(), 0);
+    node.put(
+        &user_key(b"default"),
+        &User { grants: Grant::named("read", b"a").into_iter().collect(), ..User::default() }.encode(),
+        0,
+    );
     node.set_all(&["a", "b"]);
     assert_eq!(["", "nobody", "root"].map(|user| names(&node.view(user, "keys")).len()), [1, 1, 2]);
     node.grant(1, "");
@@ -238,12 +269,17 @@ fn the_user_default_browses_without_a_login_and_can_ask_for_one() {
 fn pages_lead_forwards_and_backwards_through_keys_of_any_length() {
     let mut node = Node::new(true, false);
     let long = |number: usize| [&[1; 65_000][..], format!("{number:02}").as_bytes()].concat();
-    node.set_all(&(0..40).map(long).chain((0..250).map(|number| format!("k{number:03}").into_bytes())).collect::<Vec<_>>());
+    node.set_all(
+        &(0..40).map(long).chain((0..250).map(|number| format!("k{number:03}").into_bytes())).collect::<Vec<_>>(),
+    );
     let mut pages = vec![node.view("", "keys")];
     while let Some(next) = pages.last().map(|page| &page["next"]).filter(|next| !next.is_null()) {
         pages.push(node.view("", &format!("keys?from={}", encoded(next))));
     }
-    assert_eq!(pages.iter().map(|page| names(page).len()).collect::<Vec<_>>(), [17, 17, BROWSE_ROWS_MAX, BROWSE_ROWS_MAX, 56]);
+    assert_eq!(
+        pages.iter().map(|page| names(page).len()).collect::<Vec<_>>(),
+        [17, 17, BROWSE_ROWS_MAX, BROWSE_ROWS_MAX, 56]
+    );
     for (earlier, later) in [(0, 1), (1, 2), (3, 4)] {
         assert_eq!(pages[later]["previous"], pages[earlier]["rows"][0]["key"]);
     }
@@ -259,7 +295,9 @@ fn a_value_comes_in_parts_and_only_if_the_page_lacks_it() {
     let mut node = Node::new(true, false);
     node.put(b"small", b"1", 0);
     node.put(b"large", &[&vec![b'a'; BROWSE_LIVE_VALUE_BYTES][..], b"end"].concat(), 0);
-    let text = |node: &Node, query: &str| node.view("", &format!("value?{query}"))["value"]["text"].as_str().map(str::to_owned);
+    let text = |node: &Node, query: &str| {
+        node.view("", &format!("value?{query}"))["value"]["text"].as_str().map(str::to_owned)
+    };
     assert_eq!(text(&node, "key=large").map(|text| text.len() as u64), Some(BROWSE_STRING_BYTES));
     assert_eq!(text(&node, &format!("key=large&at={BROWSE_LIVE_VALUE_BYTES}")).as_deref(), Some("end"));
     assert_eq!(node.view("", "keys")["rows"][0]["preview"], Value::Null);

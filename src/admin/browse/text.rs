@@ -1,5 +1,6 @@
-//! Bytes as text that is safe to show. The same form is used in JSON, in the page's URL and in its prefix field: printable UTF-8 stands for
-//! itself, and everything else is `\\`, `\n`, `\r`, `\t` or `\xNN`. [`CUT`] ends a text that has lost its end.
+//! Bytes as text that is safe to show. The same form is used in JSON, in the page's URL and in its prefix field:
+//! printable UTF-8 stands for itself, and everything else is `\\`, `\n`, `\r`, `\t` or `\xNN`. [`CUT`] ends a text that
+//! has lost its end.
 
 use std::fmt::Write;
 
@@ -27,7 +28,8 @@ fn push_hex(text: &mut String, bytes: &[u8]) {
     }
 }
 
-/// Whether a character is visible and leaves its neighbours in place, unlike control, bidirectional and unassigned ones.
+/// Whether a character is visible and leaves its neighbours in place, unlike control, bidirectional and unassigned
+/// ones.
 fn is_printable(letter: char) -> bool {
     if letter.is_ascii() {
         return !letter.is_ascii_control();

@@ -1,6 +1,7 @@
 //! One key with a part of its value: some bytes of a string, or some items of a collection.
 //!
-//! Reading any part of a value verifies all of it. So the page names the version that it has, and gets the value only if that has changed.
+//! Reading any part of a value verifies all of it. So the page names the version that it has, and gets the value only
+//! if that has changed.
 
 use crate::admin::browse::names::resolve;
 use crate::admin::browse::reader::{Reader, ViewResult};
@@ -10,13 +11,15 @@ use crate::commands::items::{self, Bytes, tag_of};
 use crate::keyspace::collection::Element;
 use crate::keyspace::collection::window::Window;
 use crate::service::limits::{
-    BROWSE_FIELDS_MAX, BROWSE_ITEM_BYTES, BROWSE_ITEMS_MAX, BROWSE_LIVE_VALUE_BYTES, BROWSE_NAME_BYTES_MAX, BROWSE_STRING_BYTES,
+    BROWSE_FIELDS_MAX, BROWSE_ITEM_BYTES, BROWSE_ITEMS_MAX, BROWSE_LIVE_VALUE_BYTES, BROWSE_NAME_BYTES_MAX,
+    BROWSE_STRING_BYTES,
 };
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::protocol::DEFAULT_MAX_KEY;
 use serde_json::{Value, json};
 
-const FORBIDDEN: &str = "this user may not read this key; an admin can allow it with `apexkv-client user grant NAME read:PREFIX`";
+const FORBIDDEN: &str =
+    "this user may not read this key; an admin can allow it with `apexkv-client user grant NAME read:PREFIX`";
 const MALFORMED: &str = "an element of this collection is malformed; remove the key, or restore a backup";
 
 pub(super) fn view(reader: &Reader<'_>) -> ViewResult {

@@ -19,9 +19,14 @@ fn only_a_complete_head_of_a_get_or_head_is_a_request() {
     assert_eq!(parsed("HEAD / HTTP/1.0\r\n\r\n"), Some(Ok(request("/", "", None, false))));
     assert_eq!(parsed("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n"), Some(Ok(request("/", "", None, true))));
     assert_eq!(parsed(""), None);
-    let login = |value: &str| parsed(&format!("GET / HTTP/1.1\r\nAuthorization: {value}\r\n\r\n")).and_then(|request| request.ok()?.login);
+    let login = |value: &str| {
+        parsed(&format!("GET / HTTP/1.1\r\nAuthorization: {value}\r\n\r\n")).and_then(|request| request.ok()?.login)
+    };
     assert_eq!(login("Basic bmFtZTpzZTpjcmV0"), Some(("name".to_owned(), b"se:cret".to_vec())));
-    assert_eq!([login("Bearer bmFtZTpz"), login("Basic bmFtZQ=="), login("Basic %"), login("Basic")], [None, None, None, None]);
+    assert_eq!(
+        [login("Bearer bmFtZTpz"), login("Basic bmFtZQ=="), login("Basic %"), login("Basic")],
+        [None, None, None, None]
+    );
     for length in 1..whole.len() {
         assert_eq!(parsed(&whole[..length]), Some(Err("400 Bad Request")), "truncated at {length}");
     }

@@ -15,7 +15,12 @@ impl<'a> List<'a> {
     }
 
     /// Adds items at one end, one after the other, and returns the new length.
-    pub(crate) fn push(&self, txn: &mut Txn<'_>, end: End, items: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, Stop> {
+    pub(crate) fn push(
+        &self,
+        txn: &mut Txn<'_>,
+        end: End,
+        items: impl IntoIterator<Item = Vec<u8>>,
+    ) -> Result<u64, Stop> {
         let mut len = self.0.len(txn)?;
         let outermost_rank = if end == End::First { 0 } else { len.saturating_sub(1) };
         let outermost = if len == 0 { None } else { self.0.select(txn, outermost_rank)? };
@@ -62,8 +67,16 @@ impl<'a> List<'a> {
         self.0.select(txn, rank)
     }
 
-    /// Returns the ranks of the first `count` items among `ranks` that equal `wanted`, in the order in which they are met from one end.
-    pub(super) fn find(&self, txn: &mut Txn<'_>, wanted: &[u8], ranks: Range<u64>, from: End, count: u64) -> Result<Vec<u64>, Stop> {
+    /// Returns the ranks of the first `count` items among `ranks` that equal `wanted`, in the order in which they are
+    /// met from one end.
+    pub(super) fn find(
+        &self,
+        txn: &mut Txn<'_>,
+        wanted: &[u8],
+        ranks: Range<u64>,
+        from: End,
+        count: u64,
+    ) -> Result<Vec<u64>, Stop> {
         let mut cursor = self.0.cursor(ranks.clone(), from == End::Last);
         let mut found = Vec::new();
         let mut visited = 0;

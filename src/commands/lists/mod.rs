@@ -1,5 +1,5 @@
-//! Lists. A function without a comment implements the command of the same name. The blocking commands never wait here; see
-//! [`BLOCKS`].
+//! Lists. A function without a comment implements the command of the same name. The blocking commands never wait here;
+//! see [`BLOCKS`].
 //!
 //! | file | contents |
 //! |---|---|
@@ -24,8 +24,8 @@ use crate::service::reply::Reply;
 use std::ops::Range;
 
 const SIDES: [&str; 2] = ["LEFT", "RIGHT"];
-const ZERO_RANK: &str =
-    "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
+const ZERO_RANK: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use \
+                         negative to start from the end of the list";
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("lpush", -3, KeySpec::First, WRITE, |txn, args| push(txn, args, End::First)),
@@ -46,7 +46,9 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("linsert", 5, KeySpec::First, WRITE, linsert),
     Command::new("lrem", 4, KeySpec::First, WRITE, lrem),
     Command::new("ltrim", 4, KeySpec::First, WRITE, ltrim),
-    Command::new("llen", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(List::open(txn, &args[1])?.0.len(txn)? as i64))),
+    Command::new("llen", 2, KeySpec::First, READ, |txn, args| {
+        Ok(Reply::Int(List::open(txn, &args[1])?.0.len(txn)? as i64))
+    }),
     Command::new("lindex", 3, KeySpec::First, READ, lindex),
     Command::new("lrange", 4, KeySpec::First, READ, lrange),
     Command::new("lpos", -3, KeySpec::First, READ, lpos),

@@ -1,7 +1,7 @@
 //! The keys of list items: `l` and a *position*, which is a sequence of big-endian u64, called digits here.
 //!
-//! Positions sort like the digits of a fraction, so there is always another one between two, and an insertion moves no other item. A last
-//! digit after the first is never 0, since nothing would fit between such a position and its prefix.
+//! Positions sort like the digits of a fraction, so there is always another one between two, and an insertion moves no
+//! other item. A last digit after the first is never 0, since nothing would fit between such a position and its prefix.
 
 use crate::commands::arguments::End;
 use smallvec::{SmallVec, smallvec};
@@ -11,8 +11,8 @@ const TAG: u8 = b'l';
 const MIDDLE: u64 = 1 << 63;
 /// A list is renumbered before a position has this many digits (256 bytes), because keys are in memory.
 const DIGITS_MAX: usize = 32;
-/// A run of insertions at one place takes this fraction of the remaining gap for each item. Bisecting would need another digit after 64
-/// insertions; this needs one after two million.
+/// A run of insertions at one place takes this fraction of the remaining gap for each item. Bisecting would need
+/// another digit after 64 insertions; this needs one after two million.
 const STEPS_PER_GAP: u128 = 1 << 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +53,8 @@ impl Position {
                 is_limited &= gap == 0;
                 continue;
             }
-            // A neighbour that alone has a digit here is the newer one, and the next insertion is likely to be on the same side of this.
+            // A neighbour that alone has a digit here is the newer one, and the next insertion is likely to be on the
+            // same side of this.
             let digit = match (low, high) {
                 (Some(_), None) => floor + (gap / STEPS_PER_GAP).max(1),
                 (None, Some(_)) => ceiling - (gap / STEPS_PER_GAP).max(1),

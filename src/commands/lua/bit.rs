@@ -18,7 +18,8 @@ pub(super) fn define(library: &Library<'_>) -> Result<()> {
     library.define("tohex", tohex)
 }
 
-/// Returns the low 32 bits of an argument, rounded to the nearest even number. Adding 2^52 + 2^51 leaves them at the end of the mantissa.
+/// Returns the low 32 bits of an argument, rounded to the nearest even number. Adding 2^52 + 2^51 leaves them at the
+/// end of the mantissa.
 fn bits(frame: &Frame<'_>, position: usize) -> Result<u32> {
     Ok((frame.number(position)? + 6_755_399_441_055_744.0).to_bits() as u32)
 }

@@ -57,7 +57,9 @@ impl Packer<'_> {
             Value::Integer(number) => self.integer(number),
             // -0 is the only whole number of 64 bits that is not presented as an integer.
             Value::Number(0.0) => self.integer(0),
-            Value::Number(number) if f64::from(number as f32) == number => self.marked(FLOAT32, (number as f32).to_bits().into(), 4),
+            Value::Number(number) if f64::from(number as f32) == number => {
+                self.marked(FLOAT32, (number as f32).to_bits().into(), 4)
+            }
             Value::Number(number) => self.marked(FLOAT64, number.to_bits(), 8),
             Value::String(ref text) => {
                 let text = text.as_bytes();
@@ -130,12 +132,15 @@ impl Packer<'_> {
     }
 }
 
-/// Returns the offset of the rest, or -1 at the end, and up to `limit` values. If `limit` and `offset` are both 0, returns just all values.
+/// Returns the offset of the rest, or -1 at the end, and up to `limit` values. If `limit` and `offset` are both 0,
+/// returns just all values.
 fn unpack(frame: &Frame<'_>, limit: i32, offset: i32) -> Results {
     let input = frame.string(1)?.as_bytes();
     if offset < 0 || limit < 0 {
         // Redis reports the length as the limit.
-        return Err(frame.error(format!("Invalid request to unpack with offset of {offset} and limit of {}.", input.len())));
+        return Err(
+            frame.error(format!("Invalid request to unpack with offset of {offset} and limit of {}.", input.len()))
+        );
     }
     let beyond = || frame.error(format!("Start offset {offset} greater than input length {}.", input.len()));
     let mut unpacker = Unpacker { frame, rest: input.get(offset as usize..).ok_or_else(beyond)? };
@@ -143,7 +148,9 @@ fn unpack(frame: &Frame<'_>, limit: i32, offset: i32) -> Results {
     let mut values = MultiValue::new();
     while !unpacker.rest.is_empty() && (is_all || values.len() < limit as usize) {
         if values.len() == RESULTS_MAX {
-            return Err(frame.error("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)"));
+            return Err(
+                frame.error("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)")
+            );
         }
         values.push_back(unpacker.value()?);
     }
@@ -186,11 +193,20 @@ impl<'a> Unpacker<'a> {
                 None => match self.item()? {
                     Unpacked::Scalar(value) => value,
                     Unpacked::Table { .. } if open.len() == SCRIPT_NESTING_MAX => {
-                        return Err(self.frame.error(format!("the input is nested more than {SCRIPT_NESTING_MAX} deep")));
+                        return Err(self
+                            .frame
+                            .error(format!("the input is nested more than {SCRIPT_NESTING_MAX} deep")));
                     }
                     Unpacked::Table { length, is_map } => {
-                        // No capacity: the length is not to be trusted, and the order of the keys depends on how a table has grown.
-                        open.push(OpenTable { table: self.frame.lua.create_table()?, length, is_map, filled: 0, key: None });
+                        // No capacity: the length is not to be trusted, and the order of the keys depends on how a
+                        // table has grown.
+                        open.push(OpenTable {
+                            table: self.frame.lua.create_table()?,
+                            length,
+                            is_map,
+                            filled: 0,
+                            key: None,
+                        });
                         continue;
                     }
                 },
@@ -215,7 +231,9 @@ impl<'a> Unpacker<'a> {
         Ok(Unpacked::Scalar(match marker {
             ..FIXMAP | 0xe0.. => Value::Integer((marker as i8).into()),
             FIXMAP..FIXSTR => return Ok(Unpacked::Table { length: (marker & 0xf).into(), is_map: marker < FIXARRAY }),
-            ARRAY16..0xe0 => return Ok(Unpacked::Table { length: self.number(2 << (marker & 1))?, is_map: marker >= MAP16 }),
+            ARRAY16..0xe0 => {
+                return Ok(Unpacked::Table { length: self.number(2 << (marker & 1))?, is_map: marker >= MAP16 });
+            }
             FIXSTR..NIL => self.frame.new_string(self.take((marker - FIXSTR).into())?)?,
             STR8..ARRAY16 => {
                 let length = self.number(1 << (marker - STR8))?;

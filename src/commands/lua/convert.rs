@@ -11,7 +11,8 @@ use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
 use std::time::Duration;
 
-/// Reading a result may take this many times the script's own time limit, which is about what the largest honest one needs.
+/// Reading a result may take this many times the script's own time limit, which is about what the largest honest one
+/// needs.
 const RESULT_TIME_FACTOR: u32 = 3;
 
 /// Converts the arguments of `redis.call` to bytes.
@@ -30,7 +31,11 @@ pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static st
         LuaValue::Number(number) => Some(decimal(*number).into_bytes()),
         _ => None,
     };
-    values.iter().map(word).collect::<Option<_>>().ok_or("ERR Lua redis lib command arguments must be strings or integers")
+    values
+        .iter()
+        .map(word)
+        .collect::<Option<_>>()
+        .ok_or("ERR Lua redis lib command arguments must be strings or integers")
 }
 
 /// Formats a number like C's `%.17g`, except that whole numbers have no exponent.
@@ -43,7 +48,9 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
     // Lua hashes only some bytes of a long string, so creating many similar ones can take quadratic time.
     watchdog.check(lua)?;
     match reply {
-        Reply::Nil | Reply::NilArray | Reply::Silent => Ok(if resp3 { LuaValue::Nil } else { LuaValue::Boolean(false) }),
+        Reply::Nil | Reply::NilArray | Reply::Silent => {
+            Ok(if resp3 { LuaValue::Nil } else { LuaValue::Boolean(false) })
+        }
         Reply::Bool(truth) => Ok(LuaValue::Boolean(truth)),
         Reply::Simple(text) => reply_table(lua, "ok", text.as_bytes()),
         Reply::Version(_) => reply_table(lua, "ok", b"OK"),
@@ -52,7 +59,9 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
         Reply::LuaNumber(number) => Ok(LuaValue::Number(number)),
         Reply::Double(number) if resp3 => Ok(LuaValue::Table(lua.create_table_from([("double", number)])?)),
         Reply::Double(number) => Ok(LuaValue::String(lua.create_string(double_text(number))?)),
-        Reply::Set(items) if resp3 => keyed_table(lua, watchdog, "set", items.into_iter().map(|item| (item, Reply::Bool(true)))),
+        Reply::Set(items) if resp3 => {
+            keyed_table(lua, watchdog, "set", items.into_iter().map(|item| (item, Reply::Bool(true))))
+        }
         Reply::Map(pairs) | Reply::Keyed(pairs) if resp3 => keyed_table(lua, watchdog, "map", pairs.into_iter()),
         Reply::Bytes(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Encoded(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
@@ -101,7 +110,8 @@ pub(super) struct ResultReader {
 
 impl ResultReader {
     pub(super) fn read(value: &LuaValue, resp3: bool, limit: Duration) -> Reply<'static> {
-        let mut reader = ResultReader { budget: CpuBudget::new(RESULT_TIME_FACTOR * limit), resp3, values: 0, bytes: 0 };
+        let mut reader =
+            ResultReader { budget: CpuBudget::new(RESULT_TIME_FACTOR * limit), resp3, values: 0, bytes: 0 };
         let reply = reader.value(value, 0);
         if reader.is_full() { Fault::from("the result of the script is too large").into() } else { reply }
     }
@@ -159,7 +169,8 @@ impl ResultReader {
         line
     }
 
-    /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is reached.
+    /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is
+    /// reached.
     fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Self, &LuaValue, &LuaValue) -> T) -> Vec<T> {
         let mut entries = Vec::new();
         for (key, value) in table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok) {
@@ -171,8 +182,8 @@ impl ResultReader {
         entries
     }
 
-    /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying node of release
-    /// 0.1.0 would miscount the replies after a set.
+    /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying
+    /// node of release 0.1.0 would miscount the replies after a set.
     fn table(&mut self, table: &Table, depth: usize) -> Reply<'static> {
         let field_of = |table: &Table, name: &str| table.raw_get::<LuaValue>(name).unwrap_or(LuaValue::Nil);
         let field = |name: &str| field_of(table, name);
@@ -201,7 +212,9 @@ impl ResultReader {
             return self.text(&text);
         }
         if let LuaValue::Table(map) = field("map") {
-            return Reply::Map(self.entries(&map, |reader, key, value| (reader.value(key, depth + 1), reader.value(value, depth + 1))));
+            return Reply::Map(
+                self.entries(&map, |reader, key, value| (reader.value(key, depth + 1), reader.value(value, depth + 1))),
+            );
         }
         if let LuaValue::Table(set) = field("set") {
             return Reply::Array(self.entries(&set, |reader, member, _| reader.value(member, depth + 1)));
@@ -218,7 +231,10 @@ impl ResultReader {
 }
 
 /// Converts the text of an error to a single line.
-#[expect(clippy::collapsible_str_replace, reason = "a search for one character is far faster, and the text may have many MiB")]
+#[expect(
+    clippy::collapsible_str_replace,
+    reason = "a search for one character is far faster, and the text may have many MiB"
+)]
 fn one_line(text: &str) -> String {
     text.trim_end_matches(['\r', '\n']).replace('\r', " ").replace('\n', " ")
 }

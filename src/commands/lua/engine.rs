@@ -1,5 +1,6 @@
-//! Runs scripts in a Lua 5.1 sandbox. A script reaches keys only through the function that it is given, and has no other access to the
-//! process. Each call gets a fresh environment, built by `prelude.lua`, and is stopped if it exceeds its time or memory limit.
+//! Runs scripts in a Lua 5.1 sandbox. A script reaches keys only through the function that it is given, and has no
+//! other access to the process. Each call gets a fresh environment, built by `prelude.lua`, and is stopped if it
+//! exceeds its time or memory limit.
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::convert::{ResultReader, arguments, to_lua};
@@ -43,8 +44,8 @@ pub(crate) struct Invocation<'a> {
     pub(crate) command: &'a mut dyn FnMut(&[Vec<u8>]) -> CommandResult<'static>,
 }
 
-/// Runs a script. A script error is returned as a reply. After a [`Stop`], from a command or from a limit, the caller must discard all
-/// effects of the script.
+/// Runs a script. A script error is returned as a reply. After a [`Stop`], from a command or from a limit, the caller
+/// must discard all effects of the script.
 pub(crate) fn run(script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
     with_engine(|engine| engine.run(script, call))
 }
@@ -73,8 +74,8 @@ struct LuaEngine {
     watchdog: Rc<Watchdog>,
     random: Rc<Lrand48>,
     json_settings: Rc<RefCell<cjson::Settings>>,
-    /// The compiled scripts by SHA-1, and their approximate memory usage. They are in the registry, because `mlua` has only 8,000
-    /// references, and `redis.call` needs one for each argument.
+    /// The compiled scripts by SHA-1, and their approximate memory usage. They are in the registry, because `mlua` has
+    /// only 8,000 references, and `redis.call` needs one for each argument.
     compiled: RefCell<HashMap<String, RegistryKey>>,
     compiled_bytes: Cell<usize>,
     /// The environment of a script between its calls.
@@ -84,8 +85,8 @@ struct LuaEngine {
 impl LuaEngine {
     fn new() -> mlua::Result<LuaEngine> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
-        // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry keys keep the names
-        // alive.
+        // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry
+        // keys keep the names alive.
         for name in [NAME, PRELUDE_NAME] {
             lua.set_named_registry_value(name, true)?;
         }
@@ -187,7 +188,8 @@ impl LuaEngine {
         let started = self.watchdog.start(&self.lua, limit, self.compiled_bytes.get());
         let result = started.and_then(|()| self.call(&function, call, &halted));
         self.lua.remove_global_hook();
-        // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in memory.
+        // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in
+        // memory.
         let _ = function.set_environment(self.empty_environment.clone());
         // Ignore errors: nothing is allocated.
         let _ = library::forget_thrown(&self.lua);
@@ -212,7 +214,12 @@ impl LuaEngine {
     }
 
     /// Runs a loaded script. Returns whether it succeeded, and its result or error.
-    fn call(&self, function: &Function, call: Invocation<'_>, halted: &RefCell<Option<Stop>>) -> mlua::Result<(bool, Reply<'static>)> {
+    fn call(
+        &self,
+        function: &Function,
+        call: Invocation<'_>,
+        halted: &RefCell<Option<Stop>>,
+    ) -> mlua::Result<(bool, Reply<'static>)> {
         let resp3 = Cell::new(false);
         let command = RefCell::new(call.command);
         let run_command = |lua: &Lua, args: &[LuaValue]| {
@@ -290,7 +297,8 @@ fn failed(explained: Reply<'_>, script: &Script) -> Reply<'static> {
         Reply::Bytes(text) => (format!("ERR {}", String::from_utf8_lossy(&text)), 0),
         other => (format!("ERR {other:?}"), 0),
     };
-    // The line is not known after a tail call to a function of the prelude, which leaves nothing of the caller on the stack.
+    // The line is not known after a tail call to a function of the prelude, which leaves nothing of the caller on the
+    // stack.
     let one_line = !script.text.trim_ascii_end().contains(&b'\n');
     let line_suffix = if line > 0 || one_line { format!(":{}", line.max(1)) } else { String::new() };
     let text = match without_prelude_position(&text) {

@@ -1,7 +1,9 @@
-//! Library functions in Rust: how they are defined, read their arguments and fail, with the conversions and messages of Lua's own.
+//! Library functions in Rust: how they are defined, read their arguments and fail, with the conversions and messages of
+//! Lua's own.
 //!
-//! Lua's instruction hook does not run inside such a function. Any loop that is more than one pass over a string must therefore call
-//! [`Frame::check_time`], and any result that can outgrow the arguments must be built in a [`Frame::buffer`].
+//! Lua's instruction hook does not run inside such a function. Any loop that is more than one pass over a string must
+//! therefore call [`Frame::check_time`], and any result that can outgrow the arguments must be built in a
+//! [`Frame::buffer`].
 
 use crate::commands::lua::watchdog::{Buffer, Watchdog};
 use mlua::{Error, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Result, Table, Value, Variadic};
@@ -12,7 +14,8 @@ use std::rc::Rc;
 pub(super) const SCRIPT_NAME: &str = "user_script";
 /// The chunk name of the prelude.
 pub(super) const PRELUDE_NAME: &str = "=prelude.lua";
-/// The results of one call. Lua's stack holds 8,000 values, and so does the one on which `mlua` keeps all references from Rust.
+/// The results of one call. Lua's stack holds 8,000 values, and so does the one on which `mlua` keeps all references
+/// from Rust.
 pub(super) const RESULTS_MAX: usize = 7_900;
 
 /// What a library function returns.
@@ -37,7 +40,8 @@ impl<'a> Library<'a> {
     /// Takes a box, so that the glue code of `mlua` is compiled once and not for each function.
     fn function(&self, body: Box<dyn Fn(&Frame<'_>) -> Results>) -> Result<Function> {
         let watchdog = Rc::clone(self.watchdog);
-        self.lua.create_function(move |lua, args: Variadic<Value>| body(&Frame { lua, args: &args, watchdog: &watchdog }))
+        self.lua
+            .create_function(move |lua, args: Variadic<Value>| body(&Frame { lua, args: &args, watchdog: &watchdog }))
     }
 }
 
@@ -124,9 +128,11 @@ impl<'a> Frame<'a> {
         })
     }
 
-    /// As `luaL_error`: the message begins with the position of the caller. Functions of the prelude count as part of the library.
+    /// As `luaL_error`: the message begins with the position of the caller. Functions of the prelude count as part of
+    /// the library.
     pub(super) fn error(&self, text: impl Display) -> Error {
-        let is_prelude = |level| self.lua.inspect_stack(level, |debug| debug.source().source.as_deref() == Some(PRELUDE_NAME));
+        let is_prelude =
+            |level| self.lua.inspect_stack(level, |debug| debug.source().source.as_deref() == Some(PRELUDE_NAME));
         let caller = (1..).find(|level| is_prelude(*level) != Some(true));
         let line = caller.and_then(|caller| script_line(self.lua, caller)).flatten();
         match line {
@@ -136,8 +142,8 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Returns the current line at this stack level: `Some(None)` if the function there is not part of the script, `None` if there is no such
-/// level.
+/// Returns the current line at this stack level: `Some(None)` if the function there is not part of the script, `None`
+/// if there is no such level.
 pub(super) fn script_line(lua: &Lua, level: usize) -> Option<Option<usize>> {
     lua.inspect_stack(level, |debug| {
         let of_script = debug.source().source.is_some_and(|source| source.strip_prefix('@') == Some(SCRIPT_NAME));

@@ -1,6 +1,8 @@
-//! The functions of `redis` and `math` that are written in Rust and use no keys, and the errors that functions in Rust raise.
+//! The functions of `redis` and `math` that are written in Rust and use no keys, and the errors that functions in Rust
+//! raise.
 //!
-//! Rust can raise only an opaque value in Lua. `pcall` and `xpcall` of `prelude.lua` convert it with [`caught`], so no script sees one.
+//! Rust can raise only an opaque value in Lua. `pcall` and `xpcall` of `prelude.lua` convert it with [`caught`], so no
+//! script sees one.
 
 use crate::commands::lua::frame::{Frame, Library};
 use mlua::{Error, Lua, LuaString, Result, Value};
@@ -8,7 +10,8 @@ use std::cell::Cell;
 use std::fmt;
 use std::rc::Rc;
 
-/// The name of the registry slot that holds the value of an error while it passes through Rust, and the text of that error.
+/// The name of the registry slot that holds the value of an error while it passes through Rust, and the text of that
+/// error.
 const THROWN: &str = "thrown value";
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 /// This many moves within a list are quick enough even if each rebuilds the table.
@@ -91,8 +94,8 @@ fn define_unary(library: &Library<'_>, name: &str, body: fn(&Lua, Value) -> Resu
     })
 }
 
-/// Takes the list and the position of a `table.insert` or `table.remove`. Returns that position as Lua reads it, if the call has many
-/// elements to move and the list has holes.
+/// Takes the list and the position of a `table.insert` or `table.remove`. Returns that position as Lua reads it, if the
+/// call has many elements to move and the list has holes.
 fn position_among_holes(frame: &Frame<'_>) -> Result<Option<usize>> {
     let Ok(Ok(position @ 1..)) = frame.int(2).map(usize::try_from) else { return Ok(None) };
     let Some(Value::Table(list)) = frame.optional(1) else { return Ok(None) };
@@ -145,7 +148,8 @@ pub(super) fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
     version.filter(|version| matches!(version, 2 | 3)).ok_or_else(|| reply_error("ERR RESP version must be 2 or 3."))
 }
 
-/// Returns the text that `redis.sha1hex` hashes, or `None` (treated as empty) for values other than strings and numbers.
+/// Returns the text that `redis.sha1hex` hashes, or `None` (treated as empty) for values other than strings and
+/// numbers.
 pub(super) fn hashed_text(lua: &Lua, args: &[Value]) -> Result<Option<LuaString>> {
     let value = args.first().ok_or_else(|| reply_error("ERR wrong number of arguments"))?;
     lua.coerce_string(value.clone())
@@ -156,7 +160,8 @@ pub(super) fn reply_error(text: impl Into<String>) -> Error {
     Error::external(text.into())
 }
 
-/// Raises a value that a function in Rust has caught from the script. It may be a table, which no error of `mlua` can hold.
+/// Raises a value that a function in Rust has caught from the script. It may be a table, which no error of `mlua` can
+/// hold.
 pub(super) fn rethrow(lua: &Lua, error: Value) -> Error {
     if let Value::Error(error) = error {
         return cause(&error).clone();
@@ -185,7 +190,9 @@ pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
 /// Returns the text of an error without the context that `mlua` adds.
 pub(super) fn message(error: &Error) -> String {
     match cause(error) {
-        Error::SyntaxError { message, .. } | Error::RuntimeError(message) | Error::MemoryError(message) => message.clone(),
+        Error::SyntaxError { message, .. } | Error::RuntimeError(message) | Error::MemoryError(message) => {
+            message.clone()
+        }
         other => other.to_string(),
     }
 }

@@ -1,5 +1,5 @@
-//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `convert` translates values, and `prelude.lua` is their sandbox. The
-//! other modules are the library functions that are written in Rust, on top of `frame`.
+//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `convert` translates values, and `prelude.lua` is
+//! their sandbox. The other modules are the library functions that are written in Rust, on top of `frame`.
 
 mod bit;
 mod cjson;

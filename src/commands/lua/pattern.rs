@@ -1,5 +1,5 @@
-//! Lua 5.1 patterns. Lua's own matcher cannot be interrupted and recurses without a limit. This one backtracks in the same order, but keeps
-//! its choices on the heap and checks the time limit as it goes.
+//! Lua 5.1 patterns. Lua's own matcher cannot be interrupted and recurses without a limit. This one backtracks in the
+//! same order, but keeps its choices on the heap and checks the time limit as it goes.
 
 use crate::commands::lua::frame::{Frame, until_nul};
 use crate::service::limits::SCRIPT_PATTERN_BYTES_MAX;
@@ -120,7 +120,11 @@ impl Parser<'_> {
                 (PatternItem::Open(self.captures.len() - 1), if is_position { 2 } else { 1 })
             }
             [b')', ..] => {
-                let index = self.captures.iter().rposition(|kind| *kind == CaptureKind::Unfinished).ok_or("invalid pattern capture")?;
+                let index = self
+                    .captures
+                    .iter()
+                    .rposition(|kind| *kind == CaptureKind::Unfinished)
+                    .ok_or("invalid pattern capture")?;
                 self.captures[index] = CaptureKind::Text;
                 (PatternItem::Close(index), 1)
             }
@@ -234,10 +238,16 @@ pub(super) struct Matcher<'a> {
 
 impl<'a> Matcher<'a> {
     /// Without `may_anchor`, a leading `^` is an ordinary byte.
-    pub(super) fn new(frame: &'a Frame<'a>, subject: &'a [u8], pattern: &[u8], may_anchor: bool) -> Result<Matcher<'a>> {
+    pub(super) fn new(
+        frame: &'a Frame<'a>,
+        subject: &'a [u8],
+        pattern: &[u8],
+        may_anchor: bool,
+    ) -> Result<Matcher<'a>> {
         let pattern = until_nul(pattern);
         if pattern.len() > SCRIPT_PATTERN_BYTES_MAX {
-            return Err(frame.error(format!("the pattern has {} bytes; the limit is {SCRIPT_PATTERN_BYTES_MAX}", pattern.len())));
+            return Err(frame
+                .error(format!("the pattern has {} bytes; the limit is {SCRIPT_PATTERN_BYTES_MAX}", pattern.len())));
         }
         let is_anchored = may_anchor && pattern.starts_with(b"^");
         let rest = if is_anchored { &pattern[1..] } else { pattern };
@@ -247,7 +257,16 @@ impl<'a> Matcher<'a> {
             parser.items.push(item);
         }
         let Parser { items, captures: kinds, .. } = parser;
-        Ok(Matcher { frame, subject, items, is_anchored, captures: vec![0..0; kinds.len()], kinds, choices: Vec::new(), steps: 0 })
+        Ok(Matcher {
+            frame,
+            subject,
+            items,
+            is_anchored,
+            captures: vec![0..0; kinds.len()],
+            kinds,
+            choices: Vec::new(),
+            steps: 0,
+        })
     }
 
     pub(super) fn is_anchored(&self) -> bool {
@@ -361,7 +380,9 @@ impl<'a> Matcher<'a> {
         loop {
             let Choice { item, matched } = self.choices.last_mut()?;
             match &self.items[*item] {
-                PatternItem::Lazy(set) if self.subject.get(matched.end).is_some_and(|byte| set.contains(*byte)) => matched.end += 1,
+                PatternItem::Lazy(set) if self.subject.get(matched.end).is_some_and(|byte| set.contains(*byte)) => {
+                    matched.end += 1
+                }
                 PatternItem::Greedy(..) if matched.end > matched.start => matched.end -= 1,
                 _ => {
                     self.choices.pop();

@@ -79,7 +79,8 @@ fn first_match(frame: &Frame<'_>) -> Results {
     captures(frame, &matcher, &whole, matcher.capture_count().max(1))
 }
 
-/// The iterator is a Lua closure. One in Rust would hold references until it is collected, and `mlua` has only 8,000 of them.
+/// The iterator is a Lua closure. One in Rust would hold references until it is collected, and `mlua` has only 8,000 of
+/// them.
 fn gmatch(frame: &Frame<'_>) -> Results {
     frame.helper("iterator")?.call((frame.string(1)?, frame.string(2)?))
 }
@@ -127,7 +128,13 @@ fn gsub(frame: &Frame<'_>) -> Results {
 }
 
 /// Appends a replacement string, in which `%0` to `%9` stand for the match and its captures.
-fn expand(matcher: &mut Matcher<'_>, subject: &[u8], whole: &Range<usize>, mut template: &[u8], output: &mut Buffer<'_>) -> Result<()> {
+fn expand(
+    matcher: &mut Matcher<'_>,
+    subject: &[u8],
+    whole: &Range<usize>,
+    mut template: &[u8],
+    output: &mut Buffer<'_>,
+) -> Result<()> {
     while let Some(at) = memchr::memchr(b'%', template) {
         matcher.charge(1)?;
         output.push(&template[..at])?;
@@ -162,7 +169,10 @@ fn substitute(
         (true, Value::Nil | Value::Boolean(false)) => output.push(&subject[whole.clone()]),
         (true, value) => {
             let type_name = type_name(&value);
-            let text = frame.lua.coerce_string(value)?.ok_or_else(|| frame.error(format!("invalid replacement value (a {type_name})")))?;
+            let text = frame
+                .lua
+                .coerce_string(value)?
+                .ok_or_else(|| frame.error(format!("invalid replacement value (a {type_name})")))?;
             output.push(&text.as_bytes())
         }
     }

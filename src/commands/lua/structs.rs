@@ -46,7 +46,11 @@ impl<'a> Format<'a> {
             b'c' => self.count(1)?,
             b'i' | b'I' => match self.count(4)? {
                 size @ ..=INTEGER_BYTES_MAX => size,
-                size => return Err(self.frame.error(format!("integral size {size} is larger than limit of {INTEGER_BYTES_MAX}"))),
+                size => {
+                    return Err(self
+                        .frame
+                        .error(format!("integral size {size} is larger than limit of {INTEGER_BYTES_MAX}")));
+                }
             },
             _ => 0,
         };
@@ -58,7 +62,8 @@ impl<'a> Format<'a> {
         let digit_count = self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
         let (digits, rest) = self.rest.split_at(digit_count);
         self.rest = rest;
-        let count = digits.iter().try_fold(0_i32, |count, digit| count.checked_mul(10)?.checked_add(i32::from(digit - b'0')));
+        let count =
+            digits.iter().try_fold(0_i32, |count, digit| count.checked_mul(10)?.checked_add(i32::from(digit - b'0')));
         let count = count.ok_or_else(|| self.frame.error("integral size overflow"))?;
         Ok(if digits.is_empty() { default } else { count as usize })
     }
@@ -174,7 +179,9 @@ fn unpack(frame: &Frame<'_>) -> Results {
                 values.push_back(frame.new_string(&rest[..length])?);
                 size = length + 1;
             }
-            _ if is_integer(letter) && letter.is_ascii_uppercase() => values.push_back(Value::Number(format.decode(bytes) as f64)),
+            _ if is_integer(letter) && letter.is_ascii_uppercase() => {
+                values.push_back(Value::Number(format.decode(bytes) as f64))
+            }
             _ if is_integer(letter) => {
                 let bits = format.decode(bytes);
                 let sign = u64::MAX.wrapping_shl((size as u32 * 8).wrapping_sub(1));

@@ -89,7 +89,8 @@ fn a_result_that_repeats_a_table_of_empty_slots_is_stopped() {
 #[test]
 fn a_shift_that_rebuilds_the_table_for_each_hole_is_stopped() {
     // The list has a length of two million, and its hash part has two free slots.
-    let list = "local t = {1, 1, 1, 1, 1, nil, nil, 1} for k = 0, 18 do t[9 * 2^k] = 1 end for i = 1, 2^12 - 21 do t[-i] = 1 end";
+    let list = "local t = {1, 1, 1, 1, 1, nil, nil, 1} for k = 0, 18 do t[9 * 2^k] = 1 end for i = 1, 2^12 - 21 do \
+                t[-i] = 1 end";
     for call in ["insert(t, 1, 1)", "insert(t, '1.5', 1)", "remove(t, 1)", "remove(t, 2^32 + 1)"] {
         assert_aborts(Duration::from_millis(100), &format!("{list} table.{call}"), "script stopped");
     }
@@ -98,9 +99,10 @@ fn a_shift_that_rebuilds_the_table_for_each_hole_is_stopped() {
 #[test]
 fn a_list_with_holes_is_shifted_like_any_other() {
     let digits = "local n = 0 for at = 1, 10 do n = 10 * n + (t[at] or 0) end return n";
-    for (list, inserted, removed) in
-        [("1, 2, 3, 4, 5, 6, 7, 8", 1_923_456_780, 1_345_678_002), ("1, 2, 3, nil, 5, 6, 7, 8", 1_923_056_780, 1_305_678_002)]
-    {
+    for (list, inserted, removed) in [
+        ("1, 2, 3, 4, 5, 6, 7, 8", 1_923_456_780, 1_345_678_002),
+        ("1, 2, 3, nil, 5, 6, 7, 8", 1_923_056_780, 1_305_678_002),
+    ] {
         assert_returns(&format!("local t = {{{list}}} table.insert(t, 2, 9) {digits}"), inserted);
         assert_returns(&format!("local t = {{{list}}} t[10] = table.remove(t, 2) {digits}"), removed);
     }
@@ -109,7 +111,9 @@ fn a_list_with_holes_is_shifted_like_any_other() {
 #[test]
 fn a_reply_of_strings_with_equal_hashes_is_stopped() {
     // Of 40 bytes, Lua hashes every second, from the last one on. These differ only in the others.
-    let member = |number: u32| Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>());
+    let member = |number: u32| {
+        Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>())
+    };
     let mut reply = Some(Reply::Array((0..400_000).map(member).collect()));
     let command = &mut |_: &[Vec<u8>]| Ok(reply.take().expect("one call"));
     let call = Invocation { keys: &[], arguments: &[], limit: Duration::from_millis(20), command };
@@ -131,7 +135,11 @@ fn a_result_beyond_the_memory_limit_is_not_built() {
         "local function f() return ('bc'):gsub('.', function(c) return c == 'b' and s or f() end) end f()",
     ];
     for call in calls {
-        assert_aborts(AMPLE, &format!("{LONG} local t = {{}} for i = 1, 5000 do t[i] = s end {call}"), "not enough memory");
+        assert_aborts(
+            AMPLE,
+            &format!("{LONG} local t = {{}} for i = 1, 5000 do t[i] = s end {call}"),
+            "not enough memory",
+        );
     }
 }
 
@@ -143,7 +151,10 @@ fn garbage_does_not_count_against_the_memory_limit() {
 #[test]
 fn nesting_is_limited_whatever_the_settings_say() {
     let nested = |depth| {
-        format!("cjson.encode_max_depth(1e9) cjson.decode_max_depth(1e9) local n, t = {depth}, 1 for _ = 1, n do t = {{a = t}} end")
+        format!(
+            "cjson.encode_max_depth(1e9) cjson.decode_max_depth(1e9) local n, t = {depth}, 1 for _ = 1, n do t = {{a = \
+             t}} end"
+        )
     };
     let deepest = nested(1_000);
     let deeper = nested(1_001);
@@ -157,8 +168,10 @@ fn nesting_is_limited_whatever_the_settings_say() {
 #[test]
 fn recursion_through_gsub_ends_before_the_stack_does() {
     let deepest = "local t = {} for _ = 2, 1000 do t = {t} end";
-    let script =
-        format!("{deepest} local function f(n) if n > 40 then cjson.encode(t) end string.gsub('a', 'a', function() f(n + 1) end) end f(1)");
+    let script = format!(
+        "{deepest} local function f(n) if n > 40 then cjson.encode(t) end string.gsub('a', 'a', function() f(n + 1) \
+         end) end f(1)"
+    );
     assert_fails(&script, "stack overflow");
 }
 
@@ -197,7 +210,8 @@ fn a_full_script_cache_leaves_room_for_the_arguments_of_a_command() {
 #[test]
 fn a_script_leaves_nothing_in_the_libraries() {
     let attempts = [
-        "cjson.encode_number_precision(1) cjson.decode_max_depth(1) cjson.encode_max_depth(1) error('after the change')",
+        "cjson.encode_number_precision(1) cjson.decode_max_depth(1) cjson.encode_max_depth(1) error('after the \
+         change')",
         "cjson.encode = nil",
         "rawset(cmsgpack, 'pack', 1)",
         "local _, copy = pairs(bit) copy.band = nil",

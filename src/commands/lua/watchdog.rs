@@ -1,4 +1,5 @@
-//! The limits of a running script that Lua does not enforce: its CPU time, and the memory that library functions hold outside Lua's heap.
+//! The limits of a running script that Lua does not enforce: its CPU time, and the memory that library functions hold
+//! outside Lua's heap.
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::limits::SCRIPT_MEMORY_MAX;
@@ -10,7 +11,8 @@ use std::time::Duration;
 
 /// The time limit is checked after this many instructions.
 const INSTRUCTIONS: u32 = 10;
-/// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many MiB.
+/// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many
+/// MiB.
 const LARGE_HEAP_BYTES: usize = 8 << 20;
 /// Lua's out-of-memory error.
 pub(super) const NO_MEMORY: &str = "not enough memory";
@@ -67,8 +69,9 @@ impl Watchdog {
         lua.used_memory().saturating_sub(self.compiled_bytes.get())
     }
 
-    /// Runs each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation fails, and its collector advances
-    /// by the number of allocations, so the garbage of a few large strings would otherwise end the script.
+    /// Runs each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation fails, and its
+    /// collector advances by the number of allocations, so the garbage of a few large strings would otherwise end the
+    /// script.
     fn collect_garbage(&self, lua: &Lua) -> Result<()> {
         lua.gc_collect()?;
         self.collect_above.set(self.used_memory(lua).midpoint(SCRIPT_MEMORY_MAX));
@@ -84,11 +87,14 @@ impl Watchdog {
         Err(Error::runtime("the script was stopped"))
     }
 
-    /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors could run forever.
+    /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors
+    /// could run forever.
     pub(super) fn stop(&self, lua: &Lua) -> Result<()> {
         self.has_fired.set(true);
         // Another kind of hook needs space on the C stack, which a script may have used up.
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime("the script was stopped")))
+        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| {
+            Err(Error::runtime("the script was stopped"))
+        })
     }
 
     pub(super) fn has_fired(&self) -> bool {
@@ -100,7 +106,8 @@ impl Watchdog {
     }
 }
 
-/// A string that a library function is building. It fails as Lua does once it could no longer fit into the script's memory.
+/// A string that a library function is building. It fails as Lua does once it could no longer fit into the script's
+/// memory.
 pub(super) struct Buffer<'a> {
     bytes: Vec<u8>,
     total: &'a Cell<usize>,

@@ -1,12 +1,14 @@
-//! Members: the elements that are found by name. They are the fields of a hash, and the members of a set or a sorted set.
+//! Members: the elements that are found by name. They are the fields of a hash, and the members of a set or a sorted
+//! set.
 //!
 //! | | key | value |
 //! |---|---|---|
 //! | a name of up to 255 bytes | `m`, hash, name | payload |
 //! | a longer name | `m`, hash, the first 224 bytes of the name, its SHA-256 | length of the name (4 bytes), name, payload |
 //!
-//! The *hash* is the first 6 bytes of the name's SHA-256, and the cursor of a scan. The *payload* is the value of a field or the score of a
-//! member, and empty in a set. Keys are in memory and values are not, which is why long names are shortened.
+//! The *hash* is the first 6 bytes of the name's SHA-256, and the cursor of a scan. The *payload* is the value of a
+//! field or the score of a member, and empty in a set. Keys are in memory and values are not, which is why long names
+//! are shortened.
 
 pub(super) mod random;
 pub(super) mod scan;
@@ -184,7 +186,11 @@ impl<'a> Members<'a> {
     }
 
     /// Removes members of a hash or a set, and returns how many existed.
-    pub(super) fn remove_all<'n>(&self, txn: &mut Txn<'_>, names: impl Iterator<Item = &'n [u8]>) -> Result<usize, Stop> {
+    pub(super) fn remove_all<'n>(
+        &self,
+        txn: &mut Txn<'_>,
+        names: impl Iterator<Item = &'n [u8]>,
+    ) -> Result<usize, Stop> {
         let mut removed = 0;
         for name in names {
             let existed = self.collection.remove(txn, MemberKey::new(name).bytes())?;
@@ -195,8 +201,8 @@ impl<'a> Members<'a> {
         Ok(removed)
     }
 
-    /// Calls `visit` for each member of the first collection that is in all others, until it returns false. It gets the member's elements
-    /// in all collections. The work depends only on the size of the first one.
+    /// Calls `visit` for each member of the first collection that is in all others, until it returns false. It gets the
+    /// member's elements in all collections. The work depends only on the size of the first one.
     pub(super) fn intersect(
         txn: &mut Txn<'_>,
         all: &[&Members<'_>],
@@ -217,7 +223,8 @@ impl<'a> Members<'a> {
         Ok(())
     }
 
-    /// Counts the members that are in all collections, up to `limit` unless that is 0. The first collection should be the smallest.
+    /// Counts the members that are in all collections, up to `limit` unless that is 0. The first collection should be
+    /// the smallest.
     pub(super) fn count_common(txn: &mut Txn<'_>, all: &[&Members<'_>], limit: u64) -> Result<u64, Stop> {
         let mut count = 0;
         Members::intersect(txn, all, |_, _| {
@@ -244,7 +251,11 @@ impl<'a> Members<'a> {
 }
 
 /// Sorts items by the sizes of their collections, smallest first. Items of equal size keep their order.
-pub(super) fn smallest_first<'a, T>(txn: &mut Txn<'_>, items: Vec<T>, members: impl Fn(&T) -> &Members<'a>) -> Result<Vec<T>, Stop> {
+pub(super) fn smallest_first<'a, T>(
+    txn: &mut Txn<'_>,
+    items: Vec<T>,
+    members: impl Fn(&T) -> &Members<'a>,
+) -> Result<Vec<T>, Stop> {
     let mut sized = Vec::with_capacity(items.len());
     for item in items {
         // The length of an inline collection takes a pass over it, and a command may repeat a key a million times.

@@ -43,7 +43,11 @@ pub(in crate::commands) fn random_members(
         payload = Some(convert);
     }
     let members = Members::open(txn, &args[1], value_type)?;
-    let sample = if count < 0 { members.sample(txn, count.unsigned_abs())? } else { members.distinct_sample(txn, count.unsigned_abs())? };
+    let sample = if count < 0 {
+        members.sample(txn, count.unsigned_abs())?
+    } else {
+        members.distinct_sample(txn, count.unsigned_abs())?
+    };
     let Some(payload) = payload else {
         let names = sample.into_iter().map(|member| member.name_reply(txn));
         return Ok(Reply::Array(names.collect::<Result<_, _>>()?));

@@ -1,7 +1,8 @@
 //! The pages of HSCAN, SSCAN and ZSCAN.
 //!
-//! A cursor is the hash of the next member. It depends on no state, so it is valid at every node and after any change, and a scan returns a
-//! member of a large collection at most once. A page never splits members with equal hashes. An inline collection is one page.
+//! A cursor is the hash of the next member. It depends on no state, so it is valid at every node and after any change,
+//! and a scan returns a member of a large collection at most once. A page never splits members with equal hashes. An
+//! inline collection is one page.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::keys::{key_pattern, scan_count};
@@ -13,7 +14,8 @@ use crate::service::limits::READ_KEYS_MAX;
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
-/// Matching costs about as much as an access to an element when the lengths of the name and the pattern have this product.
+/// Matching costs about as much as an access to an element when the lengths of the name and the pattern have this
+/// product.
 const MATCH_WORK_PER_ELEMENT: usize = 16 << 10;
 
 #[derive(Default)]

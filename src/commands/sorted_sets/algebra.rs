@@ -58,15 +58,23 @@ impl<'a> Input<'a> {
 }
 
 /// Runs a command of the form `[destination] numkeys key... options...`.
-pub(super) fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: Operation, output: Output) -> CommandResult<'static> {
+pub(super) fn combine(
+    txn: &mut Txn<'_>,
+    args: &Args<'_>,
+    operation: Operation,
+    output: Output,
+) -> CommandResult<'static> {
     let first_key = if output == Output::Store { 3 } else { 2 };
     let Ok(count @ 1..) = usize::try_from(integer(&args[first_key - 1])?) else {
-        return Err(format!("at least 1 input key is needed for '{}' command", args.text(0).to_ascii_lowercase()).into());
+        return Err(
+            format!("at least 1 input key is needed for '{}' command", args.text(0).to_ascii_lowercase()).into()
+        );
     };
     if count > args.len() - first_key {
         return Err(SYNTAX.into());
     }
-    let mut inputs = args.from(first_key).take(count).map(|key| Input::open(txn, key)).collect::<Result<Vec<_>, _>>()?;
+    let mut inputs =
+        args.from(first_key).take(count).map(|key| Input::open(txn, key)).collect::<Result<Vec<_>, _>>()?;
     let is_weighted = operation != Operation::Difference && output != Output::Count;
     let mut aggregate = SUM;
     let mut has_scores = false;
@@ -141,7 +149,12 @@ fn difference(txn: &mut Txn<'_>, first: &Input<'_>, sets: &[&Members<'_>]) -> Re
     Ok(result)
 }
 
-fn intersection(txn: &mut Txn<'_>, inputs: &[Input<'_>], sets: &[&Members<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {
+fn intersection(
+    txn: &mut Txn<'_>,
+    inputs: &[Input<'_>],
+    sets: &[&Members<'_>],
+    aggregate: Aggregate,
+) -> Result<Vec<Scored>, Stop> {
     let mut result = Vec::new();
     Members::intersect(txn, sets, |txn, found| {
         let mut score = zero_if_nan(inputs[0].weighted_score(txn, &found[0])?);

@@ -1,5 +1,5 @@
-//! Sorted sets. A function without a comment implements the command of the same name. The blocking commands never wait here; see
-//! [`BLOCKS`].
+//! Sorted sets. A function without a comment implements the command of the same name. The blocking commands never wait
+//! here; see [`BLOCKS`].
 //!
 //! | file | contents |
 //! |---|---|
@@ -14,7 +14,8 @@ pub(super) mod sorted_set;
 pub(super) use sorted_set::SortedSet;
 
 use crate::commands::arguments::{
-    COUNTED_KEYS, DESTINATION_AND_COUNTED_KEYS as STORE_KEYS, End, KEYS_BEFORE_TIMEOUT, MultiPop, TIMEOUT_AND_COUNTED_KEYS,
+    COUNTED_KEYS, DESTINATION_AND_COUNTED_KEYS as STORE_KEYS, End, KEYS_BEFORE_TIMEOUT, MultiPop,
+    TIMEOUT_AND_COUNTED_KEYS,
 };
 use crate::commands::errors::SYNTAX;
 use crate::commands::members::MemberKey;
@@ -37,7 +38,9 @@ const ENDS: [&str; 2] = ["MIN", "MAX"];
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("zadd", -4, KeySpec::First, WRITE, |txn, args| add(txn, args, AddOptions::default())),
-    Command::new("zincrby", 4, KeySpec::First, WRITE, |txn, args| add(txn, args, AddOptions { increments: true, ..AddOptions::default() })),
+    Command::new("zincrby", 4, KeySpec::First, WRITE, |txn, args| {
+        add(txn, args, AddOptions { increments: true, ..AddOptions::default() })
+    }),
     Command::new("zrem", -3, KeySpec::First, WRITE, zrem),
     Command::new("zpopmin", -2, KeySpec::First, WRITE, |txn, args| pop(txn, args, End::First)),
     Command::new("zpopmax", -2, KeySpec::First, WRITE, |txn, args| pop(txn, args, End::Last)),
@@ -45,19 +48,33 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("bzpopmin", -3, KEYS_BEFORE_TIMEOUT, WRITE | BLOCKS, |txn, args| blocking_pop(txn, args, End::First)),
     Command::new("bzpopmax", -3, KEYS_BEFORE_TIMEOUT, WRITE | BLOCKS, |txn, args| blocking_pop(txn, args, End::Last)),
     Command::new("bzmpop", -5, TIMEOUT_AND_COUNTED_KEYS, WRITE | BLOCKS, bzmpop),
-    Command::new("zcard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(SortedSet::open(txn, &args[1])?.0.len(txn)? as i64))),
-    Command::new("zscore", 3, KeySpec::First, READ, |txn, args| score_reply(&SortedSet::open(txn, &args[1])?, txn, &args[2])),
+    Command::new("zcard", 2, KeySpec::First, READ, |txn, args| {
+        Ok(Reply::Int(SortedSet::open(txn, &args[1])?.0.len(txn)? as i64))
+    }),
+    Command::new("zscore", 3, KeySpec::First, READ, |txn, args| {
+        score_reply(&SortedSet::open(txn, &args[1])?, txn, &args[2])
+    }),
     Command::new("zmscore", -3, KeySpec::First, READ, zmscore),
     Command::new("zrank", -3, KeySpec::First, READ, |txn, args| rank(txn, args, End::First)),
     Command::new("zrevrank", -3, KeySpec::First, READ, |txn, args| rank(txn, args, End::Last)),
     Command::new("zrandmember", -2, KeySpec::First, READ, zrandmember),
     Command::new("zscan", -3, KeySpec::First, READ, zscan),
     Command::new("zrange", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, None)),
-    Command::new("zrevrange", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, Some((By::Rank, End::Last)))),
-    Command::new("zrangebyscore", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, Some((By::Score, End::First)))),
-    Command::new("zrevrangebyscore", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, Some((By::Score, End::Last)))),
-    Command::new("zrangebylex", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, Some((By::Name, End::First)))),
-    Command::new("zrevrangebylex", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, Some((By::Name, End::Last)))),
+    Command::new("zrevrange", -4, KeySpec::First, READ, |txn, args| {
+        ranges::read(txn, args, Some((By::Rank, End::Last)))
+    }),
+    Command::new("zrangebyscore", -4, KeySpec::First, READ, |txn, args| {
+        ranges::read(txn, args, Some((By::Score, End::First)))
+    }),
+    Command::new("zrevrangebyscore", -4, KeySpec::First, READ, |txn, args| {
+        ranges::read(txn, args, Some((By::Score, End::Last)))
+    }),
+    Command::new("zrangebylex", -4, KeySpec::First, READ, |txn, args| {
+        ranges::read(txn, args, Some((By::Name, End::First)))
+    }),
+    Command::new("zrevrangebylex", -4, KeySpec::First, READ, |txn, args| {
+        ranges::read(txn, args, Some((By::Name, End::Last)))
+    }),
     Command::new("zrangestore", -5, KeySpec::FirstTwo, WRITE, ranges::zrangestore),
     Command::new("zcount", 4, KeySpec::First, READ, |txn, args| ranges::count(txn, args, By::Score)),
     Command::new("zlexcount", 4, KeySpec::First, READ, |txn, args| ranges::count(txn, args, By::Name)),
@@ -187,7 +204,11 @@ fn pop(txn: &mut Txn<'_>, args: &Args<'_>, end: End) -> CommandResult<'static> {
     }
     let count = pop_count(args.get(2))?;
     let members = pop_from(txn, &args[1], end, count.unwrap_or(1))?;
-    Ok(if count.is_some() { members_reply(members, true) } else { Reply::Array(members.into_iter().flat_map(flat_replies).collect()) })
+    Ok(if count.is_some() {
+        members_reply(members, true)
+    } else {
+        Reply::Array(members.into_iter().flat_map(flat_replies).collect())
+    })
 }
 
 /// BZPOPMIN and BZPOPMAX.
@@ -246,7 +267,12 @@ fn rank(txn: &mut Txn<'_>, args: &Args<'_>, from: End) -> CommandResult<'static>
 }
 
 fn zrandmember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    random_members(txn, args, ValueType::SortedSet, Some(("WITHSCORES", |member, txn| score_of(&member, txn).map(Reply::Double))))
+    random_members(
+        txn,
+        args,
+        ValueType::SortedSet,
+        Some(("WITHSCORES", |member, txn| score_of(&member, txn).map(Reply::Double))),
+    )
 }
 
 fn zscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -257,6 +283,8 @@ fn zscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     // Redis returns a small set in order. The scores are strings in RESP3 too.
     members.sort_unstable_by(Scored::compare);
-    let items = members.into_iter().flat_map(|Scored { name, score }| [Reply::Bytes(name.into()), Reply::bytes(double_text(score))]);
+    let items = members
+        .into_iter()
+        .flat_map(|Scored { name, score }| [Reply::Bytes(name.into()), Reply::bytes(double_text(score))]);
     Ok(page_reply(page.next, items.collect()))
 }

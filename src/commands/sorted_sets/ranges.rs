@@ -96,8 +96,8 @@ struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
-    /// Parses `key start stop options...` from argument `at` on. Options decide the kind of bounds and the direction unless the command's
-    /// name does, in `fixed`.
+    /// Parses `key start stop options...` from argument `at` on. Options decide the kind of bounds and the direction
+    /// unless the command's name does, in `fixed`.
     fn parse(args: &'a Args<'_>, at: usize, fixed: Option<(By, End)>, allows_scores: bool) -> Result<Query<'a>, Fault> {
         let (mut by, mut from) = fixed.unzip();
         let mut has_scores = false;

@@ -1,9 +1,11 @@
 //! A sorted set as a collection. Each member has two elements:
 //!
 //! * The [member](crate::commands::members) itself, whose payload is the score as a little-endian double.
-//! * Its *score key*, with an empty value: `s`, the score in a form that sorts as bytes, and the name, shortened as in the member's key.
+//! * Its *score key*, with an empty value: `s`, the score in a form that sorts as bytes, and the name, shortened as in
+//!   the member's key.
 //!
-//! So with n members, the score keys have the ranks from n to 2n. The ranks in this file's interface count from the first score key.
+//! So with n members, the score keys have the ranks from n to 2n. The ranks in this file's interface count from the
+//! first score key.
 
 use crate::commands::arguments::End;
 use crate::commands::members::{Member, MemberKey, Members, NAME_PREFIX_BYTES, is_long, malformed};
@@ -17,8 +19,8 @@ use std::ops::Range;
 pub(in crate::commands) const TAG: u8 = b's';
 const NAME_OFFSET: usize = 1 + size_of::<u64>();
 const SIGN: u64 = 1 << 63;
-const AMBIGUOUS_BOUND: &str = "the bound lies among long members that share their first 224 bytes, and these are not in lexicographic \
-                               order; use a bound of at most 224 bytes";
+const AMBIGUOUS_BOUND: &str = "the bound lies among long members that share their first 224 bytes, and these are not \
+                               in lexicographic order; use a bound of at most 224 bytes";
 
 /// A member's name with its score.
 #[derive(Clone, Debug)]
@@ -96,7 +98,14 @@ impl<'a> SortedSet<'a> {
     }
 
     /// Changes the score of the member `name`, whose key is `key`, from `before` to `score`.
-    pub(super) fn set(&self, txn: &mut Txn<'_>, key: &MemberKey, name: &[u8], before: Option<f64>, score: f64) -> Result<(), Stop> {
+    pub(super) fn set(
+        &self,
+        txn: &mut Txn<'_>,
+        key: &MemberKey,
+        name: &[u8],
+        before: Option<f64>,
+        score: f64,
+    ) -> Result<(), Stop> {
         if let Some(before) = before {
             self.0.collection.remove(txn, &score_key(sortable(before), key.short_name()))?;
         }
@@ -165,7 +174,8 @@ impl Ranked<'_> {
         self.rank_of_key(txn, &score_key(sortable(score) + u64::from(is_inclusive), &[]))
     }
 
-    /// Counts the members with names below `name`, or up to it if `is_inclusive`. The names must ascend, as they do with equal scores.
+    /// Counts the members with names below `name`, or up to it if `is_inclusive`. The names must ascend, as they do
+    /// with equal scores.
     pub(super) fn count_below_name(&self, txn: &mut Txn<'_>, name: &[u8], is_inclusive: bool) -> Result<u64, Stop> {
         // The name that directly follows another has a zero byte more.
         let bound = [name, if is_inclusive { &[0] } else { &[] }].concat();
@@ -192,7 +202,8 @@ impl Ranked<'_> {
         if score == self.key(txn, self.len - 1)?.score {
             return self.rank_of_key(txn, &score_key(sortable(score), bound));
         }
-        // Redis promises nothing for different scores, but its search works if the names ascend with them. So does this one.
+        // Redis promises nothing for different scores, but its search works if the names ascend with them. So does this
+        // one.
         let mut low = 0;
         let mut high = self.len;
         while low < high {
@@ -206,7 +217,8 @@ impl Ranked<'_> {
         Ok(low)
     }
 
-    /// Removes the members with these ranks. If they are most of a large set, it copies the others to a new one instead.
+    /// Removes the members with these ranks. If they are most of a large set, it copies the others to a new one
+    /// instead.
     pub(super) fn remove(self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<(), Stop> {
         let removed = ranks.end - ranks.start;
         if is_copying_cheaper(2 * removed, 2 * (self.len - removed)) {

@@ -1,9 +1,12 @@
 //! Decodes the elements of a stream for an export.
 
-use crate::commands::streams::layout::{Consumer, Counters, GROUPS, Label, Pending, Position, decode_fields, id_in, split_label};
+use crate::commands::streams::layout::{
+    Consumer, Counters, GROUPS, Label, Pending, Position, decode_fields, id_in, split_label,
+};
 use crate::service::fault::Fault;
 
-/// The first bytes of the keys of the elements that make up a stream, in the order in which commands can create them again.
+/// The first bytes of the keys of the elements that make up a stream, in the order in which commands can create them
+/// again.
 pub(in crate::commands) const TAGS: &[u8] = b"eigcp";
 
 /// A part of a stream. Ids are in their text form.
@@ -15,7 +18,8 @@ pub(crate) enum StreamItem {
     Pending { group: Vec<u8>, id: String, consumer: Vec<u8>, delivered_at: u64, deliveries: i64 },
 }
 
-/// Decodes an element; `None` if it is malformed. `get` returns the value of another element, for names that are too long for a key.
+/// Decodes an element; `None` if it is malformed. `get` returns the value of another element, for names that are too
+/// long for a key.
 pub(in crate::commands) fn decode(
     key: &[u8],
     value: &[u8],
@@ -35,7 +39,8 @@ pub(in crate::commands) fn decode(
         let consumer = Consumer::decode(rest, value).ok();
         return Ok(group.zip(consumer).map(|(group, consumer)| StreamItem::Consumer { group, name: consumer.name }));
     }
-    let Ok(Pending { id, consumer, delivered_at, deliveries }) = id_in(key).and_then(|id| Pending::decode(id, value)) else {
+    let Ok(Pending { id, consumer, delivered_at, deliveries }) = id_in(key).and_then(|id| Pending::decode(id, value))
+    else {
         return Ok(None);
     };
     let Some(consumer) = consumer_name(&group_label, &consumer, &get)? else { return Ok(None) };
@@ -50,12 +55,20 @@ fn entry(key: &[u8], value: &[u8]) -> Option<StreamItem> {
 
 fn counters(value: &[u8]) -> Option<StreamItem> {
     let Counters { last_id, max_deleted_id, entries_added, .. } = Counters::decode(value).ok()?;
-    Some(StreamItem::Counters { last_id: last_id.to_string(), max_deleted_id: max_deleted_id.to_string(), entries_added })
+    Some(StreamItem::Counters {
+        last_id: last_id.to_string(),
+        max_deleted_id: max_deleted_id.to_string(),
+        entries_added,
+    })
 }
 
 fn group(label: &[u8], value: &[u8]) -> Option<StreamItem> {
     let (position, name) = Position::decode(label, value).ok()?;
-    Some(StreamItem::Group { name, last_delivered_id: position.last_delivered.to_string(), entries_read: position.entries_read })
+    Some(StreamItem::Group {
+        name,
+        last_delivered_id: position.last_delivered.to_string(),
+        entries_read: position.entries_read,
+    })
 }
 
 fn group_name(group: &Label, get: impl Fn(&[u8]) -> Result<Vec<u8>, Fault>) -> Result<Option<Vec<u8>>, Fault> {
@@ -67,7 +80,11 @@ fn group_name(group: &Label, get: impl Fn(&[u8]) -> Result<Vec<u8>, Fault>) -> R
     Ok(decoded.ok().map(|(_, name)| name))
 }
 
-fn consumer_name(group: &Label, consumer: &Label, get: impl Fn(&[u8]) -> Result<Vec<u8>, Fault>) -> Result<Option<Vec<u8>>, Fault> {
+fn consumer_name(
+    group: &Label,
+    consumer: &Label,
+    get: impl Fn(&[u8]) -> Result<Vec<u8>, Fault>,
+) -> Result<Option<Vec<u8>>, Fault> {
     if let Some(name) = consumer.name() {
         return Ok(Some(name.to_vec()));
     }

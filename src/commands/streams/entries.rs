@@ -12,7 +12,8 @@ use crate::service::fault::Fault;
 use crate::service::limits::APPROXIMATE_TRIM_MAX;
 use crate::service::reply::Reply;
 
-/// Trimming with `~` removes multiples of this many entries, like Redis's nodes. So most calls of XADD need not look for the first entry.
+/// Trimming with `~` removes multiples of this many entries, like Redis's nodes. So most calls of XADD need not look
+/// for the first entry.
 pub(super) const TRIM_STEP: u64 = 100;
 
 /// Which entries trimming keeps.
@@ -99,7 +100,9 @@ impl Options {
         let excess = match self.threshold {
             None => 0,
             Some(Threshold::MaxLen(kept)) => length.saturating_sub(kept),
-            Some(Threshold::MinId(id)) => collection.rank(txn, &id_key(ENTRIES, id))? - collection.rank(txn, ENTRIES)?,
+            Some(Threshold::MinId(id)) => {
+                collection.rank(txn, &id_key(ENTRIES, id))? - collection.rank(txn, ENTRIES)?
+            }
         };
         let count = if self.is_approximate { approximate_count(excess, length, self.limit) } else { excess };
         if count > 0 {
@@ -143,7 +146,8 @@ pub(super) fn xadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     let Counters { last_id, entries_added, length, .. } = stream.counters;
     let id = id.after(last_id, now_ms())?;
     stream.collection.put(txn, &id_key(ENTRIES, id), encode_fields(fields))?;
-    stream.counters = Counters { last_id: id, entries_added: entries_added.wrapping_add(1), length: length + 1, ..stream.counters };
+    stream.counters =
+        Counters { last_id: id, entries_added: entries_added.wrapping_add(1), length: length + 1, ..stream.counters };
     options.trim(txn, &mut stream)?;
     stream.save(txn)?;
     Ok(id.reply())

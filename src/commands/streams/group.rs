@@ -25,7 +25,8 @@ pub(super) fn no_such_group(args: &Args<'_>) -> Fault {
 
 /// The error of XGROUP and XINFO for invalid options.
 pub(super) fn invalid_options(args: &Args<'_>) -> Fault {
-    format!("unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.", args.text(1), args.option(0)).into()
+    format!("unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.", args.text(1), args.option(0))
+        .into()
 }
 
 pub(super) struct Group<'a> {
@@ -44,7 +45,8 @@ impl<'a> Group<'a> {
     /// Returns the groups of a stream, ordered by name.
     pub(super) fn all(txn: &mut Txn<'_>, stream: &'a Stream<'a>) -> Result<Vec<Group<'a>>, Stop> {
         let elements = with_prefix(txn, &stream.collection, GROUPS)?;
-        let mut groups = elements.iter().map(|element| Group::read(txn, stream, element)).collect::<Result<Vec<_>, _>>()?;
+        let mut groups =
+            elements.iter().map(|element| Group::read(txn, stream, element)).collect::<Result<Vec<_>, _>>()?;
         groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
     }
@@ -74,8 +76,14 @@ impl<'a> Group<'a> {
 
     /// Removes the group with its consumers and pending entries.
     pub(super) fn destroy(self, txn: &mut Txn<'_>) -> Result<(), Stop> {
-        let prefixes = [self.label.consumers(), self.label.group_key(), self.label.pending(None), self.label.pending_by_consumer()];
-        let ranges = prefixes.iter().map(|prefix| self.collection().ranks(txn, prefix)).collect::<Result<Vec<_>, _>>()?;
+        let prefixes = [
+            self.label.consumers(),
+            self.label.group_key(),
+            self.label.pending(None),
+            self.label.pending_by_consumer(),
+        ];
+        let ranges =
+            prefixes.iter().map(|prefix| self.collection().ranks(txn, prefix)).collect::<Result<Vec<_>, _>>()?;
         self.collection().remove_ranges(txn, &ranges)
     }
 
@@ -83,7 +91,8 @@ impl<'a> Group<'a> {
     pub(super) fn consumers(&self, txn: &mut Txn<'_>) -> Result<Vec<Consumer>, Stop> {
         let prefix = self.label.consumers();
         let elements = with_prefix(txn, self.collection(), &prefix)?;
-        let consumers = elements.iter().map(|element| Consumer::decode(&element.key()[prefix.len()..], &element.value(txn)?));
+        let consumers =
+            elements.iter().map(|element| Consumer::decode(&element.key()[prefix.len()..], &element.value(txn)?));
         let mut consumers = consumers.collect::<Result<Vec<_>, _>>()?;
         consumers.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(consumers)
@@ -148,7 +157,8 @@ impl<'a> Group<'a> {
         Ok(Some([id_at(ranks.start)?, id_at(ranks.end - 1)?]))
     }
 
-    /// Visits the pending entries with these ids, of the group or of one consumer, until `visit` returns false. It must change nothing.
+    /// Visits the pending entries with these ids, of the group or of one consumer, until `visit` returns false. It must
+    /// change nothing.
     pub(super) fn scan_pending(
         &self,
         txn: &mut Txn<'_>,

@@ -64,7 +64,10 @@ impl StreamId {
     pub(super) fn parse_interval(start: &[u8], end: &[u8]) -> Result<RangeInclusive<StreamId>, Fault> {
         let start = StreamId::parse_start(start)?;
         let Some(excluded) = end.strip_prefix(b"(") else { return Ok(start..=StreamId::parse_bound(end, u64::MAX)?) };
-        let end = StreamId::parse_with_default(excluded, u64::MAX)?.0.checked_sub(1).ok_or("invalid end ID for the interval")?;
+        let end = StreamId::parse_with_default(excluded, u64::MAX)?
+            .0
+            .checked_sub(1)
+            .ok_or("invalid end ID for the interval")?;
         Ok(start..=StreamId(end))
     }
 
@@ -105,7 +108,8 @@ impl NewId {
         }
     }
 
-    /// Returns the id of an entry that follows `last`. Ids grow even if the clock goes back, or if a new leader's clock is behind.
+    /// Returns the id of an entry that follows `last`. Ids grow even if the clock goes back, or if a new leader's clock
+    /// is behind.
     pub(super) fn after(self, last: StreamId, now_ms: u64) -> Result<StreamId, Fault> {
         let least = last.next().ok_or("The stream has exhausted the last possible ID, unable to add more items")?;
         match self {

@@ -63,7 +63,11 @@ fn consumers(txn: &mut Txn<'_>, group: &Group<'_>) -> CommandResult<'static> {
     let now = now_ms();
     list(group.consumers(txn)?, |Consumer { name, seen_at }| {
         let pending = group.pending_count(txn, Some(&Label::new(&name)))?;
-        Ok(map([("name", Reply::bytes(name)), ("pending", number(pending)), ("idle", number(now.saturating_sub(seen_at)))]))
+        Ok(map([
+            ("name", Reply::bytes(name)),
+            ("pending", number(pending)),
+            ("idle", number(now.saturating_sub(seen_at))),
+        ]))
     })
 }
 
@@ -72,7 +76,8 @@ fn groups(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
     list(Group::all(txn, stream)?, |group| {
         let consumers = group.consumer_count(txn)?;
         let pending = group.pending_count(txn, None)?;
-        let counts = [("name", Reply::bytes(&group.name)), ("consumers", number(consumers)), ("pending", number(pending))];
+        let counts =
+            [("name", Reply::bytes(&group.name)), ("consumers", number(consumers)), ("pending", number(pending))];
         Ok(map(counts.into_iter().chain(progress(&group, &extent))))
     })
 }

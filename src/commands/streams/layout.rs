@@ -9,11 +9,12 @@
 //! | pending entry | `p`, group label, id | time delivered, deliveries, consumer label |
 //! | the same, by consumer | `q`, group label, consumer label, id | nothing |
 //!
-//! An id has 16 bytes and is big-endian, so that it sorts. Other numbers are little-endian and have 8 bytes. Times are Unix milliseconds.
-//! The *label* of a name of up to 254 bytes is its length (1 byte) and the name. A longer name has the label 255 and its SHA-256, and is
-//! stored as the *long name*, which is otherwise empty.
+//! An id has 16 bytes and is big-endian, so that it sorts. Other numbers are little-endian and have 8 bytes. Times are
+//! Unix milliseconds. The *label* of a name of up to 254 bytes is its length (1 byte) and the name. A longer name has
+//! the label 255 and its SHA-256, and is stored as the *long name*, which is otherwise empty.
 //!
-//! The counters always exist, so a stream without entries exists too. They have a fixed size, so a full disk accepts removals.
+//! The counters always exist, so a stream without entries exists too. They have a fixed size, so a full disk accepts
+//! removals.
 
 use crate::commands::streams::id::StreamId;
 use crate::keyspace::txn::Stop;
@@ -61,7 +62,11 @@ pub(super) struct Label(Vec<u8>);
 
 impl Label {
     pub(super) fn new(name: &[u8]) -> Label {
-        Label(if is_long(name) { [&[LONG], &Sha256::digest(name)[..]].concat() } else { [&[name.len() as u8], name].concat() })
+        Label(if is_long(name) {
+            [&[LONG], &Sha256::digest(name)[..]].concat()
+        } else {
+            [&[name.len() as u8], name].concat()
+        })
     }
 
     /// Returns the name, unless it is long.
@@ -152,8 +157,13 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn encode(&self) -> Vec<u8> {
-        [&id_bytes(self.last_id)[..], &id_bytes(self.max_deleted_id), &self.entries_added.to_le_bytes(), &self.length.to_le_bytes()]
-            .concat()
+        [
+            &id_bytes(self.last_id)[..],
+            &id_bytes(self.max_deleted_id),
+            &self.entries_added.to_le_bytes(),
+            &self.length.to_le_bytes(),
+        ]
+        .concat()
     }
 
     pub(super) fn decode(mut value: &[u8]) -> Result<Counters, Stop> {
@@ -176,7 +186,8 @@ pub(super) struct Position {
 impl Position {
     /// Returns the value of the group `name`.
     pub(super) fn encode(&self, name: &[u8]) -> Vec<u8> {
-        [&id_bytes(self.last_delivered)[..], &self.entries_read.unwrap_or(UNKNOWN).to_le_bytes(), long_name(name)].concat()
+        [&id_bytes(self.last_delivered)[..], &self.entries_read.unwrap_or(UNKNOWN).to_le_bytes(), long_name(name)]
+            .concat()
     }
 
     /// Also returns the name of the group, given its label.

@@ -22,8 +22,8 @@ const HELP: [&str; 7] = [
     "SETID <key> <group> <id|$> [ENTRIESREAD <count>]: has a group continue after <id>.",
     "HELP: shows this text.",
 ];
-const NO_STREAM: &str = "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to \
-                         create an empty stream automatically.";
+const NO_STREAM: &str = "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the \
+                         MKSTREAM option to create an empty stream automatically.";
 
 pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let subcommand = &*args.option(1);

@@ -19,7 +19,9 @@ const AUTOCLAIM_COUNT_MAX: i64 = i64::MAX / 16;
 
 /// Returns the group that the second argument names.
 fn required_group<'s>(txn: &mut Txn<'_>, stream: &'s Stream<'s>, args: &Args<'_>) -> Result<Group<'s>, Stop> {
-    let missing = || Fault::coded(format!("NOGROUP No such key {} or consumer group {}", quoted(&args[1]), quoted(&args[2]))).into();
+    let missing = || {
+        Fault::coded(format!("NOGROUP No such key {} or consumer group {}", quoted(&args[1]), quoted(&args[2]))).into()
+    };
     Group::find(txn, stream, &args[2])?.ok_or_else(missing)
 }
 
@@ -59,9 +61,16 @@ pub(super) fn xpending<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     let group = required_group(txn, &stream, args)?;
     let now = now_ms();
     let mut replies = Vec::new();
-    for pending in group.list_pending(txn, consumer.as_ref(), ids, count, |pending| idle_ms(pending, now) >= min_idle)? {
+    for pending in
+        group.list_pending(txn, consumer.as_ref(), ids, count, |pending| idle_ms(pending, now) >= min_idle)?
+    {
         let name = group.consumer_name(txn, &pending.consumer)?;
-        replies.push(Reply::Array(vec![pending.id.reply(), name, Reply::Int(idle_ms(&pending, now)), Reply::Int(pending.deliveries)]));
+        replies.push(Reply::Array(vec![
+            pending.id.reply(),
+            name,
+            Reply::Int(idle_ms(&pending, now)),
+            Reply::Int(pending.deliveries),
+        ]));
     }
     Ok(Reply::Array(replies))
 }
@@ -80,7 +89,12 @@ fn summary(txn: &mut Txn<'_>, args: &Args<'_>) -> CommandResult<'static> {
             owners.push(Reply::Array(vec![Reply::Bytes(consumer.name.into()), Reply::bytes(count.to_string())]));
         }
     }
-    Ok(Reply::Array(vec![Reply::Int(group.pending_count(txn, None)? as i64), first.reply(), last.reply(), Reply::Array(owners)]))
+    Ok(Reply::Array(vec![
+        Reply::Int(group.pending_count(txn, None)? as i64),
+        first.reply(),
+        last.reply(),
+        Reply::Array(owners),
+    ]))
 }
 
 /// How XCLAIM or XAUTOCLAIM gives entries to a consumer.
@@ -99,7 +113,13 @@ impl Claim {
     }
 
     /// Claims an entry, and returns its part of the reply. One that was not pending counts as delivered once before.
-    fn take(&self, txn: &mut Txn<'_>, group: &Group<'_>, entry: &Entry, before: Option<&Pending>) -> CommandResult<'static> {
+    fn take(
+        &self,
+        txn: &mut Txn<'_>,
+        group: &Group<'_>,
+        entry: &Entry,
+        before: Option<&Pending>,
+    ) -> CommandResult<'static> {
         let so_far = before.map_or(1, |pending| pending.deliveries);
         let counted = if self.omits_fields { so_far } else { so_far.wrapping_add(1) };
         let pending = Pending {

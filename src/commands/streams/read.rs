@@ -15,10 +15,11 @@ use std::ops::Range;
 use std::time::Duration;
 
 const UNBALANCED: &str = "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
-const NEW_WITHOUT_GROUP: &str = "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
-const LAST_WITH_GROUP: &str = "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
-                               specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result \
-                               set.";
+const NEW_WITHOUT_GROUP: &str =
+    "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
+const LAST_WITH_GROUP: &str = "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
+                               this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID \
+                               would just return an empty result set.";
 
 /// The arguments of an XREAD or XREADGROUP with BLOCK.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +65,8 @@ impl Options {
     fn parse(args: &Args<'_>, is_in_script: bool) -> Result<Options, Fault> {
         let mut options = Options { block_ms: None, count: UNLIMITED, group_at: 0, needs_ack: true, keys: 0..0 };
         let has_group = args.is(0, "XREADGROUP");
-        let only_with_group = |name: &str| format!("The {name} option is only supported by XREADGROUP. You called XREAD instead.");
+        let only_with_group =
+            |name: &str| format!("The {name} option is only supported by XREADGROUP. You called XREAD instead.");
         let mut rest = OptionReader::new(args, 1);
         loop {
             let option = rest.option().ok_or(SYNTAX)?;
@@ -72,7 +74,9 @@ impl Options {
                 "BLOCK" => {
                     let timeout = rest.value()?;
                     if is_in_script {
-                        return Err(format!("{} command is not allowed with BLOCK option from scripts", args.text(0)).into());
+                        return Err(
+                            format!("{} command is not allowed with BLOCK option from scripts", args.text(0)).into()
+                        );
                     }
                     let timeout = parse_integer(timeout).ok_or("timeout is not an integer or out of range")?;
                     options.block_ms = Some(u64::try_from(timeout).map_err(|_| "timeout is negative")?);
@@ -169,8 +173,8 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
     Ok(streams_reply(results))
 }
 
-/// The consumer of an XREADGROUP. A call that delivers nothing does not count as seeing it, because every change of a stream wakes the
-/// clients that wait for it.
+/// The consumer of an XREADGROUP. A call that delivers nothing does not count as seeing it, because every change of a
+/// stream wakes the clients that wait for it.
 struct Reader<'a> {
     name: &'a [u8],
     label: Label,
@@ -180,7 +184,13 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Records the delivery of the group's next entries.
-    fn deliver(&self, txn: &mut Txn<'_>, stream: &Stream<'_>, group: &mut Group<'_>, entries: &[Entry]) -> Result<(), Stop> {
+    fn deliver(
+        &self,
+        txn: &mut Txn<'_>,
+        stream: &Stream<'_>,
+        group: &mut Group<'_>,
+        entries: &[Entry],
+    ) -> Result<(), Stop> {
         let extent = stream.extent(txn)?;
         let position = entries.iter().fold(group.position, |position, entry| extent.advance(position, entry.id));
         group.move_to(txn, position)?;
@@ -195,7 +205,8 @@ impl Reader<'_> {
         group.see(txn, self.name, self.now)
     }
 
-    /// Delivers the consumer's pending entries from `start` on. One that has been removed from the stream has no fields.
+    /// Delivers the consumer's pending entries from `start` on. One that has been removed from the stream has no
+    /// fields.
     fn deliver_again(
         &self,
         txn: &mut Txn<'_>,

@@ -13,7 +13,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// A count that sets no limit.
 pub(super) const UNLIMITED: u64 = u64::MAX;
 
-/// Returns the wall clock in Unix milliseconds. Clients compare ids and delivery times with their own clocks, so leader time would not do.
+/// Returns the wall clock in Unix milliseconds. Clients compare ids and delivery times with their own clocks, so leader
+/// time would not do.
 pub(super) fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
@@ -53,7 +54,12 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the ranks of the elements whose keys are `prefix` and one of these ids.
-    pub(super) fn ranks(&self, txn: &mut Txn<'_>, prefix: &[u8], ids: RangeInclusive<StreamId>) -> Result<Range<u64>, Stop> {
+    pub(super) fn ranks(
+        &self,
+        txn: &mut Txn<'_>,
+        prefix: &[u8],
+        ids: RangeInclusive<StreamId>,
+    ) -> Result<Range<u64>, Stop> {
         let mut after_last = id_key(prefix, *ids.end());
         after_last.push(0);
         let start = self.collection.rank(txn, &id_key(prefix, *ids.start()))?;
@@ -124,8 +130,8 @@ pub(super) fn entries_reply(txn: &mut Txn<'_>, entries: &[Entry]) -> CommandResu
     entries.iter().map(|entry| entry.reply(txn)).collect::<Result<_, _>>().map(Reply::Array)
 }
 
-/// What is needed to count how many entries a group has read. Ranks could give an exact lag, but clients expect Redis's numbers, which are
-/// unknown where XDEL has left a gap.
+/// What is needed to count how many entries a group has read. Ranks could give an exact lag, but clients expect Redis's
+/// numbers, which are unknown where XDEL has left a gap.
 pub(super) struct Extent {
     counters: Counters,
     /// Zero if the stream is empty.

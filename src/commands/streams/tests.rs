@@ -1,7 +1,9 @@
 //! The stored format, and what depends on the clock.
 
 use super::id::{NewId, StreamId};
-use super::layout::{COUNTERS, Consumer, Counters, ENTRIES, Label, Pending, Position, decode_fields, encode_fields, id_in, id_key};
+use super::layout::{
+    COUNTERS, Consumer, Counters, ENTRIES, Label, Pending, Position, decode_fields, encode_fields, id_in, id_key,
+};
 use super::pending::idle_ms;
 use super::read::BlockingRead;
 use super::{TABLE, blocking_read};
@@ -111,10 +113,16 @@ fn an_entry_delivered_by_a_clock_that_was_ahead_is_not_idle() {
 
 #[test]
 fn only_a_valid_read_with_block_waits() {
-    let waits = |timeout_ms: Option<u64>, keys| Some(BlockingRead { timeout: timeout_ms.map(Duration::from_millis), keys });
+    let waits =
+        |timeout_ms: Option<u64>, keys| Some(BlockingRead { timeout: timeout_ms.map(Duration::from_millis), keys });
     assert_eq!(blocking_read(&args("xread count 1 block 250 streams a b $ 0")), waits(Some(250), 6..8));
     assert_eq!(blocking_read(&args("XREADGROUP GROUP streams block BLOCK 0 NOACK STREAMS a >")), waits(None, 8..9));
-    for line in ["xread streams block 0", "xread block -1 streams a 0", "xread block 1 streams a", "xreadgroup block 1 streams a >"] {
+    for line in [
+        "xread streams block 0",
+        "xread block -1 streams a 0",
+        "xread block 1 streams a",
+        "xreadgroup block 1 streams a >",
+    ] {
         assert_eq!(blocking_read(&args(line)), None, "{line}");
     }
 }

@@ -29,19 +29,27 @@ pub struct Walked {
 
 /// Decodes `bytes` as a connection's thread does, and passes the unsealed records of each batch to `inspect`.
 #[doc(hidden)]
-pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, inspect: &mut dyn FnMut(&[u8])) -> Walked {
+pub fn walk_requests(
+    bytes: &[u8],
+    limits: &ClientLimits,
+    view: &dyn NodeView,
+    inspect: &mut dyn FnMut(&[u8]),
+) -> Walked {
     with_context(limits, view, |context| {
         let mut protocol = Native::default();
         let mut walked = Walked::default();
         loop {
-            let (frames, used, pause) = decode_and_encode(&mut protocol, &bytes[walked.consumed..], context, &mut |records| {
-                walked.records_max = walked.records_max.max(records.len());
-                inspect(records);
-            });
+            let (frames, used, pause) =
+                decode_and_encode(&mut protocol, &bytes[walked.consumed..], context, &mut |records| {
+                    walked.records_max = walked.records_max.max(records.len());
+                    inspect(records);
+                });
             walked.consumed += used;
             walked.frames += frames;
             match pause {
-                Pause::Full | Pause::Local => assert!(used > 0, "decoding pauses without a frame at {}", walked.consumed),
+                Pause::Full | Pause::Local => {
+                    assert!(used > 0, "decoding pauses without a frame at {}", walked.consumed)
+                }
                 Pause::Incomplete { bytes, .. } => return Walked { frame_bytes: bytes, ..walked },
                 Pause::Last(..) => return Walked { fault: true, ..walked },
             }
@@ -75,8 +83,9 @@ pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn N
             arrived = arrived.saturating_add(step.max(1)).min(bytes.len());
             loop {
                 let input = &bytes[heard.consumed..arrived];
-                let (requests, used, pause) =
-                    decode_and_encode(&mut protocol, input, context, &mut |records| heard.records.extend_from_slice(records));
+                let (requests, used, pause) = decode_and_encode(&mut protocol, input, context, &mut |records| {
+                    heard.records.extend_from_slice(records)
+                });
                 heard.consumed += used;
                 heard.requests += requests;
                 match pause {
@@ -111,7 +120,8 @@ fn with_context<T>(limits: &ClientLimits, cluster: &dyn NodeView, act: impl FnOn
     })
 }
 
-/// Decodes the next requests, and encodes the writes among them that read nothing. Returns the number of requests, and of their bytes.
+/// Decodes the next requests, and encodes the writes among them that read nothing. Returns the number of requests, and
+/// of their bytes.
 fn decode_and_encode(
     protocol: &mut dyn Protocol,
     input: &[u8],

@@ -33,7 +33,8 @@ pub struct ClientLimits {
     pub idle_time: Duration,
     /// The default timeout of native requests (`--request-timeout`).
     pub request_timeout: Duration,
-    /// Timeout of a command of the Redis protocol (`--redis-timeout`). Some libraries give up after a second, and send a write again.
+    /// Timeout of a command of the Redis protocol (`--redis-timeout`). Some libraries give up after a second, and send
+    /// a write again.
     pub redis_timeout: Duration,
     /// How long a frame may take from its first byte to its last.
     pub frame_time: Duration,
@@ -49,8 +50,8 @@ pub struct ClientLimits {
     pub drain_bytes: usize,
     /// The memory for all receive buffers above 64 KiB. When it is used up, only the oldest frame may grow.
     pub receive_bytes_total: usize,
-    /// While a connection has this many bytes of unsent replies, its requests are neither received nor served. Large replies are built in
-    /// chunks, so they exceed the limit by at most one chunk.
+    /// While a connection has this many bytes of unsent replies, its requests are neither received nor served. Large
+    /// replies are built in chunks, so they exceed the limit by at most one chunk.
     pub unsent_bytes: usize,
     /// While all connections together have more unsent bytes than this, reads wait, and the slowest client is evicted.
     pub unsent_bytes_total: usize,
@@ -58,8 +59,8 @@ pub struct ClientLimits {
     pub unanswered_requests: usize,
     /// While this many bytes of a connection's requests wait for the Raft thread, no more are received.
     pub unanswered_bytes: usize,
-    /// The maximum bytes of all requests that wait for the Raft thread, including a fixed overhead for each. Further requests wait until
-    /// their timeout. A request of any size is admitted while none is in flight.
+    /// The maximum bytes of all requests that wait for the Raft thread, including a fixed overhead for each. Further
+    /// requests wait until their timeout. A request of any size is admitted while none is in flight.
     pub in_flight_bytes: usize,
     /// How long the port waits for open requests when it stops.
     pub stop_time: Duration,

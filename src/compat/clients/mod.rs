@@ -89,8 +89,8 @@ impl ClientPort {
         .map(ClientPort)
     }
 
-    /// Connects the port to the Raft thread and the store. `reads` notifies the Raft thread of reads in `gate`, the ReadIndex queue. It may
-    /// overtake `inbox`, because such reads come from connections without pending writes.
+    /// Connects the port to the Raft thread and the store. `reads` notifies the Raft thread of reads in `gate`, the
+    /// ReadIndex queue. It may overtake `inbox`, because such reads come from connections without pending writes.
     pub fn attach(
         &mut self,
         inbox: Sender<Event<ReplyTo>>,
@@ -106,8 +106,8 @@ impl ClientPort {
         self.0.serve_backups(snapshots);
     }
 
-    /// Closes the listeners, lets open requests be answered for a short while (see [`ClientLimits::stop_time`]), closes all connections and
-    /// waits for their threads. Calling it again does nothing.
+    /// Closes the listeners, lets open requests be answered for a short while (see [`ClientLimits::stop_time`]), closes
+    /// all connections and waits for their threads. Calling it again does nothing.
     pub fn stop(&mut self) {
         self.0.stop();
     }

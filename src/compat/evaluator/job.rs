@@ -57,7 +57,9 @@ impl<C> Job for CommandJob<C> {
     fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<Answer, Stop> {
         let keys = &mut Keys::new(txn, self.value_bytes_max);
         let answer = match &self.pending.command {
-            Command::Program(program) => program.run(keys).map(|value| Answer::Told(Arc::new(value), keys.has_changed())),
+            Command::Program(program) => {
+                program.run(keys).map(|value| Answer::Told(Arc::new(value), keys.has_changed()))
+            }
             Command::Update(update) => match self.pending.keys.first() {
                 Some(key) => keys.update(key, update),
                 None => Err(Halt::Refused("ERR an update needs its key in the field `keys`".to_owned())),

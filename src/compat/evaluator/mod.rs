@@ -1,8 +1,10 @@
-//! The executor for read-modify-write commands, for applications that bring their own store and log. It uses optimistic concurrency:
-//! results are written on the condition that everything they were computed from is unchanged. If a condition fails, the commands run again.
+//! The executor for read-modify-write commands, for applications that bring their own store and log. It uses optimistic
+//! concurrency: results are written on the condition that everything they were computed from is unchanged. If a
+//! condition fails, the commands run again.
 //!
-//! The commands that run together are a *batch*. Those that share a key or a connection form a group, and each group becomes one entry,
-//! even if it changes nothing. Until the entry is answered, further commands on its keys or from its connections wait; all others proceed.
+//! The commands that run together are a *batch*. Those that share a key or a connection form a group, and each group
+//! becomes one entry, even if it changes nothing. Until the entry is answered, further commands on its keys or from its
+//! connections wait; all others proceed.
 //!
 //! A command is an [`Update`](update::Update) of one key, or a [`Procedure`](program::Procedure) on any keys.
 
@@ -50,8 +52,8 @@ pub struct ExecutionBatch {
     pub timed: u64,
     /// Milliseconds until the last deadline of a command.
     pub deadline_ms: u32,
-    /// See [`ClientBatch::rights`](crate::replica::event::ClientBatch::rights). Permissions of users are checked by conditions in the
-    /// entries.
+    /// See [`ClientBatch::rights`](crate::replica::event::ClientBatch::rights). Permissions of users are checked by
+    /// conditions in the entries.
     pub rights: Permissions,
 }
 
@@ -67,7 +69,11 @@ impl<C: Clone> Evaluator<C> {
     pub fn new(value_bytes_max: usize) -> Evaluator<C> {
         // The jobs enforce `value_bytes_max` themselves, because sums are exempt from it.
         let limits = Limits { value_bytes_max: u32::MAX, ..Limits::default() };
-        Evaluator { scheduler: Scheduler::new(), shared: SharedState { limits, ..SharedState::default() }, value_bytes_max }
+        Evaluator {
+            scheduler: Scheduler::new(),
+            shared: SharedState { limits, ..SharedState::default() },
+            value_bytes_max,
+        }
     }
 
     /// Whether no command waits.
@@ -75,7 +81,8 @@ impl<C: Clone> Evaluator<C> {
         self.scheduler.is_idle()
     }
 
-    /// Returns the keys on which commands have conflicted twice in a row. Direct writes to them must wait until those commands have run.
+    /// Returns the keys on which commands have conflicted twice in a row. Direct writes to them must wait until those
+    /// commands have run.
     pub fn contested(&self) -> &BTreeSet<Box<[u8]>> {
         self.scheduler.contested()
     }
@@ -88,8 +95,8 @@ impl<C: Clone> Evaluator<C> {
         self.scheduler.add(connection, task);
     }
 
-    /// Runs one batch of the commands whose keys and connections have no entry in flight. Commands that used no key are answered
-    /// immediately.
+    /// Runs one batch of the commands whose keys and connections have no entry in flight. Commands that used no key are
+    /// answered immediately.
     pub fn burst(
         &mut self,
         source: &mut dyn Source,
@@ -97,8 +104,8 @@ impl<C: Clone> Evaluator<C> {
         now: u64,
         replies: &mut Vec<Reply<C>>,
     ) -> Option<ExecutionBatch> {
-        // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the highest index, so versions
-        // alone decide an entry.
+        // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the
+        // highest index, so versions alone decide an entry.
         let start = BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time, level: 1 };
         let mut finished = Vec::new();
         self.scheduler.set_now(now);
@@ -106,7 +113,13 @@ impl<C: Clone> Evaluator<C> {
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;
         let has_progressed = !(requests.is_empty() && finished.is_empty());
         reply(finished, replies);
-        has_progressed.then_some(ExecutionBatch { requests, records, timed, deadline_ms: timeout_ms, rights: permissions })
+        has_progressed.then_some(ExecutionBatch {
+            requests,
+            records,
+            timed,
+            deadline_ms: timeout_ms,
+            rights: permissions,
+        })
     }
 
     /// Handles the outcome of an entry.

@@ -1,4 +1,5 @@
-//! Procedures: commands on any number of keys, which need not be known in advance. All their changes take effect atomically.
+//! Procedures: commands on any number of keys, which need not be known in advance. All their changes take effect
+//! atomically.
 
 use crate::commands::errors::error_line;
 use crate::compat::evaluator::update::{Answer, State, Update};
@@ -88,8 +89,8 @@ impl Halt {
     }
 }
 
-/// The keys as a procedure sees them: the store, the earlier changes of the batch, and its own changes. If a method returns a [`Halt`], the
-/// procedure must propagate it.
+/// The keys as a procedure sees them: the store, the earlier changes of the batch, and its own changes. If a method
+/// returns a [`Halt`], the procedure must propagate it.
 pub struct Keys<'a> {
     txn: Txn<'a>,
     moment: LeaderTimeSample,
@@ -198,8 +199,8 @@ impl Keys<'_> {
         self.write(key, state)
     }
 
-    /// Returns the stored version of a key, or 0 if it is absent. Returns `None` if this batch has changed the key, or removes it as
-    /// expired.
+    /// Returns the stored version of a key, or 0 if it is absent. Returns `None` if this batch has changed the key, or
+    /// removes it as expired.
     pub fn version(&mut self, key: &[u8]) -> Result<Option<u64>, Halt> {
         let entry = self.txn.get(key).map_err(Halt::of)?;
         self.note(key, entry.as_ref())?;
@@ -212,8 +213,8 @@ impl Keys<'_> {
         self.used.contains_key(key)
     }
 
-    /// Returns the keys that start with `prefix`, in byte order. They are not a condition of the entry, so others may appear before it is
-    /// applied.
+    /// Returns the keys that start with `prefix`, in byte order. They are not a condition of the entry, so others may
+    /// appear before it is applied.
     pub fn names(&mut self, prefix: &[u8]) -> Result<BTreeSet<Box<[u8]>>, Halt> {
         let mut names = BTreeSet::<Box<[u8]>>::new();
         let mut bytes = 0;
@@ -231,8 +232,8 @@ impl Keys<'_> {
         }
     }
 
-    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they exceed 4 MiB. They are not a
-    /// condition of the entry.
+    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they exceed 4 MiB.
+    /// They are not a condition of the entry.
     pub fn some_names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Vec<Box<[u8]>>, Halt> {
         self.txn.names(prefix, after, limit).map(|(names, _)| names).map_err(Halt::of)
     }
@@ -252,8 +253,8 @@ impl Keys<'_> {
         self.value_bytes_max.min(self.txn.value_bytes_max(key))
     }
 
-    /// Publishes a message once the procedure's changes have taken effect. `listeners` is the number of subscribers, for the delivery
-    /// limit.
+    /// Publishes a message once the procedure's changes have taken effect. `listeners` is the number of subscribers,
+    /// for the delivery limit.
     pub fn publish(&mut self, channel: &[u8], message: &[u8], listeners: usize) -> Result<(), Halt> {
         self.txn.publish(channel, message).map_err(Halt::of)?;
         self.messages += 1;

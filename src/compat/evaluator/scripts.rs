@@ -1,5 +1,5 @@
-//! Runs scripts in Lua 5.1. A script reaches keys only through the function that it is given, and is stopped when it takes too long or too
-//! much memory.
+//! Runs scripts in Lua 5.1. A script reaches keys only through the function that it is given, and is stopped when it
+//! takes too long or too much memory.
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::{self, Invocation};
@@ -28,8 +28,8 @@ pub struct Call<'a> {
     pub command: &'a mut dyn FnMut(&[Vec<u8>]) -> Result<Value, Halt>,
 }
 
-/// Runs a script. A script error is returned as a value. After a [`Halt`], from a command or from a limit, the caller must discard all
-/// effects of the script.
+/// Runs a script. A script error is returned as a value. After a [`Halt`], from a command or from a limit, the caller
+/// must discard all effects of the script.
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
     let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
@@ -59,7 +59,9 @@ fn reply_of(value: Value) -> Reply<'static> {
         Value::Truth(truth) => Reply::Bool(truth),
         Value::Bytes(bytes) | Value::Encoded(bytes) => Reply::Bytes(bytes.into()),
         Value::List(values) => Reply::Array(values.into_iter().map(reply_of).collect()),
-        Value::Map(pairs) => Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).map(reply_of).collect()),
+        Value::Map(pairs) => {
+            Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).map(reply_of).collect())
+        }
         Value::Publishing(value, _) => reply_of(*value),
     }
 }
@@ -76,11 +78,15 @@ fn value_of(reply: Reply<'_>) -> Value {
         Reply::Bytes(bytes) => Value::Bytes(bytes.into_owned()),
         Reply::Verbatim(text) => Value::Bytes(text.into_bytes()),
         Reply::Encoded(bytes) => Value::Encoded(bytes),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => Value::List(items.into_iter().map(value_of).collect()),
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
+            Value::List(items.into_iter().map(value_of).collect())
+        }
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
             Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect())
         }
-        Reply::Silent | Reply::Stored(_) | Reply::Version(_) | Reply::Tagged(..) => unreachable!("no script returns {reply:?}"),
+        Reply::Silent | Reply::Stored(_) | Reply::Version(_) | Reply::Tagged(..) => {
+            unreachable!("no script returns {reply:?}")
+        }
     }
 }
 

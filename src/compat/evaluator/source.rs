@@ -14,7 +14,8 @@ pub trait Source {
     /// Looks up a key.
     fn look(&mut self, key: &[u8]) -> Option<Stored>;
 
-    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
+    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any
+    /// exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
 
     /// Returns the number of client keys.
@@ -39,7 +40,13 @@ impl overlay::KeySource for Adapter<'_> {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         let Some(Stored { version, state }) = self.0.look(key) else { return Ok(None) };
         let State { value, life: expires_at } = state.map_err(|reason| Stop::Abort(Fault::failed(reason)))?;
-        Ok(Some(KeyEntry { version, expires_at, kind: ValueKind::default(), database: 0, value: EntryValue::InMemory(Arc::new(value)) }))
+        Ok(Some(KeyEntry {
+            version,
+            expires_at,
+            kind: ValueKind::default(),
+            database: 0,
+            value: EntryValue::InMemory(Arc::new(value)),
+        }))
     }
 
     fn load(&self, _: &reply::StoredValue<'_>) -> Result<Vec<u8>, Stop> {

@@ -103,7 +103,13 @@ impl Update<'_> {
     }
 
     /// Applies the command to `state`. `current` is the version of the key, or `None` if this batch has changed it.
-    pub(crate) fn run(&self, state: &mut Option<State>, current: Option<u64>, moment: &LeaderTimeSample, value_bytes_max: usize) -> Answer {
+    pub(crate) fn run(
+        &self,
+        state: &mut Option<State>,
+        current: Option<u64>,
+        moment: &LeaderTimeSample,
+        value_bytes_max: usize,
+    ) -> Answer {
         let value = state.as_ref().map_or(&[][..], |state| &state.value[..]);
         let expires_at = state.as_ref().map_or(0, |state| state.life);
         let length = match self {

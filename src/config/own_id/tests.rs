@@ -12,8 +12,14 @@ fn the_only_entry_of_peers_on_this_machine_is_the_node_itself() {
     assert_eq!(found("no-such-host.invalid:8001,127.0.0.1:8002"), Ok("127.0.0.1:8002".to_owned()));
     assert_eq!(found("no-such-host.invalid:8001,198.51.100.3:8002"), Err(()));
     let refused = |peers: &str| find(&["--peers", peers]).expect_err("no answer").to_string();
-    assert!(refused("198.51.100.1:8001,198.51.100.2:8001").contains("no entry of --peers (198.51.100.1:8001, 198.51.100.2:8001)"));
-    assert!(refused("127.0.0.1:8001,198.51.100.1:8001,127.0.0.1:8002").contains("127.0.0.1:8001, 127.0.0.1:8002 are all on this machine"));
+    assert!(
+        refused("198.51.100.1:8001,198.51.100.2:8001")
+            .contains("no entry of --peers (198.51.100.1:8001, 198.51.100.2:8001)")
+    );
+    assert!(
+        refused("127.0.0.1:8001,198.51.100.1:8001,127.0.0.1:8002")
+            .contains("127.0.0.1:8001, 127.0.0.1:8002 are all on this machine")
+    );
     let given = find(&["--peers", "127.0.0.1:8001", "--id", "a:1"]).expect("given");
     assert_eq!(given, Ok("a:1".to_owned()));
 }
@@ -21,7 +27,9 @@ fn the_only_entry_of_peers_on_this_machine_is_the_node_itself() {
 #[test]
 fn a_node_that_no_other_machine_can_reach_is_told_why() {
     let warned = |own: &[&str], members: &[&str]| {
-        let parse = |addresses: &[&str]| -> Vec<IpAddr> { addresses.iter().map(|one| one.parse().expect("an address")).collect() };
+        let parse = |addresses: &[&str]| -> Vec<IpAddr> {
+            addresses.iter().map(|one| one.parse().expect("an address")).collect()
+        };
         unreachable("n1:8001", &parse(own), &parse(members))
     };
     let warning = warned(&["127.0.1.1"], &["127.0.1.1", "10.0.0.2"]).expect("no other node can connect");

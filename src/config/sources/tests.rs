@@ -44,8 +44,12 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
     for node in [["--id", "a:1"], ["--data-dir", "x"]] {
         let sentinel = [&node[..], &["--listen-sentinel", "a:26379"]].concat();
         read(&sentinel).check().expect("the default role suits Sentinel");
-        let error = read(&[&sentinel[..], &["--config", file]].concat()).check().expect_err("a contradiction").to_string();
-        assert!(error.starts_with(&format!("{file} line 1: --redis-role master cannot be combined with --listen-sentinel")), "{error}");
+        let error =
+            read(&[&sentinel[..], &["--config", file]].concat()).check().expect_err("a contradiction").to_string();
+        assert!(
+            error.starts_with(&format!("{file} line 1: --redis-role master cannot be combined with --listen-sentinel")),
+            "{error}"
+        );
     }
 }
 
@@ -59,7 +63,8 @@ fn the_admin_port_advertises_only_an_address_that_leads_to_it() {
         ("a:1 --listen-admin 127.0.0.1:7", None),
         ("a:1 --listen-admin 127.0.0.1:7 --advertise-admin proxy:80", Some("proxy:80")),
     ] {
-        let settings = Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
+        let settings =
+            Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
         assert_eq!(settings.admin_address(&settings.own().expect(args)).as_deref(), expected, "{args}");
     }
 }
@@ -72,15 +77,23 @@ fn the_browser_is_off_unless_the_flag_or_the_file_turns_it_on() {
         [("", &[][..], false), ("", &["--browse"], true), ("browse = true", &[], true), ("browse = false", &[], false)]
     {
         std::fs::write(&path, line).expect("the scratch directory is writable");
-        let arguments = ["apexkv", "--config", path.to_str().expect("a path in UTF-8")].into_iter().chain(flags.iter().copied());
-        assert_eq!(Settings::read(arguments.map(OsString::from).collect()).expect("valid").is_browsable(), expected, "{line} {flags:?}");
+        let arguments =
+            ["apexkv", "--config", path.to_str().expect("a path in UTF-8")].into_iter().chain(flags.iter().copied());
+        assert_eq!(
+            Settings::read(arguments.map(OsString::from).collect()).expect("valid").is_browsable(),
+            expected,
+            "{line} {flags:?}"
+        );
     }
 }
 
 #[test]
 fn the_etcd_port_is_checked_like_the_others_and_advertises_a_reachable_address() {
-    let read = |args: &str| Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
-    let url = |args: &str| read(args).own().map(|config| read(args).etcd(&config).map(|etcd| etcd.url(&config))).expect(args);
+    let read = |args: &str| {
+        Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid")
+    };
+    let url =
+        |args: &str| read(args).own().map(|config| read(args).etcd(&config).map(|etcd| etcd.url(&config))).expect(args);
     assert_eq!(url("a:1"), None);
     for (args, expected) in [
         ("a:1 --listen-etcd 0.0.0.0:2379", "http://a:2379"),
@@ -94,7 +107,10 @@ fn the_etcd_port_is_checked_like_the_others_and_advertises_a_reachable_address()
         ("a:1 --advertise-etcd a:2", "--advertise-etcd needs --listen-etcd"),
         ("a:1 --listen-etcd a:0", "--listen-etcd a:0: port 0"),
         ("a:1 --listen-etcd a:1001", "--listen-client and --listen-etcd are both a:1001"),
-        ("127.0.0.1:1 --listen-etcd 0.0.0.0:2379", "other machines can reach 0.0.0.0:2379, so this node needs TLS and users"),
+        (
+            "127.0.0.1:1 --listen-etcd 0.0.0.0:2379",
+            "other machines can reach 0.0.0.0:2379, so this node needs TLS and users",
+        ),
         ("127.0.0.1:1 --listen-etcd 0.0.0.0:1001 --insecure", "both need 127.0.0.1:1001"),
     ] {
         let error = crate::config::preflight::check(&read(args)).expect_err(args).to_string();
@@ -104,8 +120,9 @@ fn the_etcd_port_is_checked_like_the_others_and_advertises_a_reachable_address()
 
 #[test]
 fn the_history_takes_its_size_from_the_flag_unless_the_unit_seems_to_be_missing() {
-    let read =
-        |size: &str| Settings::read(["apexkv", "--id", "a:1", "--history-bytes", size].map(OsString::from).to_vec()).expect("a size");
+    let read = |size: &str| {
+        Settings::read(["apexkv", "--id", "a:1", "--history-bytes", size].map(OsString::from).to_vec()).expect("a size")
+    };
     assert_eq!(read("2MiB").history_bytes(), 2 << 20);
     let error = read("64").check().expect_err("too small").to_string();
     assert!(error.starts_with("--history-bytes 64 is too small") && error.contains("64MiB"), "{error}");

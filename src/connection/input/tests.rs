@@ -6,7 +6,13 @@ fn pair(budget: usize) -> (TcpStream, ReceiveBuffer) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let near = TcpStream::connect(listener.local_addr().expect("bound")).expect("connect");
     let far = ClientSocket::new(listener.accept().expect("accept").0).expect("options");
-    (near, ReceiveBuffer::new(Arc::new(Transport::new(far, Arc::default(), Arc::default())), Arc::new(InputBudget::new(budget))))
+    (
+        near,
+        ReceiveBuffer::new(
+            Arc::new(Transport::new(far, Arc::default(), Arc::default())),
+            Arc::new(InputBudget::new(budget)),
+        ),
+    )
 }
 
 #[test]

@@ -8,7 +8,10 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
     let released = AtomicBool::new(false);
     let mut records = Vec::new();
     for key in [b"a", b"b"] {
-        encode_operations(&mut records, &[Operation::Check { key: b"c", version: 1 }, Operation::Set { key, value: b"1" }]);
+        encode_operations(
+            &mut records,
+            &[Operation::Check { key: b"c", version: 1 }, Operation::Set { key, value: b"1" }],
+        );
     }
     assert_eq!(contested.wait(&records, 5_000), Some(5_000));
     contested.publish(&BTreeSet::from([b"c"[..].into()]), &ContestedRanges::new());

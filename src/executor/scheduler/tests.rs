@@ -120,7 +120,8 @@ fn time_out(scheduler: &mut Scheduler<TestJob>) -> Finished<TestJob> {
 
 #[test]
 fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
-    let late = vec![LateMessages { position: 0, term: TERM, messages: vec![(b"channel".to_vec(), b"payload".to_vec())] }];
+    let late =
+        vec![LateMessages { position: 0, term: TERM, messages: vec![(b"channel".to_vec(), b"payload".to_vec())] }];
     let ends = [
         (Outcome::Written { version: APPLIED + 1 }, late),
         (Outcome::Refused { operation: 0, current: 1 }, Vec::new()),
@@ -148,7 +149,8 @@ fn late_messages_keep_their_order_within_their_group() {
         scheduler.add(client, ScheduledJob::new(TestJob(set_and_publish), deadline, 0));
     }
     let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
-    let entries = scheduler.run(&mut Empty::default(), start, &SharedState::default(), &mut finished).expect("the commands run");
+    let entries =
+        scheduler.run(&mut Empty::default(), start, &SharedState::default(), &mut finished).expect("the commands run");
     assert_eq!((entries.requests.len(), time_out(&mut scheduler).len()), (1, 1));
     scheduler.answered(entries.requests[0].slot(), &Outcome::Written { version: APPLIED + 1 }, &mut finished);
     assert_eq!(finished.len(), 2);
@@ -176,6 +178,9 @@ fn an_entry_that_relies_on_a_watched_absent_key_is_bound_to_the_index_of_its_run
 fn a_group_without_an_entry_runs_again_if_a_watched_absent_key_was_removed_meanwhile() {
     for (late_removal, confirmations) in [(0, 1), (APPLIED + 1, 0)] {
         let (scheduler, entries) = start(TestJob(watch), Empty { late_removal });
-        assert_eq!((entries.confirmations.len(), entries.requests.len(), scheduler.is_idle()), (confirmations, 0, false));
+        assert_eq!(
+            (entries.confirmations.len(), entries.requests.len(), scheduler.is_idle()),
+            (confirmations, 0, false)
+        );
     }
 }

@@ -26,16 +26,19 @@ const LETTERS: ReplyFormat = ReplyFormat::new(
     0,
 );
 
-/// Runs a batch of reads (`r`), writes (`w`) and answered requests (`d`) against the leader's replies (`n` for not executed), which arrive
-/// in chunks of `chunk_size` bytes. Returns what the client received, and how many requests are left for the next attempt.
+/// Runs a batch of reads (`r`), writes (`w`) and answered requests (`d`) against the leader's replies (`n` for not
+/// executed), which arrive in chunks of `chunk_size` bytes. Returns what the client received, and how many requests are
+/// left for the next attempt.
 fn outcome(requests: &str, leader: &str, end: Option<BatchEnd>, chunk_size: usize) -> (String, usize) {
     let action = |letter| match letter {
         'd' => Action::Done(Reply::Nil),
         _ => Action::Call(Call { command: if letter == 'w' { &SET } else { &GET }, args: Args::default() }),
     };
-    let requests = requests.chars().map(|letter| Request { action: action(letter), format: LETTERS, timeout_ms: 1 }).collect();
+    let requests =
+        requests.chars().map(|letter| Request { action: action(letter), format: LETTERS, timeout_ms: 1 }).collect();
     let (queue, sink) = queue(1);
-    let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
+    let replies =
+        BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
     let mut sent = Encoded::default();
     for letter in leader.bytes() {
         let reply = if letter == b'n' { Fault::NO_LEADER.into() } else { Reply::bytes([letter; 2]) };
@@ -88,10 +91,21 @@ fn a_reply_that_breaks_off_closes_the_connection_only_if_it_is_long() {
         (&SET, COLLECTED_BYTES, None),
     ];
     for (command, arrived, expected) in cases {
-        let requests = vec![Request { action: Action::Call(Call { command, args: Args::default() }), format: LETTERS, timeout_ms: 1 }];
+        let requests = vec![Request {
+            action: Action::Call(Call { command, args: Args::default() }),
+            format: LETTERS,
+            timeout_ms: 1,
+        }];
         let (queue, sink) = queue(1);
         let mut sent = Encoded::default();
-        let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
+        let replies = BatchReplies {
+            requests,
+            slot: queue.reserve_slot(),
+            queue,
+            unsent_bytes: 1,
+            term: 1,
+            state: Mutex::default(),
+        };
         sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &Reply::bytes(vec![b'x'; arrived + 1]));
         assert!(!replies.receive(&sent.bytes[..sent.bytes.len() - 1]).expect("valid").0);
         replies.end(BatchEnd::Broken);

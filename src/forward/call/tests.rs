@@ -29,7 +29,9 @@ fn a_reply_is_handed_over_whole_however_it_is_cut() {
             let (reply, wakes) = reply(&Share::new(1 << 20, Arc::default()));
             let complete: Vec<bool> = wire.chunks(size).map(|chunk| reply.receive(chunk).expect("valid").0).collect();
             assert_eq!(complete.iter().position(|is_complete| *is_complete), Some(complete.len() - 1));
-            let Some(CallEnd::Replied(summary, bytes, memory)) = reply.poll().0 else { panic!("no reply with chunks of {size}") };
+            let Some(CallEnd::Replied(summary, bytes, memory)) = reply.poll().0 else {
+                panic!("no reply with chunks of {size}")
+            };
             assert_eq!((summary, &bytes[..], memory.bytes(), wakes.load(SeqCst)), (SUMMARY, body, body.len(), 1));
         }
     }

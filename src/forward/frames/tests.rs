@@ -21,12 +21,26 @@ fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
 
 #[test]
 fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
-    let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: true, follows_gap: false, is_call: true };
-    let user = |secret: &[u8]| ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: secret.to_vec(), hash: Hash::of(b"secret") };
+    let header = BatchHeader {
+        client: 1,
+        term: 2,
+        timeout_ms: 3,
+        context: 4,
+        has_scripts: true,
+        follows_gap: false,
+        is_call: true,
+    };
+    let user = |secret: &[u8]| ClientIdentity::LoggedIn {
+        name: "ann".to_owned(),
+        secret: secret.to_vec(),
+        hash: Hash::of(b"secret"),
+    };
     let certified = |name: &str| ClientIdentity::Certified(name.to_owned());
-    for (sent, expected) in
-        [(user(b"secret"), user(b"")), (certified("ann"), certified("ann")), (certified("root"), ClientIdentity::Anonymous)]
-    {
+    for (sent, expected) in [
+        (user(b"secret"), user(b"")),
+        (certified("ann"), certified("ann")),
+        (certified("root"), ClientIdentity::Anonymous),
+    ] {
         let mut bytes = Vec::new();
         header.write(&sent, &mut bytes);
         assert!(BatchHeader::read(&mut Fields::new(&bytes)).is_ok_and(|read| read == (header, expected)));
@@ -36,15 +50,21 @@ fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
 #[test]
 fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
     use FrameKind::*;
-    let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker, EtcdUrl];
+    let kinds = [
+        Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker,
+        EtcdUrl,
+    ];
     let written = |write: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = Vec::new();
         write(&mut bytes);
         bytes
     };
-    let mut frames = kinds.map(|kind| written(&|out| ChunkHeader { kind, lane: 7, frame_bytes: 9 }.write(&[b"abc"], out))).to_vec();
+    let mut frames =
+        kinds.map(|kind| written(&|out| ChunkHeader { kind, lane: 7, frame_bytes: 9 }.write(&[b"abc"], out))).to_vec();
     let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
-    for (flag, identity) in [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user].iter().enumerate() {
+    for (flag, identity) in
+        [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user].iter().enumerate()
+    {
         let [has_scripts, follows_gap, is_call] = [0, 1, 2].map(|other| other == flag);
         let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts, follows_gap, is_call };
         frames.push(written(&|out| header.write(identity, out)));
@@ -61,7 +81,15 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
     let mut random = ChaCha8Rng::seed_from_u64(fixture::seed());
     let mut read = 0;
     let mut refused = 0;
-    let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true, is_call: false };
+    let batch = BatchHeader {
+        client: 1,
+        term: 2,
+        timeout_ms: 3,
+        context: 4,
+        has_scripts: false,
+        follows_gap: true,
+        is_call: false,
+    };
     let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
     let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];
     for identity in identities.iter().cycle().take(fixture::rounds(20_000, 200_000) as usize) {

@@ -17,7 +17,12 @@ const TERM: u64 = 5;
 
 fn link() -> Outbound {
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
+    let outlet = Arc::new(Outlet {
+        metrics: Arc::default(),
+        cluster: Arc::new(NoCluster),
+        memory: ClientMemory::new(1 << 30),
+        flusher,
+    });
     let node = NodeContext {
         shared: Default::default(),
         outlet,
@@ -50,9 +55,17 @@ fn a_node_that_lacks_the_last_change_of_a_user_closes_its_subscribers_instead_of
         let mut subscriptions = Subscriptions::new(channels, subscriber, memory);
         subscriptions.add(pubsub::TopicKind::Channel, &[b"news"[..].into()], FORMAT).expect("within the limits");
         assert!(subscriptions.confirm(1, link.as_leader(TERM)));
-        receive(&link, FrameKind::Message, &[&TERM.to_le_bytes(), &users.to_le_bytes(), &4_u32.to_le_bytes(), b"news", b"hello"]);
+        receive(
+            &link,
+            FrameKind::Message,
+            &[&TERM.to_le_bytes(), &users.to_le_bytes(), &4_u32.to_le_bytes(), b"news", b"hello"],
+        );
         let is_open = replies.with(|slots| !slots.is_closed());
-        assert_eq!((sink.text().contains("Push"), is_open), (is_delivered, is_delivered), "a user changed at index {users}");
+        assert_eq!(
+            (sink.text().contains("Push"), is_open),
+            (is_delivered, is_delivered),
+            "a user changed at index {users}"
+        );
     }
 }
 
@@ -61,7 +74,11 @@ fn a_subscription_is_authorized_only_with_the_users_of_the_leader() {
     for (sequence, users, is_synced) in [(2, 0, true), (1, 0, false), (2, 7, false)] {
         let link = link();
         acknowledge(&link, sequence, TERM, users);
-        assert_eq!(link.wait_until_synced(2, Duration::ZERO), is_synced, "sequence {sequence}, a user changed at index {users}");
+        assert_eq!(
+            link.wait_until_synced(2, Duration::ZERO),
+            is_synced,
+            "sequence {sequence}, a user changed at index {users}"
+        );
     }
 }
 

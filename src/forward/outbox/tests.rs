@@ -28,7 +28,10 @@ fn a_small_frame_overtakes_a_large_one_of_another_lane_but_not_of_its_own() {
             rest = &rest[HEADER_BYTES + chunk.len()..];
         }
     }
-    assert_eq!(chunks, [&[(FrameKind::Batch, 2)][..], &[(FrameKind::Batch, 1); 10], &[(FrameKind::Cancel, 1)]].concat());
+    assert_eq!(
+        chunks,
+        [&[(FrameKind::Batch, 2)][..], &[(FrameKind::Batch, 1); 10], &[(FrameKind::Cancel, 1)]].concat()
+    );
     outbox.close();
     assert!(!outbox.send(FrameKind::Batch, 3, &[]));
     assert!(!outbox.take(&mut out, Duration::ZERO));

@@ -1,5 +1,5 @@
-//! The value of a small collection's head: its elements in the order in which they were added. Each is the length of its key (2 bytes), the
-//! length of its value (2 bytes), the key and the value.
+//! The value of a small collection's head: its elements in the order in which they were added. Each is the length of
+//! its key (2 bytes), the length of its value (2 bytes), the key and the value.
 
 const LENGTHS_BYTES: usize = 4;
 
@@ -20,7 +20,8 @@ impl<'a> Inline<'a> {
     /// Returns a copy in which `key` has this value, or is absent. Returns `None` if that has grown beyond `bytes_max`.
     pub(super) fn with(self, key: &[u8], value: Option<&[u8]>, bytes_max: usize) -> Option<Vec<u8>> {
         let size = |key: &[u8], value: &[u8]| LENGTHS_BYTES + key.len() + value.len();
-        let start: usize = self.iter().take_while(|(found, _)| *found != key).map(|(key, value)| size(key, value)).sum();
+        let start: usize =
+            self.iter().take_while(|(found, _)| *found != key).map(|(key, value)| size(key, value)).sum();
         let end = start + Inline(&self.0[start..]).iter().next().map_or(0, |(key, value)| size(key, value));
         let bytes = self.0.len() - (end - start) + value.map_or(0, |value| size(key, value));
         if bytes > bytes_max.max(self.0.len()) {

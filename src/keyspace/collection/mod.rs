@@ -1,12 +1,13 @@
-//! Collections. Hashes, lists, sets, sorted sets and streams are all the same thing here: an ordered map from byte strings to byte strings,
-//! with access by key and by *rank* (position in key order). The commands of each type choose the keys.
+//! Collections. Hashes, lists, sets, sorted sets and streams are all the same thing here: an ordered map from byte
+//! strings to byte strings, with access by key and by *rank* (position in key order). The commands of each type choose
+//! the keys.
 //!
-//! A collection has a *head* under its name. A small one is stored inline, in the head's value. A large one has an id, and a reserved key
-//! for each element. Every change rewrites the head, so the head's version is the version of the whole collection, and it is the only
-//! condition that an entry needs.
+//! A collection has a *head* under its name. A small one is stored inline, in the head's value. A large one has an id,
+//! and a reserved key for each element. Every change rewrites the head, so the head's version is the version of the
+//! whole collection, and it is the only condition that an entry needs.
 //!
-//! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one. `window` reads
-//! either outside a transaction.
+//! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
+//! `window` reads either outside a transaction.
 
 mod inline;
 pub(crate) mod window;
@@ -27,7 +28,8 @@ use std::sync::Arc;
 
 pub(crate) use crate::keyspace::elements::Element;
 
-/// A [`Cursor`] first reads this many elements, since many scans end early, and then doubles the number up to the maximum.
+/// A [`Cursor`] first reads this many elements, since many scans end early, and then doubles the number up to the
+/// maximum.
 const FIRST_PAGE: u64 = 16;
 const PAGE_MAX: u64 = 512;
 /// [`Collection::remove_ranges`] removes at least this many elements one by one before it considers copying the others.
@@ -35,7 +37,10 @@ const REMOVALS_BEFORE_COPYING: u64 = 4_096;
 
 impl Element {
     fn inline((key, value): (&[u8], &[u8])) -> Element {
-        Element { stored_key: [&element_prefix(0), key].concat(), value: EntryValue::InMemory(Arc::new(value.to_vec())) }
+        Element {
+            stored_key: [&element_prefix(0), key].concat(),
+            value: EntryValue::InMemory(Arc::new(value.to_vec())),
+        }
     }
 
     /// Returns a copy of the value.
@@ -46,9 +51,11 @@ impl Element {
         }
         match &self.value {
             EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
-            EntryValue::Stored(located) => {
-                txn.view.load(&StoredValue { key: self.stored_key[..].into(), located: located.clone(), range: 0..located.value_bytes })
-            }
+            EntryValue::Stored(located) => txn.view.load(&StoredValue {
+                key: self.stored_key[..].into(),
+                located: located.clone(),
+                range: 0..located.value_bytes,
+            }),
         }
     }
 }
@@ -60,8 +67,8 @@ enum Form {
     Large(u64),
 }
 
-/// A handle to a collection, which need not exist: it exists while it has elements. All state is in the transaction, so several handles to
-/// one collection see each other's changes.
+/// A handle to a collection, which need not exist: it exists while it has elements. All state is in the transaction, so
+/// several handles to one collection see each other's changes.
 ///
 /// The key of an element has at most [`ELEMENT_KEY_BYTES_MAX`] bytes, and does not begin with the byte 255.
 #[derive(Clone, Debug)]
@@ -84,7 +91,8 @@ impl Txn<'_> {
         Ok(Collection { name, stored_key, value_type, expires_at: head.map_or(0, |head| head.expires_at) })
     }
 
-    /// Removes whatever the key holds, and opens an empty collection without a TTL. This is a change, so read all inputs first.
+    /// Removes whatever the key holds, and opens an empty collection without a TTL. This is a change, so read all
+    /// inputs first.
     pub(crate) fn create<'a>(&mut self, name: &'a [u8], value_type: ValueType) -> Result<Collection<'a>, Stop> {
         self.require_feature(Feature::Collections)?;
         check_key(name, &self.shared.limits)?;
@@ -98,7 +106,8 @@ impl Txn<'_> {
         Ok(head.map(|head| head.kind.value_type))
     }
 
-    /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements are copied.
+    /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements
+    /// are copied.
     pub(crate) fn copy_value(&mut self, from: &[u8], entry: &KeyEntry, to: &[u8]) -> Result<(), Stop> {
         let KeyEntry { kind, expires_at, .. } = *entry;
         if kind.collection == 0 {
@@ -177,7 +186,8 @@ impl Collection<'_> {
         Ok(self.range(txn, rank..rank.saturating_add(1))?.pop())
     }
 
-    /// Returns the elements with these ranks, as far as they exist. For a scan that may end early, use [`Collection::cursor`].
+    /// Returns the elements with these ranks, as far as they exist. For a scan that may end early, use
+    /// [`Collection::cursor`].
     pub(crate) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Element>, Stop> {
         let count = |len: u64| ranks.end.min(len).saturating_sub(ranks.start) as usize;
         match self.form(txn)? {
@@ -196,12 +206,14 @@ impl Collection<'_> {
         }
     }
 
-    /// Visits the elements with these ranks, which must exist, from the last if `is_reversed`. The collection must not change meanwhile.
+    /// Visits the elements with these ranks, which must exist, from the last if `is_reversed`. The collection must not
+    /// change meanwhile.
     pub(crate) fn cursor(&self, ranks: Range<u64>, is_reversed: bool) -> Cursor<'_> {
         Cursor { collection: self, ranks, is_reversed, page: Vec::new(), page_size: FIRST_PAGE }
     }
 
-    /// Returns all elements in the order in which they were added, or `None` if the collection is large and has no such order.
+    /// Returns all elements in the order in which they were added, or `None` if the collection is large and has no such
+    /// order.
     pub(crate) fn inline_elements(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Element>>, Stop> {
         let Form::Inline(bytes) = self.form(txn)? else { return Ok(None) };
         let elements: Vec<Element> = Inline(&bytes).iter().map(Element::inline).collect();
@@ -211,7 +223,10 @@ impl Collection<'_> {
 
     /// Adds an element or replaces its value. Returns whether it is new.
     pub(crate) fn put(&self, txn: &mut Txn<'_>, key: &[u8], value: Vec<u8>) -> Result<bool, Stop> {
-        assert!(key.len() <= ELEMENT_KEY_BYTES_MAX && key.first() < Some(&u8::MAX), "commands choose valid keys for elements");
+        assert!(
+            key.len() <= ELEMENT_KEY_BYTES_MAX && key.first() < Some(&u8::MAX),
+            "commands choose valid keys for elements"
+        );
         txn.check_value(self.name, &value)?;
         let existed = self.change(txn, key, Some(value))?;
         Ok(!existed)
@@ -228,8 +243,8 @@ impl Collection<'_> {
         txn.view.put(&self.stored_key, None)
     }
 
-    /// Removes the elements with ranks in these disjoint, ascending ranges. If they are most of a large collection, it copies the others
-    /// to a new one instead.
+    /// Removes the elements with ranks in these disjoint, ascending ranges. If they are most of a large collection, it
+    /// copies the others to a new one instead.
     pub(crate) fn remove_ranges(&self, txn: &mut Txn<'_>, ranges: &[Range<u64>]) -> Result<(), Stop> {
         let len = self.len(txn)?;
         let removed: u64 = ranges.iter().map(|ranks| ranks.end.min(len).saturating_sub(ranks.start)).sum();
@@ -302,7 +317,12 @@ impl Collection<'_> {
             None if id == 0 => bytes.is_empty(),
             None => txn.view.elements(id)?.len()? == 0,
         };
-        let head = NewValue { bytes, expires_at: self.expires_at, kind: ValueKind { value_type: self.value_type, collection: id }, growth };
+        let head = NewValue {
+            bytes,
+            expires_at: self.expires_at,
+            kind: ValueKind { value_type: self.value_type, collection: id },
+            growth,
+        };
         txn.view.put(&self.stored_key, (!is_empty).then_some(head))?;
         Ok(before.is_some())
     }

@@ -208,15 +208,22 @@ fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<
     let start = random.random_range(0..=len + 1);
     let end = random.random_range(0..=len + 1);
     let expected: Vec<_> = model.clone().into_iter().take(end as usize).skip(start as usize).collect();
-    let found: Result<Vec<_>, _> = collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
+    let found: Result<Vec<_>, _> =
+        collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
     assert_eq!(found?, expected);
     // Single elements, in either direction, come from the cache.
     for rank in (start..end.min(len)).chain((end..start.min(len)).rev()) {
-        assert_eq!(collection.select(txn, rank)?.as_ref().map(Element::key), model.keys().nth(rank as usize).map(Vec::as_slice));
+        assert_eq!(
+            collection.select(txn, rank)?.as_ref().map(Element::key),
+            model.keys().nth(rank as usize).map(Vec::as_slice)
+        );
     }
     let mut cursor = collection.cursor(0..len, true);
     for (key, value) in model.iter().rev() {
-        assert_eq!(cursor.next(txn)?.map(|element| pair(txn, element)).transpose()?, Some((key.clone(), value.clone())));
+        assert_eq!(
+            cursor.next(txn)?.map(|element| pair(txn, element)).transpose()?,
+            Some((key.clone(), value.clone()))
+        );
     }
     assert!(cursor.next(txn)?.is_none());
     Ok(())
@@ -249,7 +256,8 @@ fn change(txn: &mut Txn<'_>, model: &mut Model, random: &mut ChaCha8Rng) -> Resu
         }
         8..40 => assert_eq!(collection.remove(txn, &key)?, model.remove(&key).is_some()),
         _ => {
-            let value = vec![random.random::<u8>(); if random.random_ratio(1, 30) { 1_500 } else { random.random_range(0..9) }];
+            let value =
+                vec![random.random::<u8>(); if random.random_ratio(1, 30) { 1_500 } else { random.random_range(0..9) }];
             assert_eq!(collection.put(txn, &key, value.clone())?, model.insert(key, value).is_none());
         }
     }
@@ -371,7 +379,10 @@ fn a_full_disk_would_accept_only_entries_that_add_nothing() {
 fn a_command_beyond_the_limit_has_no_effect_and_a_large_trim_copies_the_rest() {
     let node = Node::new();
     let errors = node.run([job(|txn| put_numbers(txn, NAME, 0..BULK_OPERATIONS_MAX))]);
-    assert!(errors[0].starts_with("too many keys for one transaction") && node.values.store.applied() == 0, "{errors:?}");
+    assert!(
+        errors[0].starts_with("too many keys for one transaction") && node.values.store.applied() == 0,
+        "{errors:?}"
+    );
     node.fill(NAME, 0..10_000);
     let (elements, _) = node.read(|txn| open(txn, NAME)?.range(txn, 0..10_000));
     assert_eq!(elements.err(), Some(Stop::NeedsExecutor));
@@ -424,7 +435,10 @@ fn the_keys_that_a_command_only_reads_are_limited_in_size() {
         })])
     };
     assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
-    assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES + 1), ["the keys of one transaction may have 64 MiB; split it; nothing was done"]);
+    assert_eq!(
+        read(KEYS_BYTES_MAX / KEY_BYTES + 1),
+        ["the keys of one transaction may have 64 MiB; split it; nothing was done"]
+    );
 }
 
 #[test]
@@ -435,5 +449,8 @@ fn a_string_that_shares_a_long_record_only_with_elements_gets_its_own_crc() {
         open(txn, NAME)?.remove_ranges(txn, &[0..500, 1_000..1_500])?;
         txn.put(NAME, b"string".to_vec(), 0)
     })]);
-    assert!(record::ops(record::view(&node.last.borrow()).0.payload).any(|op| matches!(op, Some(Op::Typed(put)) if put.key == NAME)));
+    assert!(
+        record::ops(record::view(&node.last.borrow()).0.payload)
+            .any(|op| matches!(op, Some(Op::Typed(put)) if put.key == NAME))
+    );
 }

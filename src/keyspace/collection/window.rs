@@ -1,5 +1,5 @@
-//! Some consecutive elements of a collection, read outside a transaction. They are found under one lock, so unlike a command this never has
-//! to run again, however often the collection changes.
+//! Some consecutive elements of a collection, read outside a transaction. They are found under one lock, so unlike a
+//! command this never has to run again, however often the collection changes.
 
 use crate::error::Result;
 use crate::keyspace::collection::inline::Inline;
@@ -20,9 +20,14 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    /// Looks up a stored key. `tag_of` gives the first byte of the keys of the wanted elements, if they share one, and `ranks` counts among
-    /// those. The caller must check permissions, and keep `ranks` short.
-    pub(crate) fn read(values: &Values, key: &[u8], tag_of: fn(ValueType) -> Option<u8>, ranks: Range<u64>) -> Result<Option<Window>> {
+    /// Looks up a stored key. `tag_of` gives the first byte of the keys of the wanted elements, if they share one, and
+    /// `ranks` counts among those. The caller must check permissions, and keep `ranks` short.
+    pub(crate) fn read(
+        values: &Values,
+        key: &[u8],
+        tag_of: fn(ValueType) -> Option<u8>,
+        ranks: Range<u64>,
+    ) -> Result<Option<Window>> {
         let index = values.store.index();
         let Some(head) = index.lookup(key) else { return Ok(None) };
         let kind = head.kind();
@@ -32,7 +37,8 @@ impl Window {
             let start = rank_of_tag(tags.start);
             let end = rank_of_tag(tags.end);
             let found = index.range(start.saturating_add(ranks.start)..end.min(start.saturating_add(ranks.end)));
-            let elements = found.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) });
+            let elements =
+                found.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) });
             return Ok(Some(Window { head, len: end - start, elements: elements.collect() }));
         }
         drop(index);
@@ -40,12 +46,14 @@ impl Window {
         if kind.is_head() {
             values.read_head(key, &head, &mut bytes)?;
         }
-        let mut all: Vec<_> = Inline(&bytes).iter().filter(|(key, _)| key.first().is_some_and(|tag| tags.contains(tag))).collect();
+        let mut all: Vec<_> =
+            Inline(&bytes).iter().filter(|(key, _)| key.first().is_some_and(|tag| tags.contains(tag))).collect();
         // The fields of a small hash keep the order in which they were added, as in HGETALL.
         if kind.value_type != ValueType::Hash {
             all.sort_unstable();
         }
-        let elements = all.iter().take(ranks.end as usize).skip(ranks.start as usize).copied().map(Element::inline).collect();
+        let elements =
+            all.iter().take(ranks.end as usize).skip(ranks.start as usize).copied().map(Element::inline).collect();
         Ok(Some(Window { head, len: all.len() as u64, elements }))
     }
 }
@@ -63,7 +71,9 @@ impl Element {
     pub(crate) fn read(&self, values: &Values) -> Result<Vec<u8>> {
         let mut value = Vec::new();
         match &self.value {
-            EntryValue::Stored(located) => values.read(&self.stored_key, located, 0..located.value_bytes, &mut value)?,
+            EntryValue::Stored(located) => {
+                values.read(&self.stored_key, located, 0..located.value_bytes, &mut value)?
+            }
             EntryValue::InMemory(bytes) => value.extend_from_slice(bytes),
         }
         Ok(value)

@@ -1,7 +1,7 @@
 //! What a batch has already learnt about the stored elements of a collection. It holds for one version of the head.
 //!
-//! The commands of a busy queue ask about the same two ends again and again. With a run of neighbouring elements from each end, most of
-//! them need no access to the index.
+//! The commands of a busy queue ask about the same two ends again and again. With a run of neighbouring elements from
+//! each end, most of them need no access to the index.
 
 use crate::storage::index::state::Located;
 use std::ops::Range;

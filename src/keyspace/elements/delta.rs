@@ -1,7 +1,7 @@
 //! The changes that an execution batch has made to the elements of one large collection, in key order.
 //!
-//! Each change has a *weight*: +1 if it adds an element, -1 if it removes one. So the rank of a key is its rank among the stored elements
-//! plus the weight of the changes before it.
+//! Each change has a *weight*: +1 if it adds an element, -1 if it removes one. So the rank of a key is its rank among
+//! the stored elements plus the weight of the changes before it.
 
 use crate::keyspace::elements::cache::StoredCache;
 use crate::keyspace::entry::Key;
@@ -18,7 +18,8 @@ const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 #[derive(Clone, Debug)]
 pub(crate) struct ElementChange {
     pub(crate) stored_key: Key,
-    /// The number of stored elements with lesser keys. Only access by rank needs it, and in a large index it costs several cache misses.
+    /// The number of stored elements with lesser keys. Only access by rank needs it, and in a large index it costs
+    /// several cache misses.
     pub(super) stored_rank: OnceCell<u64>,
     pub(crate) is_stored: bool,
     /// `None` if the element is removed.
@@ -91,12 +92,13 @@ impl Delta {
     /// The weight of the changes with lesser keys.
     pub(super) fn weight_before(&self, stored_key: &[u8]) -> i64 {
         let (block, Ok(position) | Err(position)) = self.find(stored_key);
-        let own = self.blocks.get(block).map_or(0, |block| block.changes.range(..position).map(ElementChange::weight).sum());
+        let own =
+            self.blocks.get(block).map_or(0, |block| block.changes.range(..position).map(ElementChange::weight).sum());
         own + self.blocks[..block].iter().map(|block| block.weight).sum::<i64>()
     }
 
-    /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes. All changes must
-    /// have their stored ranks.
+    /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes.
+    /// All changes must have their stored ranks.
     pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
         let mut blocks = &self.blocks[..];
         let mut weight = 0;

@@ -1,7 +1,7 @@
 //! Reads the elements of a large collection: those in the index, corrected by a [`Delta`].
 //!
-//! **Each access to the index checks, under the same lock, that the head which named the id still has its version.** Entries are applied
-//! while a command runs, and the ranks in a delta hold only for that version.
+//! **Each access to the index checks, under the same lock, that the head which named the id still has its version.**
+//! Entries are applied while a command runs, and the ranks in a delta hold only for that version.
 
 mod cache;
 pub(crate) mod delta;
@@ -76,7 +76,8 @@ pub(crate) fn stored_len(index: &IndexGuard<'_>, id: u64) -> u64 {
 }
 
 impl Elements<'_> {
-    /// Reads the index, or returns the default if nothing is stored. If the head has changed, the command must run again.
+    /// Reads the index, or returns the default if nothing is stored. If the head has changed, the command must run
+    /// again.
     fn read<T: Default>(&self, read: impl FnOnce(&IndexGuard<'_>) -> T) -> Result<T, Stop> {
         let Some(Origin { store, key, version }) = self.origin else { return Ok(T::default()) };
         let index = store.index();
@@ -101,9 +102,17 @@ impl Elements<'_> {
     fn stored_range(&self, ranks: Range<u64>) -> Result<Vec<(Vec<u8>, Located)>, Stop> {
         let found: Vec<_> = self.read(|index| {
             let before = index.rank(&element_prefix(self.id));
-            index.range(before + ranks.start..before + ranks.end).map(|entry| (entry.key().to_vec(), entry.pin())).collect()
+            index
+                .range(before + ranks.start..before + ranks.end)
+                .map(|entry| (entry.key().to_vec(), entry.pin()))
+                .collect()
         })?;
-        assert_eq!(found.len() as u64, ranks.end - ranks.start, "collection {} has the elements that it has counted", self.id);
+        assert_eq!(
+            found.len() as u64,
+            ranks.end - ranks.start,
+            "collection {} has the elements that it has counted",
+            self.id
+        );
         Ok(found)
     }
 
@@ -159,7 +168,10 @@ impl Elements<'_> {
         while found.len() < count {
             if let Some(change) = changes.next_if(|change| change.stored_rank() == next_stored) {
                 if let Some(value) = &change.value {
-                    found.push(Element { stored_key: change.stored_key.to_vec(), value: EntryValue::InMemory(Arc::clone(value)) });
+                    found.push(Element {
+                        stored_key: change.stored_key.to_vec(),
+                        value: EntryValue::InMemory(Arc::clone(value)),
+                    });
                 }
                 if change.is_stored {
                     next_stored += 1;
@@ -179,7 +191,8 @@ impl Elements<'_> {
         Ok(found)
     }
 
-    /// Prepares the change that gives an element this value. Also returns the length of its present value, if it exists.
+    /// Prepares the change that gives an element this value. Also returns the length of its present value, if it
+    /// exists.
     pub(crate) fn prepare(&self, key: &[u8], value: Option<Vec<u8>>) -> Result<(ElementChange, Option<usize>), Stop> {
         let stored_key = self.stored_key(key);
         let value = value.map(Arc::new);

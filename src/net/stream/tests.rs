@@ -21,17 +21,22 @@ fn frequent_rekeying() -> Arc<CryptoProvider> {
 /// Both sides of a new session.
 fn sessions() -> (Connection, Connection) {
     let (ca, Signed { certificate, .. }) = CertificateAuthority::create().expect("a CA");
-    let signed = ca.sign_node("127.0.0.1:1", &[], std::time::SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
+    let signed =
+        ca.sign_node("127.0.0.1:1", &[], std::time::SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
     let read = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(read(&certificate)).expect("a CA");
-    let near = ClientConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
+    let near =
+        ClientConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
     let near = near.with_root_certificates(roots).with_no_client_auth();
-    let far = ServerConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
+    let far =
+        ServerConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
     let key = PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).expect("a key");
-    let mut far = far.with_no_client_auth().with_single_cert(vec![read(&signed.certificate)], key).expect("they fit together");
+    let mut far =
+        far.with_no_client_auth().with_single_cert(vec![read(&signed.certificate)], key).expect("they fit together");
     far.send_tls13_tickets = 0;
-    let near = ClientConnection::new(Arc::new(near), "127.0.0.1".try_into().expect("an address")).expect("valid settings");
+    let near =
+        ClientConnection::new(Arc::new(near), "127.0.0.1".try_into().expect("an address")).expect("valid settings");
     (near.into(), ServerConnection::new(Arc::new(far)).expect("valid settings").into())
 }
 
@@ -47,7 +52,8 @@ fn pair() -> (Stream, Stream) {
     (near, far)
 }
 
-/// On a link between nodes the receiver writes nothing, although the sender's session asks for a reply at every key update.
+/// On a link between nodes the receiver writes nothing, although the sender's session asks for a reply at every key
+/// update.
 #[test]
 fn a_link_outlives_its_keys_although_the_receiver_never_answers() {
     let (near, far) = pair();
@@ -67,7 +73,11 @@ fn a_link_outlives_its_keys_although_the_receiver_never_answers() {
         });
         let mut received = Vec::new();
         (&far).read_to_end(&mut received).expect("an orderly end");
-        assert!(received == numbers.clone().flat_map(u32::to_le_bytes).collect::<Vec<u8>>(), "{} bytes", received.len());
+        assert!(
+            received == numbers.clone().flat_map(u32::to_le_bytes).collect::<Vec<u8>>(),
+            "{} bytes",
+            received.len()
+        );
     });
     (&far).write_all(b"the other direction").expect("half an open link");
     let mut last = [0; 19];

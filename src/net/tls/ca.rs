@@ -3,7 +3,10 @@
 use crate::error::{Error, Result};
 use crate::net::tls::names::{host_of, node_uri, user_uri};
 use rcgen::PKCS_ECDSA_P256_SHA256;
-use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    SanType,
+};
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
@@ -36,15 +39,18 @@ impl CertificateAuthority {
 
     /// Loads a CA from its private key.
     pub fn of_key(pem: &str) -> Result<CertificateAuthority> {
-        let key = KeyPair::from_pem(pem).map_err(|error| Error::Config(format!("not the private key of a CA: {error}")))?;
+        let key =
+            KeyPair::from_pem(pem).map_err(|error| Error::Config(format!("not the private key of a CA: {error}")))?;
         Ok(CertificateAuthority(Issuer::new(ca_params(&key)?, key)))
     }
 
-    /// Issues a certificate for the node `id`, valid until `expires_at`. `others` are further host names and addresses under which clients
-    /// reach the node. `localhost` is always included, for local clients such as health checks.
+    /// Issues a certificate for the node `id`, valid until `expires_at`. `others` are further host names and addresses
+    /// under which clients reach the node. `localhost` is always included, for local clients such as health checks.
     pub fn sign_node(&self, id: &str, others: &[String], expires_at: SystemTime) -> Result<Signed> {
-        let hosts: BTreeSet<&str> = [host_of(id), "localhost"].into_iter().chain(others.iter().map(String::as_str)).collect();
-        let mut params = CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).map_err(failed)?;
+        let hosts: BTreeSet<&str> =
+            [host_of(id), "localhost"].into_iter().chain(others.iter().map(String::as_str)).collect();
+        let mut params =
+            CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).map_err(failed)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params, id, node_uri(id), expires_at)
     }
@@ -68,13 +74,14 @@ impl CertificateAuthority {
     }
 }
 
-/// Generates an ECDSA P-256 key: of the key types that every TLS implementation supports, it has the cheapest handshake.
+/// Generates an ECDSA P-256 key: of the key types that every TLS implementation supports, it has the cheapest
+/// handshake.
 fn new_key() -> Result<KeyPair> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
-/// Returns the CA's own certificate parameters. The name is derived from the key, so the key alone is enough for signing. It also differs
-/// between CAs, so that clients can report an unknown CA as such.
+/// Returns the CA's own certificate parameters. The name is derived from the key, so the key alone is enough for
+/// signing. It also differs between CAs, so that clients can report an unknown CA as such.
 fn ca_params(key: &KeyPair) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     let fingerprint: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
@@ -87,7 +94,9 @@ fn ca_params(key: &KeyPair) -> Result<CertificateParams> {
 
 /// Sets the validity period. It starts a day early, to tolerate clock skew.
 fn set_validity(params: &mut CertificateParams, expires_at: SystemTime) {
-    let date = |time: SystemTime| rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let date = |time: SystemTime| {
+        rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+    };
     params.not_before = date(expires_at.min(SystemTime::now()) - DAY);
     params.not_after = date(expires_at);
 }

@@ -1,5 +1,5 @@
-//! A node's TLS sessions on all ports, configured from the files in `--tls-dir`. Changed files apply to new sessions; open ones are
-//! unaffected.
+//! A node's TLS sessions on all ports, configured from the files in `--tls-dir`. Changed files apply to new sessions;
+//! open ones are unaffected.
 //!
 //! | module | purpose |
 //! |---|---|
@@ -80,8 +80,8 @@ pub struct Tls {
     mode: Mode,
     metrics: Arc<Metrics>,
     configs: Mutex<Arc<TlsConfigs>>,
-    /// One lock per port, held while a handshake uses the CPU. When thousands of clients reconnect together, as after a failover, they
-    /// occupy one core and leave the others to the Raft thread.
+    /// One lock per port, held while a handshake uses the CPU. When thousands of clients reconnect together, as after a
+    /// failover, they occupy one core and leave the others to the Raft thread.
     handshake_locks: [Mutex<()>; 3],
     /// The last logged reason why TLS with a node failed, by node id.
     pub(super) notices: Notices,
@@ -123,15 +123,17 @@ impl Tls {
         }))
     }
 
-    /// Reloads the files and returns whether they have changed. New sessions then use them; open ones are unaffected. On error, including a
-    /// new certificate that other nodes would refuse, the old files stay in use.
+    /// Reloads the files and returns whether they have changed. New sessions then use them; open ones are unaffected.
+    /// On error, including a new certificate that other nodes would refuse, the old files stay in use.
     pub fn reload(&self) -> Result<bool> {
         let newer = TlsConfigs::read(&self.directory, &self.id).map_err(config_error)?;
         let older = self.configs();
         if newer.own == older.own && newer.authorities == older.authorities {
             return Ok(false);
         }
-        newer.valid_until().map_err(|reason| config_error(format!("has a new certificate, but other nodes would refuse it: {reason}")))?;
+        newer.valid_until().map_err(|reason| {
+            config_error(format!("has a new certificate, but other nodes would refuse it: {reason}"))
+        })?;
         *self.configs.lock() = Arc::new(newer);
         Ok(true)
     }
@@ -161,19 +163,22 @@ impl Tls {
         let mut warnings = Vec::new();
         if !names::names_node(certificate, id) {
             warnings.push(format!(
-                "{path} lacks the URI {}, so it looks like the certificate of any other service on this host. With it, a node joins or \
-                 replaces a member only after `apexkv-client member add` or `member replace`, and any process that has its key can \
-                 act as any user: have it issued with {required}",
+                "{path} lacks the URI {}, so it looks like the certificate of any other service on this host. With it, \
+                 a node joins or replaces a member only after `apexkv-client member add` or `member replace`, and any \
+                 process that has its key can act as any user: have it issued with {required}",
                 names::node_uri(id)
             ));
         }
         if !names::covers_host(certificate, id) {
             let host = names::host_of(id);
-            warnings
-                .push(format!("{path} is not valid for the host {host}, so other nodes cannot connect: have it issued with {required}"));
+            warnings.push(format!(
+                "{path} is not valid for the host {host}, so other nodes cannot connect: have it issued with {required}"
+            ));
         }
         if names::has_invalid_uri(certificate) {
-            warnings.push(format!("{path} has brackets in its URI, so Java clients refuse it: renew it with `apexkv certs nodes`"));
+            warnings.push(format!(
+                "{path} has brackets in its URI, so Java clients refuse it: renew it with `apexkv certs nodes`"
+            ));
         }
         warnings
     }
@@ -190,7 +195,10 @@ impl Tls {
             let from = from.map_or_else(|_| "an unknown address".to_owned(), |address| address.to_string());
             // The names in a certificate are chosen by the other side.
             let cause = describe(error).replace(char::is_control, " ");
-            log::warn!(target: "handshake_failed", "{port} port: the TLS handshake with {from} failed: {cause}{left_out}");
+            log::warn!(
+                target: "handshake_failed",
+                "{port} port: the TLS handshake with {from} failed: {cause}{left_out}"
+            );
         }
     }
 
@@ -204,7 +212,12 @@ impl Tls {
         self.shake_hands_with(callers, Alpn::None, socket)
     }
 
-    pub(crate) fn shake_hands_with(&self, callers: Callers, alpn: Alpn, socket: &mut (impl Read + Write)) -> io::Result<TlsSession> {
+    pub(crate) fn shake_hands_with(
+        &self,
+        callers: Callers,
+        alpn: Alpn,
+        socket: &mut (impl Read + Write),
+    ) -> io::Result<TlsSession> {
         let configs = self.configs();
         let config = match (callers, alpn) {
             (Callers::Peers, _) => &configs.from_peers,
@@ -219,7 +232,8 @@ impl Tls {
         TlsSession::shake_hands(session.into(), process, socket)
     }
 
-    /// Whether a plain connection is allowed. Counts it if so, so that an operator can see when nobody needs plain connections any more.
+    /// Whether a plain connection is allowed. Counts it if so, so that an operator can see when nobody needs plain
+    /// connections any more.
     pub fn allows_plain(&self, callers: Callers) -> bool {
         let allowed = self.mode == Mode::Allow;
         if allowed {
@@ -248,11 +262,15 @@ impl TlsConfigs {
         let authorities = CaBundle::read(directory)?;
         let own = CertificateAndKey::read(directory)?;
         let required = names::required_names(id);
-        let remedy = format!("copy the folder that `apexkv certs nodes` has made for this node, or have your CA issue {required}");
+        let remedy = format!(
+            "copy the folder that `apexkv certs nodes` has made for this node, or have your CA issue {required}"
+        );
         names::check(own.chain.first(), id).map_err(|reason| format!("{}: {reason}; {remedy}", own.path.display()))?;
         let verifier = WebPkiClientVerifier::builder_with_provider(authorities.roots()?, provider()).build();
         let verifier = verifier.map_err(|error| format!("{}: {error}", directory.display()))?;
-        let users = WebPkiClientVerifier::builder_with_provider(authorities.roots()?, provider()).allow_unauthenticated().build();
+        let users = WebPkiClientVerifier::builder_with_provider(authorities.roots()?, provider())
+            .allow_unauthenticated()
+            .build();
         let users = users.map_err(|error| format!("{}: {error}", directory.display()))?;
         let from_clients = server_config(&own, users, &[&TLS13, &TLS12])?;
         let mut from_http_clients = from_clients.clone();

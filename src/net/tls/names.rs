@@ -1,7 +1,8 @@
-//! The names in certificates. A user's certificate has the URI `apexkv://user/NAME`, and a node's has `apexkv://node/HOST:PORT`.
+//! The names in certificates. A user's certificate has the URI `apexkv://user/NAME`, and a node's has
+//! `apexkv://node/HOST:PORT`.
 //!
-//! A certificate from another CA may lack such a URI. It is then valid for any node on its host, but does not let a node join a cluster by
-//! itself.
+//! A certificate from another CA may lack such a URI. It is then valid for any node on its host, but does not let a
+//! node join a cluster by itself.
 
 use apexkv_client::user::{ROOT, check_name};
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -18,11 +19,14 @@ pub(crate) fn host_of(id: &str) -> &str {
 
 /// The URI of a node. RFC 3986 allows no brackets in a path, so those of an IPv6 id are percent-encoded.
 ///
-/// Release 0.1.0 does not decode URIs and would refuse such a certificate. An encoded URI therefore has an upper-case scheme: the URI is
-/// equivalent, but 0.1.0 ignores it and checks the host instead.
+/// Release 0.1.0 does not decode URIs and would refuse such a certificate. An encoded URI therefore has an upper-case
+/// scheme: the URI is equivalent, but 0.1.0 ignores it and checks the host instead.
 pub(crate) fn node_uri(id: &str) -> String {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte);
-    let path: String = id.bytes().map(|byte| if is_allowed(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect();
+    let path: String = id
+        .bytes()
+        .map(|byte| if is_allowed(byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
+        .collect();
     let scheme = if path == id { SCHEME.to_owned() } else { SCHEME.to_ascii_uppercase() };
     format!("{scheme}node/{path}")
 }
@@ -52,7 +56,8 @@ fn decode(text: &str) -> String {
     String::from_utf8(bytes).unwrap_or_else(|_| text.to_owned())
 }
 
-/// Returns the user that a certificate names. Root cannot have a certificate: it authenticates with the root secret, a file on each node.
+/// Returns the user that a certificate names. Root cannot have a certificate: it authenticates with the root secret, a
+/// file on each node.
 pub(crate) fn user_of(certificate: &CertificateDer<'_>) -> Option<String> {
     let [path] = &paths(certificate)[..] else { return None };
     let name = check_name(path.strip_prefix("user/")?.as_bytes()).ok()?;
@@ -85,9 +90,11 @@ pub(crate) fn covers_host(certificate: &CertificateDer<'_>, id: &str) -> bool {
 pub(crate) fn hosts_of(certificate: &CertificateDer<'_>) -> Vec<String> {
     // The library lists addresses only in the error for a name that does not match.
     let absent = ServerName::try_from("invalid").expect("a host name");
-    let checked = EndEntityCert::try_from(certificate).and_then(|parsed| parsed.verify_is_valid_for_subject_name(&absent));
+    let checked =
+        EndEntityCert::try_from(certificate).and_then(|parsed| parsed.verify_is_valid_for_subject_name(&absent));
     let Err(webpki::Error::CertNotValidForName(context)) = checked else { return Vec::new() };
-    let hosts = context.presented.iter().filter_map(|name| name.strip_prefix("DnsName(").or(name.strip_prefix("IpAddress(")));
+    let hosts =
+        context.presented.iter().filter_map(|name| name.strip_prefix("DnsName(").or(name.strip_prefix("IpAddress(")));
     hosts.map(|host| host.trim_matches(['"', ')']).to_owned()).collect()
 }
 
@@ -98,7 +105,8 @@ pub(crate) fn required_names(id: &str) -> String {
     format!("subjectAltName={kind}:{host},URI:{}", node_uri(id))
 }
 
-/// Checks that the holder of a certificate may call itself the node `id`. The error is text for the log and for refusals.
+/// Checks that the holder of a certificate may call itself the node `id`. The error is text for the log and for
+/// refusals.
 pub(crate) fn check(certificate: Option<&CertificateDer<'_>>, id: &str) -> Result<(), String> {
     let Some(certificate) = certificate else { return Err(format!("{} shows no certificate", id.escape_debug())) };
     EndEntityCert::try_from(certificate).map_err(|error| format!("the certificate cannot be read: {error}"))?;

@@ -1,6 +1,6 @@
-//! The certificates that members have presented on authenticated peer links. Nothing in a certificate without a node URI says that it
-//! belongs to a node, and another service on the same host may have one with the same names. So the client port recognises it by its exact
-//! bytes.
+//! The certificates that members have presented on authenticated peer links. Nothing in a certificate without a node
+//! URI says that it belongs to a node, and another service on the same host may have one with the same names. So the
+//! client port recognises it by its exact bytes.
 
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;

@@ -16,8 +16,8 @@ pub(crate) const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
 /// This long before the certificate expires, the warning becomes an error.
 const EXPIRY_ERROR: Duration = Duration::from_secs(2 * 24 * 3600);
 
-/// Starts the reload thread, which runs until the process exits. A message on `requests` triggers an immediate check. Every check also
-/// calls `on_check`.
+/// Starts the reload thread, which runs until the process exits. A message on `requests` triggers an immediate check.
+/// Every check also calls `on_check`.
 pub(crate) fn start(tls: Arc<Tls>, requests: Receiver<()>, on_check: impl Fn() + Send + 'static) -> Result<()> {
     match tls.mode() {
         Mode::Require => log::info!(target: "tls", "all ports require TLS"),
@@ -61,21 +61,31 @@ fn warn(tls: &Tls) {
     for warning in tls.warnings() {
         log::warn!(target: "certificates", "{warning}");
     }
-    let remedy = "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
+    let remedy =
+        "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
     match tls.valid_until() {
         Ok(expires_at) => {
-            tls.metrics.certificate_end.set(expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
+            tls.metrics
+                .certificate_end
+                .set(expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
             let left = expires_at.duration_since(SystemTime::now()).unwrap_or_default();
             if left < EXPIRY_WARNING {
                 let level = if left < EXPIRY_ERROR { log::Level::Error } else { log::Level::Warn };
                 let days = left.as_secs() / DAY.as_secs();
                 let hours = left.as_secs() % DAY.as_secs() / 3600;
-                log::log!(target: "certificates", level, "this node's certificate expires in {days} days and {hours} hours: {remedy}");
+                log::log!(
+                    target: "certificates",
+                    level,
+                    "this node's certificate expires in {days} days and {hours} hours: {remedy}"
+                );
             }
         }
         Err(reason) => {
             tls.metrics.certificate_end.set(1);
-            log::error!(target: "certificates", "other nodes will refuse this node's certificate: {reason}. New files need no restart");
+            log::error!(
+                target: "certificates",
+                "other nodes will refuse this node's certificate: {reason}. New files need no restart"
+            );
         }
     }
 }

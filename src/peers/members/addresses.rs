@@ -21,8 +21,8 @@ impl Addresses {
         self.0.lock().clone()
     }
 
-    /// Returns the addresses to try for a member, in order: the one that it advertised, the one in the membership, and its id. A `--dial`
-    /// override replaces all of them.
+    /// Returns the addresses to try for a member, in order: the one that it advertised, the one in the membership, and
+    /// its id. A `--dial` override replaces all of them.
     pub(crate) fn of(&self, member: &Member, dial: &BTreeMap<String, String>) -> Vec<String> {
         if let Some(address) = dial.get(&member.id) {
             return vec![address.clone()];

@@ -1,12 +1,12 @@
-//! Bootstrap decisions: a pure state machine that takes the peers' replies and says what an empty node does next. Sockets, files and
-//! randomness are left to `join` and its caller.
+//! Bootstrap decisions: a pure state machine that takes the peers' replies and says what an empty node does next.
+//! Sockets, files and randomness are left to `join` and its caller.
 //!
-//! A node uses the same command line for every start. A cluster is bootstrapped only when every node in `--peers` reports that it is empty
-//! and names the same members. The node with the lowest id, and no other, then writes the bootstrap record. The others wait until a member
-//! sends them their invitation.
+//! A node uses the same command line for every start. A cluster is bootstrapped only when every node in `--peers`
+//! reports that it is empty and names the same members. The node with the lowest id, and no other, then writes the
+//! bootstrap record. The others wait until a member sends them their invitation.
 //!
-//! A node that a running cluster does not know asks to join: an operator adds it, or it replaces a lost disk. It gets a new member number,
-//! so the cluster does not hold it to the votes and acknowledgements of the lost disk.
+//! A node that a running cluster does not know asks to join: an operator adds it, or it replaces a lost disk. It gets a
+//! new member number, so the cluster does not hold it to the votes and acknowledgements of the lost disk.
 
 use crate::peers::wire::handshake::Invitation;
 use crate::storage::files::identity::{BootstrapRecord, InitialMember};
@@ -60,8 +60,8 @@ pub struct EmptyNode {
 }
 
 impl EmptyNode {
-    /// Creates the state of a node whose command line names `members` (sorted, including its own id). `cluster` is the random id that the
-    /// cluster gets if this node bootstraps it.
+    /// Creates the state of a node whose command line names `members` (sorted, including its own id). `cluster` is the
+    /// random id that the cluster gets if this node bootstraps it.
     pub fn new(own: InitialMember, members: Vec<String>, cluster: u128) -> EmptyNode {
         assert!(cluster != 0, "cluster id 0 means none");
         assert!(members.contains(&own.id), "{} must be among its own members {members:?}", own.id);
@@ -74,8 +74,8 @@ impl EmptyNode {
         self.members.iter().filter(|id| **id != self.own.id)
     }
 
-    /// Stores a peer's newest reply. An invitation is only ever replaced by another invitation, because a bootstrap cannot be undone. From
-    /// nodes that the command line does not name, only invitations are stored.
+    /// Stores a peer's newest reply. An invitation is only ever replaced by another invitation, because a bootstrap
+    /// cannot be undone. From nodes that the command line does not name, only invitations are stored.
     pub fn answered(&mut self, peer: &str, answer: BootstrapReply) {
         let known = matches!(self.answers.get(peer), Some(BootstrapReply::Member(_)));
         let named = self.members.iter().any(|id| id == peer) && peer != self.own.id;
@@ -97,7 +97,8 @@ impl EmptyNode {
             let cluster = invitation.founding.cluster;
             return match invitations().find(|(_, other)| other.founding.cluster != cluster) {
                 Some((other, second)) => BootstrapStep::Mismatch(format!(
-                    "{member} belongs to cluster {cluster:032x} and {other} to {:032x}: --peers mixes nodes of two clusters",
+                    "{member} belongs to cluster {cluster:032x} and {other} to {:032x}: --peers mixes nodes of two \
+                     clusters",
                     second.founding.cluster
                 )),
                 None => self.adopt(member, invitation),
@@ -114,7 +115,10 @@ impl EmptyNode {
     fn adopt(&self, peer: &str, invitation: &Invitation) -> BootstrapStep {
         match invitation.members.membership.with_uuid(self.own.uuid) {
             Some(member) if member.id == self.own.id => BootstrapStep::Adopt(Box::new(invitation.clone())),
-            _ => BootstrapStep::Mismatch(format!("{peer} sent a membership that does not include {} with this disk", self.own.id)),
+            _ => BootstrapStep::Mismatch(format!(
+                "{peer} sent a membership that does not include {} with this disk",
+                self.own.id
+            )),
         }
     }
 
@@ -130,15 +134,23 @@ impl EmptyNode {
                         self.members.join(",")
                     ));
                 }
-                Some(BootstrapReply::Empty { uuid, .. }) => initial_members.push(InitialMember { id: peer.clone(), uuid: *uuid }),
-                Some(BootstrapReply::Refused(reason)) => return BootstrapStep::Refused(format!("{peer} refuses this node: {reason}")),
+                Some(BootstrapReply::Empty { uuid, .. }) => {
+                    initial_members.push(InitialMember { id: peer.clone(), uuid: *uuid })
+                }
+                Some(BootstrapReply::Refused(reason)) => {
+                    return BootstrapStep::Refused(format!("{peer} refuses this node: {reason}"));
+                }
                 Some(BootstrapReply::Silent(reason)) => waiting.push(format!("{peer} ({reason})")),
-                Some(BootstrapReply::Member(_) | BootstrapReply::Outside(_)) | None => waiting.push(format!("{peer} (not asked yet)")),
+                Some(BootstrapReply::Member(_) | BootstrapReply::Outside(_)) | None => {
+                    waiting.push(format!("{peer} (not asked yet)"))
+                }
             }
         }
         initial_members.sort_by(|a, b| a.id.cmp(&b.id));
         if let Some(twins) = same_uuid(&initial_members) {
-            return BootstrapStep::Mismatch(format!("{twins} have the same uuid: a data directory was copied, remove the copy"));
+            return BootstrapStep::Mismatch(format!(
+                "{twins} have the same uuid: a data directory was copied, remove the copy"
+            ));
         }
         if !waiting.is_empty() {
             return BootstrapStep::Wait(waiting.join(", "));
@@ -146,11 +158,14 @@ impl EmptyNode {
         if initial_members.len() > VOTERS_MAX {
             let named = initial_members.len();
             return BootstrapStep::Mismatch(format!(
-                "--peers names {named} nodes, and at most {VOTERS_MAX} can bootstrap a cluster: add the others afterwards"
+                "--peers names {named} nodes, and at most {VOTERS_MAX} can bootstrap a cluster: add the others \
+                 afterwards"
             ));
         }
         match initial_members.first() {
-            Some(first) if first.id != self.own.id => BootstrapStep::Wait(format!("{} (it bootstraps the cluster)", first.id)),
+            Some(first) if first.id != self.own.id => {
+                BootstrapStep::Wait(format!("{} (it bootstraps the cluster)", first.id))
+            }
             _ => BootstrapStep::Found(BootstrapRecord { cluster: self.cluster, members: initial_members }),
         }
     }

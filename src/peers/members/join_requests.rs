@@ -42,7 +42,10 @@ impl JoinRequests {
 
     pub(crate) fn all(&self) -> Vec<JoinRequest> {
         let list = self.0.lock();
-        list.iter().filter(|pending| pending.last_seen.elapsed() < REQUEST_TTL).map(|pending| pending.request.clone()).collect()
+        list.iter()
+            .filter(|pending| pending.last_seen.elapsed() < REQUEST_TTL)
+            .map(|pending| pending.request.clone())
+            .collect()
     }
 
     /// Marks the nodes that respond at their addresses as verified, and all others as not.

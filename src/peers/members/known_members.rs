@@ -1,7 +1,8 @@
 //! All nodes that this node believes may be members.
 //!
-//! Quorums are counted only by the membership in the local log (`raft/membership.rs`). Links, however, are opened to every possible member,
-//! because the local log may be out of date and its next leader may be a node that it does not list yet.
+//! Quorums are counted only by the membership in the local log (`raft/membership.rs`). Links, however, are opened to
+//! every possible member, because the local log may be out of date and its next leader may be a node that it does not
+//! list yet.
 
 use crate::peers::wire::handshake::{Hello, Invitation, RejectionCause};
 use crate::raft::{EntryId, NodeId};
@@ -27,8 +28,8 @@ impl KnownMembers {
         KnownMembers::new(bootstrap, MembershipEntry::founded(bootstrap))
     }
 
-    /// Knows the initial members and `seen`, the newest membership that this node has ever seen. Nothing else is known until the log is
-    /// open.
+    /// Knows the initial members and `seen`, the newest membership that this node has ever seen. Nothing else is known
+    /// until the log is open.
     pub fn new(bootstrap: &BootstrapRecord, seen: MembershipEntry) -> KnownMembers {
         let initial = MembershipEntry::founded(bootstrap);
         KnownMembers { in_force: initial.clone(), committed: initial, reported: seen }
@@ -36,7 +37,8 @@ impl KnownMembers {
 
     /// Combines the memberships in the local log with one that was `reported` from elsewhere.
     pub fn of(bootstrap: &BootstrapRecord, position: &Position, reported: &MembershipEntry) -> KnownMembers {
-        let known = |members: &Option<MembershipEntry>| members.clone().unwrap_or_else(|| MembershipEntry::founded(bootstrap));
+        let known =
+            |members: &Option<MembershipEntry>| members.clone().unwrap_or_else(|| MembershipEntry::founded(bootstrap));
         let in_force = known(&position.members);
         let committed = known(&position.committed_members);
         // Up to its commit index, the local log has every valid membership. Any other one in that range was truncated.
@@ -60,8 +62,10 @@ impl KnownMembers {
     /// Returns each possible member once.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         let all = [self.newest(), &self.in_force, &self.reported, &self.committed].map(|known| &*known.membership);
-        let is_first = move |at: usize, member: &Member| all[..at].iter().all(|newer| newer.member(member.number).is_none());
-        let members = (0..all.len()).flat_map(move |at| all[at].members.iter().filter(move |member| is_first(at, member)));
+        let is_first =
+            move |at: usize, member: &Member| all[..at].iter().all(|newer| newer.member(member.number).is_none());
+        let members =
+            (0..all.len()).flat_map(move |at| all[at].members.iter().filter(move |member| is_first(at, member)));
         members.filter(|member| self.removal_of(member.number).is_none())
     }
 
@@ -80,8 +84,8 @@ impl KnownMembers {
         self.members().find(|member| member.uuid == hello.uuid && member.id == hello.id)
     }
 
-    /// Returns the committed entry that shows that the member with this number has been removed. Numbers are never reused, so this is
-    /// final.
+    /// Returns the committed entry that shows that the member with this number has been removed. Numbers are never
+    /// reused, so this is final.
     pub fn removal_of(&self, number: NodeId) -> Option<EntryId> {
         let MembershipEntry { id, membership } = &self.committed;
         let was_given = (1..=membership.last_number).contains(&number.0);
@@ -109,14 +113,14 @@ impl KnownMembers {
         RejectionCause::NoMember { cluster, entry: self.committed.id, leader }
     }
 
-    /// Whether this node is the only voter, and has therefore assigned every member number itself. All known memberships must agree,
-    /// because after a quarantine the log may hold only an older one.
+    /// Whether this node is the only voter, and has therefore assigned every member number itself. All known
+    /// memberships must agree, because after a quarantine the log may hold only an older one.
     pub fn is_sole_voter(&self, own: NodeId) -> bool {
         [&self.committed, &self.in_force, self.newest()].iter().all(|known| known.membership.is_sole_voter(own))
     }
 
-    /// Adds the sender of an authenticated hello if no known membership includes it. It was admitted while this node was away, and can
-    /// report the current members. Until it has, it is treated as a learner.
+    /// Adds the sender of an authenticated hello if no known membership includes it. It was admitted while this node
+    /// was away, and can report the current members. Until it has, it is treated as a learner.
     pub fn meet(&mut self, hello: &Hello) {
         let number = hello.number;
         if number.0 <= self.last_number() || self.member(number).is_some() {

@@ -1,5 +1,5 @@
-//! Keeps nodes out of a cluster whose feature level they do not support. An older release checks the level only in log entries, so it would
-//! accept a snapshot that it cannot interpret.
+//! Keeps nodes out of a cluster whose feature level they do not support. An older release checks the level only in log
+//! entries, so it would accept a snapshot that it cannot interpret.
 
 use crate::peers::wire::handshake::Hello;
 
@@ -9,7 +9,8 @@ pub(crate) fn check_level(hello: &Hello, level: u32) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the cluster is at feature level {level}, and the release of {} supports only level {}: restart that node with a newer release",
+        "the cluster is at feature level {level}, and the release of {} supports only level {}: restart that node with \
+         a newer release",
         hello.id.escape_debug(),
         hello.level()
     ))

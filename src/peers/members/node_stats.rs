@@ -20,7 +20,8 @@ pub(crate) struct ReceivedStats {
 }
 
 impl ReceivedStats {
-    /// Whether the peer sent these stats after `moment`. The arrival time alone is not enough, because they may have been queued.
+    /// Whether the peer sent these stats after `moment`. The arrival time alone is not enough, because they may have
+    /// been queued.
     pub(crate) fn sent_after(&self, moment: Instant) -> bool {
         self.at >= moment + self.round_trip.unwrap_or_default()
     }
@@ -44,8 +45,14 @@ impl PeerStats {
     pub(crate) fn record(&self, peer: NodeId, stats: NodeStats, admin_url: Option<String>) {
         let now = self.now();
         // The echo may refer to an earlier process of this node, which had a different epoch.
-        let round_trip = stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
-        let received = ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip, admin_url: admin_url.map(Arc::from) };
+        let round_trip =
+            stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
+        let received = ReceivedStats {
+            stats: Arc::new(stats),
+            at: Instant::now(),
+            round_trip,
+            admin_url: admin_url.map(Arc::from),
+        };
         self.received.lock().insert(peer, received);
     }
 

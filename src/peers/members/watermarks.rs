@@ -1,11 +1,12 @@
 //! Peer watermarks: what a node durably remembers of each peer, stored in the file `marks`.
 //!
-//! A peer's identity and term are on disk before any of its messages count. Newer terms and acknowledgements are written within a second,
-//! or when the link closes. That is enough to detect a rolled-back peer, because every running node that counted its acknowledgement still
-//! has it in memory.
+//! A peer's identity and term are on disk before any of its messages count. Newer terms and acknowledgements are
+//! written within a second, or when the link closes. That is enough to detect a rolled-back peer, because every running
+//! node that counted its acknowledgement still has it in memory.
 //!
-//! The payload of the slot file is little-endian: version (2 bytes, 1), count (2), then for each peer: node (4), uuid (16), boot (8), nonce
-//! (8), term seen (8), acknowledged term and index (8 + 8). It is empty until the first hello from a peer.
+//! The payload of the slot file is little-endian: version (2 bytes, 1), count (2), then for each peer: node (4), uuid
+//! (16), boot (8), nonce (8), term seen (8), acknowledged term and index (8 + 8). It is empty until the first hello
+//! from a peer.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -23,7 +24,8 @@ use crate::storage::files::slots::SlotFile;
 
 const VERSION: u16 = 1;
 
-/// The watermarks of all peers. The table's lock is never held during I/O, so a stalled disk delays only the handshakes that must write.
+/// The watermarks of all peers. The table's lock is never held during I/O, so a stalled disk delays only the handshakes
+/// that must write.
 #[derive(Debug)]
 pub struct Watermarks {
     own: NodeId,
@@ -41,8 +43,15 @@ struct WatermarkTable {
 }
 
 impl Watermarks {
-    /// Loads the watermarks from the newest payload of their slot file. `own` is this node's number and `term` its durable term.
-    pub fn open(file: SlotFile, payload: &[u8], known_members: &KnownMembers, own: NodeId, term: u64) -> Result<Watermarks> {
+    /// Loads the watermarks from the newest payload of their slot file. `own` is this node's number and `term` its
+    /// durable term.
+    pub fn open(
+        file: SlotFile,
+        payload: &[u8],
+        known_members: &KnownMembers,
+        own: NodeId,
+        term: u64,
+    ) -> Result<Watermarks> {
         let stored = decode_stored(payload)?;
         let now = remembered(payload, known_members, own)?;
         Ok(Watermarks {
@@ -69,9 +78,15 @@ impl Watermarks {
         self.table.lock().current(peer, position).copied()
     }
 
-    /// Checks a peer whose messages will count for quorums. If it is accepted, its identity and term are durable when this returns. Fails
-    /// on a disk error, after which nothing from the peer may count.
-    pub fn admit(&self, ours: ThisNode<'_>, peer: Option<NodeId>, hello: &Hello, position: &PublishedPosition) -> Result<IdentityVerdict> {
+    /// Checks a peer whose messages will count for quorums. If it is accepted, its identity and term are durable when
+    /// this returns. Fails on a disk error, after which nothing from the peer may count.
+    pub fn admit(
+        &self,
+        ours: ThisNode<'_>,
+        peer: Option<NodeId>,
+        hello: &Hello,
+        position: &PublishedPosition,
+    ) -> Result<IdentityVerdict> {
         let mut table = self.table.lock();
         if let Err(refusal) = judge(ours, table.current(peer, position), hello) {
             return Ok(Err(refusal));
@@ -136,8 +151,8 @@ pub fn remembered(payload: &[u8], known_members: &KnownMembers, own: NodeId) -> 
     Ok(now)
 }
 
-/// Adds watermarks for new members and removes those of former ones. If the entry that assigned a number was lost, another disk may get the
-/// same number; that is safe, because no node has acted under it.
+/// Adds watermarks for new members and removes those of former ones. If the entry that assigned a number was lost,
+/// another disk may get the same number; that is safe, because no node has acted under it.
 fn sync_with_members(watermarks: &mut BTreeMap<NodeId, Watermark>, known_members: &KnownMembers, own: NodeId) {
     watermarks.retain(|number, _| known_members.removal_of(*number).is_none());
     for member in known_members.members().filter(|member| member.number != own) {
@@ -148,13 +163,15 @@ fn sync_with_members(watermarks: &mut BTreeMap<NodeId, Watermark>, known_members
     }
 }
 
-/// Resets the boot counter, nonce and term of the peer `id`, so that its next hello is treated as its first. Its uuid and acknowledgement
-/// are kept. Returns the new payload and the previous watermark.
+/// Resets the boot counter, nonce and term of the peer `id`, so that its next hello is treated as its first. Its uuid
+/// and acknowledgement are kept. Returns the new payload and the previous watermark.
 pub fn forget(payload: &[u8], known_members: &KnownMembers, own: NodeId, id: &str) -> Result<(Vec<u8>, Watermark)> {
     let mut watermarks = remembered(payload, known_members, own)?;
     let Some(mark) = known_members.named(id).and_then(|member| watermarks.get_mut(&member.number)) else {
-        let peers: Vec<&str> = known_members.members().filter(|member| member.number != own).map(|member| member.id.as_str()).collect();
-        let known = if peers.is_empty() { "it has none".to_owned() } else { format!("name one of {}", peers.join(", ")) };
+        let peers: Vec<&str> =
+            known_members.members().filter(|member| member.number != own).map(|member| member.id.as_str()).collect();
+        let known =
+            if peers.is_empty() { "it has none".to_owned() } else { format!("name one of {}", peers.join(", ")) };
         let own = known_members.member(own).map_or("this node", |member| &member.id);
         return Err(Error::Config(format!("{id} is not a peer of {own}: {known}")));
     };

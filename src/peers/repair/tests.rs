@@ -1,6 +1,6 @@
-//! The corruption matrix of Protocol-Aware Recovery: four entries, three nodes, and each copy of each entry intact or corrupt. If one copy
-//! of each entry is left, all nodes recover everything; otherwise all refuse to start. The tests use real logs on simulated disks and the
-//! server's requests and decisions, but no connections.
+//! The corruption matrix of Protocol-Aware Recovery: four entries, three nodes, and each copy of each entry intact or
+//! corrupt. If one copy of each entry is left, all nodes recover everything; otherwise all refuse to start. The tests
+//! use real logs on simulated disks and the server's requests and decisions, but no connections.
 
 use super::*;
 use crate::error::OnCorruption;
@@ -68,11 +68,15 @@ fn write_committed(site: usize, sites: usize, records: &[Vec<u8>], batch_size: u
         let bytes = batch.concat();
         if log.room(bytes.len()) != crate::storage::log::LogSpace::Yes {
             let segment = workers.preparer.prepare(0).expect("no disk fault");
-            let Completion::Listed(segment) = workers.writer.run(Job::List(segment)).expect("no disk fault") else { panic!("listed") };
+            let Completion::Listed(segment) = workers.writer.run(Job::List(segment)).expect("no disk fault") else {
+                panic!("listed")
+            };
             log.add_prepared(segment);
         }
         let locations = log.append(bytes);
-        offsets.extend(locations.iter().map(|location| (format!("{:08x}.log", location.segment), u64::from(location.offset))));
+        offsets.extend(
+            locations.iter().map(|location| (format!("{:08x}.log", location.segment), u64::from(location.offset))),
+        );
         flush(&mut log, &mut workers.writer, commit);
     }
     log.close_when_idle();
@@ -121,7 +125,9 @@ impl RepairNode {
             (0..sites).filter(|other| *other != site).map(|other| (NodeId(other as u32 + 1), id_of(other))).collect();
         let state = match directory.open_log(&OPTIONS).expect("no disk fault") {
             OpenOutcome::Opened(opened) => run(*opened),
-            OpenOutcome::Damaged(corrupt_log) => RepairState::Corrupt(Mutex::new(Some(corrupt_log)), Inquiry::new(&others)),
+            OpenOutcome::Damaged(corrupt_log) => {
+                RepairState::Corrupt(Mutex::new(Some(corrupt_log)), Inquiry::new(&others))
+            }
         };
         RepairNode { state, quarantined: false }
     }
@@ -138,7 +144,9 @@ impl RepairNode {
                 replica.handle(Event::Repair(RepairQuery { wanted: wanted.clone(), answer: sender }));
                 let answer = answers.try_recv().expect("an immediate reply");
                 match (wanted, answer.holding) {
-                    (Some(wanted), Some(holding)) => read_reply(wanted.first, holding, &no_corruption()).expect("read").expect("intact"),
+                    (Some(wanted), Some(holding)) => {
+                        read_reply(wanted.first, holding, &no_corruption()).expect("read").expect("intact")
+                    }
                     _ => RepairFrame::Standing(answer.standing),
                 }
             }
@@ -152,7 +160,12 @@ impl RepairNode {
         let terms: Vec<u64> = (1..=last.index).filter_map(|index| replica.node().outline().term_of(index)).collect();
         let mut all = Vec::new();
         for (index, term) in (1..).zip(terms) {
-            match self.answer(&RepairFrame::Want(EntryRequest { first: index, last: index, terms: vec![term], commit: 0 })) {
+            match self.answer(&RepairFrame::Want(EntryRequest {
+                first: index,
+                last: index,
+                terms: vec![term],
+                commit: 0,
+            })) {
                 RepairFrame::Records { records, .. } => all.extend(records),
                 other => panic!("entry {index}: {other:?}"),
             }
@@ -167,7 +180,8 @@ fn act(sites: &mut [RepairNode], asking: usize) -> bool {
     let RepairState::Corrupt(log, mut inquiry) = state else { panic!("it is corrupt") };
     inquiry.begin();
     for other in (0..sites.len()).filter(|other| *other != asking) {
-        let heard = inquire(NodeId(other as u32 + 1), &log, &mut inquiry, &mut |question| Ok(sites[other].answer(question)));
+        let heard =
+            inquire(NodeId(other as u32 + 1), &log, &mut inquiry, &mut |question| Ok(sites[other].answer(question)));
         heard.expect("no disk fault").expect("it answers well");
     }
     let decision = with_log(&log, |corrupt_log| {
@@ -273,8 +287,8 @@ fn corruption_of_uncommitted_entries_stops_no_node() {
     for round in 0..400 {
         let count = [2, 3, 5][random.random_range(0..3)];
         let batch_size = random.random_range(1..3);
-        // If corrupt logs end differently and too few others are intact, only a known commit index can vouch for the earlier entries.
-        // Without it the nodes wait.
+        // If corrupt logs end differently and too few others are intact, only a known commit index can vouch for the
+        // earlier entries. Without it the nodes wait.
         let commit = if count == 2 || random.random_bool(0.5) { 4 } else { 0 };
         let intact_from = if commit > 0 { count } else { count - count / 2 };
         let mut sites = Vec::new();
@@ -290,7 +304,12 @@ fn corruption_of_uncommitted_entries_stops_no_node() {
             for (entry, location) in written.locations.iter().enumerate() {
                 if random.random_bool(0.3) && site < intact_from && (entry >= 4 || corrupt_copies[entry] + 1 < count) {
                     // No node can read the records that follow a corrupt header in the same batch.
-                    corrupt(&device, location, records[entry].len(), if batch_size == 1 { random.random_range(0..4) } else { 0 });
+                    corrupt(
+                        &device,
+                        location,
+                        records[entry].len(),
+                        if batch_size == 1 { random.random_range(0..4) } else { 0 },
+                    );
                     if let Some(copies) = corrupt_copies.get_mut(entry) {
                         *copies += 1;
                     }
@@ -307,9 +326,13 @@ fn corruption_of_uncommitted_entries_stops_no_node() {
             let expected = if site.quarantined { &[][..] } else { &logs[number][..] };
             assert!(site.records() == expected, "{what}: other records");
         }
-        let whole = sites.iter().filter(|site| matches!(site.state, RepairState::Running(_)) && !site.quarantined).count();
+        let whole =
+            sites.iter().filter(|site| matches!(site.state, RepairState::Running(_)) && !site.quarantined).count();
         let quarantined = sites.iter().filter(|site| site.quarantined).count();
-        assert!(quarantined == 0 || whole >= count / 2, "APEXKV_SEED={seed}, round {round}: {quarantined} quarantined, {whole} intact");
+        assert!(
+            quarantined == 0 || whole >= count / 2,
+            "APEXKV_SEED={seed}, round {round}: {quarantined} quarantined, {whole} intact"
+        );
     }
 }
 
@@ -330,8 +353,8 @@ fn a_node_in_quarantine_does_not_claim_that_it_never_had_an_entry() {
     assert!(status.running && !status.whole && status.last == EntryId { term: 1, index: 2 });
 }
 
-/// Two nodes have each led briefly, and have lost the entries from before their terms. The third node has those entries, but none from
-/// either term.
+/// Two nodes have each led briefly, and have lost the entries from before their terms. The third node has those
+/// entries, but none from either term.
 fn diverged(commit: u64) -> Vec<(RepairNode, Vec<u8>)> {
     let terms: [&[u64]; 3] = [&[1, 1, 2, 2, 3], &[1, 1, 2, 2, 4], &[1, 1, 2, 2]];
     let site = |(site, terms): (usize, &[u64])| {
@@ -377,13 +400,25 @@ fn a_node_that_knows_of_corruption_does_not_claim_to_be_intact() {
     let last = EntryId { term: 1, index: 2 };
     assert_eq!(
         site.answer(&RepairFrame::Look),
-        RepairFrame::Standing(crate::replica::event::DataStatus { running: true, whole: true, filled: true, has_state: true, last })
+        RepairFrame::Standing(crate::replica::event::DataStatus {
+            running: true,
+            whole: true,
+            filled: true,
+            has_state: true,
+            last
+        })
     );
     let RepairState::Running(replica) = &mut site.state else { panic!("nothing is corrupt") };
     replica.handle(Event::Damaged("some file".to_owned()));
     assert_eq!(
         site.answer(&RepairFrame::Look),
-        RepairFrame::Standing(crate::replica::event::DataStatus { running: true, whole: false, filled: true, has_state: true, last })
+        RepairFrame::Standing(crate::replica::event::DataStatus {
+            running: true,
+            whole: false,
+            filled: true,
+            has_state: true,
+            last
+        })
     );
 }
 
@@ -400,7 +435,9 @@ fn invalid_records_are_no_reason_to_refuse_or_to_stop_asking() {
     let last = EntryId { term: 4, index: 4 };
     let hear = |wrong: bool, whole: bool, peer: u32, inquiry: &mut Inquiry| {
         let mut answer = |question: &RepairFrame| match question {
-            RepairFrame::Want(EntryRequest { first: 2, .. }) if wrong => Ok(RepairFrame::Records { first: 2, records: terms[3].clone() }),
+            RepairFrame::Want(EntryRequest { first: 2, .. }) if wrong => {
+                Ok(RepairFrame::Records { first: 2, records: terms[3].clone() })
+            }
             RepairFrame::Want(EntryRequest { first, last, .. }) if !whole => {
                 Ok(RepairFrame::Missing { through: *last.min(first), why: MissingReason::Damaged })
             }
@@ -427,5 +464,9 @@ fn invalid_records_are_no_reason_to_refuse_or_to_stop_asking() {
     );
     assert_eq!(inquiry.decide(Some(last), &wanted, false, false), RepairDecision::Refuse { index: 4 });
     assert!(hear(true, true, 2, &mut inquiry).is_err());
-    assert_eq!(inquiry.decide(Some(last), &wanted, false, false), RepairDecision::Quarantine, "it is asked for everything, and intact");
+    assert_eq!(
+        inquiry.decide(Some(last), &wanted, false, false),
+        RepairDecision::Quarantine,
+        "it is asked for everything, and intact"
+    );
 }

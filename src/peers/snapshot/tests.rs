@@ -46,7 +46,11 @@ impl TransferPair {
     /// A new connection for a snapshot.
     fn open(&mut self) -> TcpStream {
         self.attempt += 1;
-        welcomed(&self.sites[0], &self.bootstrap, self.sites[1].hello(&self.bootstrap, LinkClass::Snapshot, 1, self.attempt))
+        welcomed(
+            &self.sites[0],
+            &self.bootstrap,
+            self.sites[1].hello(&self.bootstrap, LinkClass::Snapshot, 1, self.attempt),
+        )
     }
 
     /// Opens a new connection and sends `begin`. Returns the connection and the reply.
@@ -126,7 +130,10 @@ fn a_transfer_continues_where_its_connection_broke() {
     while receive(&stream) != SnapshotFrame::Done {
         assert!(Instant::now() < until, "only keepalives");
     }
-    assert!(matches!(pair.begin(Begin { transfer: 6, ..BEGIN }), (_, SnapshotFrame::Resume(START))), "nothing is left of it");
+    assert!(
+        matches!(pair.begin(Begin { transfer: 6, ..BEGIN }), (_, SnapshotFrame::Resume(START))),
+        "nothing is left of it"
+    );
 }
 
 #[test]
@@ -140,7 +147,12 @@ fn a_sender_learns_that_all_is_done_when_the_receiver_has_loaded_the_snapshot() 
     let mut again = pair.open();
     send(&again, &SnapshotFrame::Begin(BEGIN));
     assert_closed(&mut again);
-    pair.node.position.publish(Arc::new(replica::position::Position { term: 1, last: LAST, commit: LAST.index, ..Default::default() }));
+    pair.node.position.publish(Arc::new(replica::position::Position {
+        term: 1,
+        last: LAST,
+        commit: LAST.index,
+        ..Default::default()
+    }));
     assert_eq!(pair.begin(BEGIN).1, SnapshotFrame::Done);
 }
 
@@ -161,7 +173,8 @@ fn a_transfer_continues_once_its_older_connection_has_finished_a_disk_write() {
     let stalled = Arc::new(pair.open().into());
     let shared = pair.node.peers.shared.clone();
     let make = || Ok(shared.snapshots.begin(LAST, BEGIN.hash));
-    let mut partial = shared.intake.claim(NodeId(2), BEGIN, &stalled, Duration::ZERO, make).expect("no other connection receives");
+    let mut partial =
+        shared.intake.claim(NodeId(2), BEGIN, &stalled, Duration::ZERO, make).expect("no other connection receives");
     let mut again = pair.open();
     send(&again, &SnapshotFrame::Begin(BEGIN));
     assert_closed(&mut again);
@@ -177,7 +190,10 @@ fn a_transfer_continues_once_its_older_connection_has_finished_a_disk_write() {
 fn a_snapshot_that_does_not_fit_on_the_disk_is_refused_before_it_is_sent() {
     let mut pair = TransferPair::new();
     let answer = pair.begin(Begin { bytes: u64::MAX, ..BEGIN }).1;
-    assert!(matches!(&answer, SnapshotFrame::Failed(reason) if reason.contains("18446744073709551615 bytes")), "{answer:?}");
+    assert!(
+        matches!(&answer, SnapshotFrame::Failed(reason) if reason.contains("18446744073709551615 bytes")),
+        "{answer:?}"
+    );
     assert_eq!(pair.begin(BEGIN).1, SnapshotFrame::Resume(START), "the intake is free");
 }
 
@@ -233,7 +249,11 @@ fn the_same_key_twice_in_a_file_is_found_at_the_end() {
 #[test]
 fn a_connection_that_begins_with_another_frame_is_closed() {
     let mut pair = TransferPair::new();
-    for message in [SnapshotFrame::End(initial_membership()), chunk(START, 1, &["a"]), SnapshotFrame::Begin(Begin { term: 2, ..BEGIN })] {
+    for message in [
+        SnapshotFrame::End(initial_membership()),
+        chunk(START, 1, &["a"]),
+        SnapshotFrame::Begin(Begin { term: 2, ..BEGIN }),
+    ] {
         let mut stream = pair.open();
         send(&stream, &message);
         assert_closed(&mut stream);

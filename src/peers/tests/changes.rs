@@ -1,5 +1,5 @@
-//! Membership changes: links follow the membership, only a member can tell a node that it was removed, and a join request counts only from
-//! the node's own address.
+//! Membership changes: links follow the membership, only a member can tell a node that it was removed, and a join
+//! request counts only from the node's own address.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -29,7 +29,15 @@ fn grown(bootstrap: &BootstrapRecord, site: &TestHost) -> MembershipEntry {
     next.last_number += 1;
     let number = NodeId(next.last_number);
     let id = site.id.clone();
-    let member = Member { number, role: Role::Learner, plan: Plan::Stay, replaces: None, uuid: site.uuid, address: id.clone(), id };
+    let member = Member {
+        number,
+        role: Role::Learner,
+        plan: Plan::Stay,
+        replaces: None,
+        uuid: site.uuid,
+        address: id.clone(),
+        id,
+    };
     next.members.push(member);
     MembershipEntry { id: entry(9), membership: Arc::new(next) }
 }
@@ -55,7 +63,11 @@ fn a_new_member_is_linked_also_to_nodes_that_have_not_heard_of_it_and_learns_tha
     b.wait_up(NodeId(3));
     let mut unheard = vec![NodeId(1), NodeId(2)];
     while !unheard.is_empty() {
-        let up = c.wait("open link", |event| if let Event::Link(peer, LinkChange::Up { .. }) = event { Some(peer) } else { None });
+        let up =
+            c.wait(
+                "open link",
+                |event| if let Event::Link(peer, LinkChange::Up { .. }) = event { Some(peer) } else { None },
+            );
         unheard.retain(|peer| *peer != up);
     }
     assert_eq!(b.peers.id_of(NodeId(3)), sites[2].id);
@@ -86,16 +98,27 @@ fn refuse_next(site: &TestHost, grounds: impl Fn(&Hello) -> RejectionCause) {
 
 fn refuse(stream: &mut TcpStream, grounds: RejectionCause) {
     let rejection = Rejection { text: "go away".to_owned(), grounds: Some(grounds) };
-    stream.write_all(&Greeting::Refusal(rejection).encode().expect("within the limits")).expect("the connection is open");
+    stream
+        .write_all(&Greeting::Refusal(rejection).encode().expect("within the limits"))
+        .expect("the connection is open");
 }
 
 #[test]
 fn a_removal_is_believed_only_from_a_member_and_only_if_it_follows_the_admission() {
     let (sites, bootstrap) = sites(2);
-    let a = sites[0].start_as(1, &bootstrap, NodeId(1), MembershipEntry { id: entry(9), ..MembershipEntry::founded(&bootstrap) });
-    let removed = |entry, secret| move |hello: &Hello| RejectionCause::Removed(entry, prove(ProofPurpose::Removal(entry), secret, hello));
+    let a = sites[0].start_as(
+        1,
+        &bootstrap,
+        NodeId(1),
+        MembershipEntry { id: entry(9), ..MembershipEntry::founded(&bootstrap) },
+    );
+    let removed = |entry, secret| {
+        move |hello: &Hello| RejectionCause::Removed(entry, prove(ProofPurpose::Removal(entry), secret, hello))
+    };
     refuse_next(&sites[1], removed(entry(20), 1));
-    refuse_next(&sites[1], |_| removed(entry(20), sites[1].uuid)(&sites[1].hello(&bootstrap, LinkClass::Control, 1, 1)));
+    refuse_next(&sites[1], |_| {
+        removed(entry(20), sites[1].uuid)(&sites[1].hello(&bootstrap, LinkClass::Control, 1, 1))
+    });
     refuse_next(&sites[1], removed(entry(8), sites[1].uuid));
     // The node keeps running and dials again.
     refuse_next(&sites[1], |_| RejectionCause::Empty([0; 16]));
@@ -113,7 +136,10 @@ fn an_unknown_peer_at_the_address_of_a_former_member_cannot_remove_a_node() {
         let stream = TcpStream::connect(&sites[1].id).expect("the site listens").into();
         let (mut answering, _) = sites[1].listener.accept().expect("the node dials");
         let secret = mark.map_or(0, |mark| mark.uuid);
-        refuse(&mut answering, RejectionCause::Removed(entry(20), prove(ProofPurpose::Removal(entry(20)), secret, &hello)));
+        refuse(
+            &mut answering,
+            RejectionCause::Removed(entry(20), prove(ProofPurpose::Removal(entry(20)), secret, &hello)),
+        );
         let mut removed = None;
         let answer = introduce(&stream, &hello, &sites[1].id, mark.as_ref(), DEADLINE, |entry| removed = Some(entry));
         assert!(answer.is_err() && removed == mark.map(|_| entry(20)), "{mark:?}: {removed:?}");
@@ -124,7 +150,13 @@ fn an_unknown_peer_at_the_address_of_a_former_member_cannot_remove_a_node() {
 fn a_join_request_counts_only_while_the_node_responds_at_its_address() {
     let (sites, bootstrap) = two_and_one();
     let a = sites[0].start(1, &bootstrap);
-    let lead = || a.position.publish(Arc::new(Position { role: Some(RoleName::Leader), leader: Some(NodeId(1)), ..Position::default() }));
+    let lead = || {
+        a.position.publish(Arc::new(Position {
+            role: Some(RoleName::Leader),
+            leader: Some(NodeId(1)),
+            ..Position::default()
+        }))
+    };
     lead();
     let stop = AtomicBool::new(false);
     let peers = [&sites[0], &sites[2]].map(|site| site.id.clone());
@@ -138,10 +170,19 @@ fn a_join_request_counts_only_while_the_node_responds_at_its_address() {
         let joining = scope.spawn(|| join(&sites[2], &peers, &stop));
         let found = join_requests("join request", &|all| !all.is_empty());
         let id = sites[2].id.clone();
-        assert_eq!(found, [JoinRequest { uuid: sites[2].uuid, address: id.clone(), id: id.clone(), wish: JoinMode::Wait }]);
+        assert_eq!(
+            found,
+            [JoinRequest { uuid: sites[2].uuid, address: id.clone(), id: id.clone(), wish: JoinMode::Wait }]
+        );
 
         // A process that asks to join under another node's id does not respond at that node's address.
-        let posing = Hello { uuid: 5, cluster: 0, number: NodeId(0), id, ..sites[1].hello(&bootstrap, LinkClass::Founding, 1, 1) };
+        let posing = Hello {
+            uuid: 5,
+            cluster: 0,
+            number: NodeId(0),
+            id,
+            ..sites[1].hello(&bootstrap, LinkClass::Founding, 1, 1)
+        };
         assert!(refused(&sites[0], posing.clone()).contains("is not a member of cluster"));
         let until = Instant::now() + Duration::from_millis(300);
         while Instant::now() < until {

@@ -147,7 +147,11 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
     let links = serve(&a);
     assert_eq!(a.peers.forward_link(B), LinkState::Down("not connected yet".to_owned()));
     for boot in [1, 3] {
-        let old = welcomed(&sites[0], &bootstrap, Hello { features: 0, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) });
+        let old = welcomed(
+            &sites[0],
+            &bootstrap,
+            Hello { features: 0, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) },
+        );
         wait_state(&a, B, &LinkState::Unsupported);
         assert!(links.try_recv().is_err(), "the service gets no link to a node without one");
         drop(old);
@@ -176,7 +180,9 @@ fn a_node_that_has_no_service_yet_is_down_and_not_taken_for_0_1_0() {
 fn a_node_without_a_service_offers_a_link_but_grants_none() {
     let (sites, bootstrap) = sites(2);
     let _a = sites[0].start(1, &bootstrap);
-    let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else { panic!("refused") };
+    let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else {
+        panic!("refused")
+    };
     assert_eq!(welcome.features, OFFERS_FORWARDING | SUPPORTS_LEVEL_2);
     assert_closed(&mut stream);
 }
@@ -218,7 +224,11 @@ fn only_the_current_process_of_a_member_gets_a_link_and_only_one() {
         assert!(text.contains(reason), "{text}");
     }
     assert!(refused(&sites[0], Hello { link: LinkClass::Control, nonce: 1, ..hello(2, 6) }).contains("second process"));
-    let unproved = exchange::send_hello(&TcpStream::connect(&sites[0].id).expect("the site listens").into(), hello(2, 6), DEADLINE);
+    let unproved = exchange::send_hello(
+        &TcpStream::connect(&sites[0].id).expect("the site listens").into(),
+        hello(2, 6),
+        DEADLINE,
+    );
     assert!(matches!(unproved, Ok(Greeting::Refusal(_))), "{unproved:?}");
     assert_closed(&mut open(&sites[0], &bootstrap, hello(2, 4)));
     assert_echoes(&mut link);
@@ -226,7 +236,8 @@ fn only_the_current_process_of_a_member_gets_a_link_and_only_one() {
     let mut newer = open_and_check(&sites[0], &bootstrap, hello(2, 7));
     assert_closed(&mut link);
     // An established link no longer counts as pending, so the oldest pending connection is evicted instead.
-    let mut silent: Vec<TcpStream> = (0..=PENDING_MAX).map(|_| TcpStream::connect(&sites[0].id).expect("the site listens")).collect();
+    let mut silent: Vec<TcpStream> =
+        (0..=PENDING_MAX).map(|_| TcpStream::connect(&sites[0].id).expect("the site listens")).collect();
     assert_closed(&mut silent[0]);
     assert_echoes(&mut newer);
     drop(silent);
@@ -242,8 +253,11 @@ fn an_overtaken_hello_counts_while_its_process_has_a_control_link_and_a_refusal_
     let control = |term, attempt| Hello { term, ..sites[1].hello(&bootstrap, LinkClass::Control, 1, attempt) };
     let _control = welcomed(&sites[0], &bootstrap, control(2, 1));
     a.wait_up(B);
-    let mut link = open_and_check(&sites[0], &bootstrap, Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 1, 2) });
-    assert!(refused(&sites[0], Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 2, 1) }).contains("rolled back"));
+    let mut link =
+        open_and_check(&sites[0], &bootstrap, Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 1, 2) });
+    assert!(
+        refused(&sites[0], Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 2, 1) }).contains("rolled back")
+    );
     assert_echoes(&mut link);
     assert!(refused(&sites[0], control(1, 3)).contains("rolled back"));
     assert_closed(&mut link);

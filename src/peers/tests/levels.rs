@@ -15,7 +15,11 @@ fn a_supported_level_is_that_of_the_current_hello() {
     let peer = NodeId(2);
     let levels = node.peers.supported_levels();
     for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1)] {
-        let link = welcomed(&sites[0], &bootstrap, Hello { features, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) });
+        let link = welcomed(
+            &sites[0],
+            &bootstrap,
+            Hello { features, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) },
+        );
         node.wait_up(peer);
         assert_eq!(levels.of(peer), Some(level));
         drop(link);
@@ -34,7 +38,8 @@ fn a_node_that_is_too_old_can_neither_return_nor_join() {
     let old = |link| Hello { features: 0, ..sites[1].hello(&bootstrap, link, 1, 1) };
     let joining = Hello { cluster: 0, id: "new:1".to_owned(), uuid: 7, ..old(LinkClass::Founding) };
     for hello in [old(LinkClass::Control), old(LinkClass::Snapshot), old(LinkClass::Repair), joining] {
-        let expected = format!("the cluster is at feature level 2, and the release of {} supports only level 1", hello.id);
+        let expected =
+            format!("the cluster is at feature level 2, and the release of {} supports only level 1", hello.id);
         let text = refused(&sites[0], hello);
         assert!(text.starts_with(&expected), "{text}");
     }

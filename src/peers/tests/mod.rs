@@ -145,7 +145,9 @@ fn control_messages_keep_their_order() {
     }
     let mut next = 0;
     while next < 500 {
-        let Message::Heartbeat { round, .. } = b.wait_message().envelope.message else { panic!("only heartbeats were sent") };
+        let Message::Heartbeat { round, .. } = b.wait_message().envelope.message else {
+            panic!("only heartbeats were sent")
+        };
         assert!(round == next + 1 || (round == 0 && next == 0), "{round} after {next}");
         next = round;
     }
@@ -383,7 +385,9 @@ fn a_hello_of_a_newer_protocol_gets_a_refusal_that_names_both_ranges() {
     newer.extend_from_slice(&[0xff; 100]);
     let mut stream = TcpStream::connect(&sites[0].id).expect("the site listens");
     stream.set_read_timeout(Some(DEADLINE)).expect("a limit above zero");
-    stream.write_all(&frame::head_only(|head| head.append(&mut newer)).expect("within the limits")).expect("the connection is open");
+    stream
+        .write_all(&frame::head_only(|head| head.append(&mut newer)).expect("within the limits"))
+        .expect("the connection is open");
     let answer = frame::read_head(&mut stream).expect("a good frame").expect("an answer");
     let Greeting::Refusal(Rejection { text: reason, .. }) = Greeting::decode(&answer).expect("a greeting") else {
         panic!("a refusal expected")
@@ -457,7 +461,10 @@ fn an_idle_link_stays() {
     b.wait_up(NodeId(1));
     let until = Instant::now() + timing().silence * 2;
     while let Ok(event) = a.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
-        assert!(!matches!(event, Event::Link(_, LinkChange::Down | LinkChange::Up { .. })), "{event:?} on an idle link");
+        assert!(
+            !matches!(event, Event::Link(_, LinkChange::Down | LinkChange::Up { .. })),
+            "{event:?} on an idle link"
+        );
     }
 }
 
@@ -465,8 +472,9 @@ fn an_idle_link_stays() {
 fn a_slow_handshake_times_out_and_idle_connections_lock_no_peer_out() {
     let (sites, bootstrap) = sites(2);
     let a = sites[0].start(1, &bootstrap);
-    let mut idle: Vec<TcpStream> =
-        (0..2 * crate::peers::port::PENDING_MAX).map(|_| TcpStream::connect(&sites[0].id).expect("a connection")).collect();
+    let mut idle: Vec<TcpStream> = (0..2 * crate::peers::port::PENDING_MAX)
+        .map(|_| TcpStream::connect(&sites[0].id).expect("a connection"))
+        .collect();
     let mut trickling = TcpStream::connect(&sites[0].id).expect("a connection");
     let started = Instant::now();
     // The prefix announces a head of 100 bytes, which then trickle in.
@@ -490,7 +498,8 @@ fn a_flood_from_one_address_ends_no_handshake_of_another() {
     let (sites, bootstrap) = sites(2);
     let a = sites[0].start(1, &bootstrap);
     let connect_unknown = |_| {
-        let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).expect("a descriptor is left");
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).expect("a descriptor is left");
         socket.bind(&SocketAddr::from(([127, 0, 0, 2], 0)).into()).expect("an address of this machine");
         socket.connect(&sites[0].listener.local_addr().expect("bound").into()).expect("the site listens");
         TcpStream::from(socket)
@@ -583,7 +592,10 @@ fn a_certificate_is_valid_for_one_node_only() {
     let id = &sites[2].id;
     let stream = Stream::dial(id, id, sites[0].tls.as_ref(), &timing(), |_| Ok(())).expect("both are on one host");
     let answer = exchange::greet(&stream, sites[0].hello(&bootstrap, LinkClass::Control, 1, 9), id, DEADLINE);
-    assert!(matches!(&answer, Err(exchange::HandshakeError::Silent(why)) if why.contains("shows a certificate of")), "{answer:?}");
+    assert!(
+        matches!(&answer, Err(exchange::HandshakeError::Silent(why)) if why.contains("shows a certificate of")),
+        "{answer:?}"
+    );
     assert!(!one.peers.alive(NodeId(3)) && !two.peers.alive(NodeId(3)));
 }
 

@@ -1,7 +1,7 @@
 //! Property tests shared by the families of frames.
 
-/// Generates the tests that every family of frames must pass. The enclosing module must have `encode`, `decode` and a proptest strategy
-/// `message`.
+/// Generates the tests that every family of frames must pass. The enclosing module must have `encode`, `decode` and a
+/// proptest strategy `message`.
 macro_rules! test_frames {
     ($message:ty, $kinds:expr) => {
         fn read_back(bytes: &[u8]) -> Result<Option<$message>> {

@@ -1,11 +1,12 @@
-//! Node stats: what each node reports to the other members once a second, on the control link. They feed status output, metrics and health
-//! checks. Raft and log repair never read them.
+//! Node stats: what each node reports to the other members once a second, on the control link. They feed status output,
+//! metrics and health checks. Raft and log repair never read them.
 //!
 //! ```text
 //! size field
 //!    1 kind            34
 //!    1 flags           1 leads · 2 live · 4 ready · 8 disk full · 16 corruption · 32 state differs
-//!  8×8 numbers         applied index, keys, bytes of the index, of log and files, free bytes, size of the file system, uptime in ms, term
+//!  8×8 numbers         applied index, keys, bytes of the index, of log and files, free bytes,
+//!                      size of the file system, uptime in ms, term
 //!  4×4 …               client connections; reads, writes and syncs in the last second
 //!  4×4 …               microseconds over the last 10 s: reads p50 and p99, writes p50 and p99; 0 without any
 //!    … version
@@ -82,7 +83,8 @@ pub struct NodeStats {
     pub trouble: String,
     /// When these stats were sent, in microseconds on the sender's clock.
     pub sent: u64,
-    /// [`NodeStats::sent`] of the newest stats that the sender has from the receiver, and for how many microseconds it has held them.
+    /// [`NodeStats::sent`] of the newest stats that the sender has from the receiver, and for how many microseconds it
+    /// has held them.
     pub echo: Option<(u64, u64)>,
 }
 
@@ -92,9 +94,16 @@ impl NodeStats {
         let flags = [self.leads, self.live, self.ready, self.short_of_room, self.damaged, self.differs];
         out.push(VITALS);
         out.push(flags.iter().enumerate().map(|(bit, flag)| u8::from(*flag) << bit).sum());
-        for number in
-            [self.applied, self.keys, self.index_bytes, self.disk_bytes, self.free_bytes, self.size_bytes, self.uptime_ms, self.term]
-        {
+        for number in [
+            self.applied,
+            self.keys,
+            self.index_bytes,
+            self.disk_bytes,
+            self.free_bytes,
+            self.size_bytes,
+            self.uptime_ms,
+            self.term,
+        ] {
             out.put_u64(number);
         }
         let rates = [self.clients, self.reads, self.writes, self.syncs];

@@ -1,6 +1,6 @@
-//! Proofs that a node knows a member's uuid, without revealing it. The uuids are the cluster's secrets, and the process that listens at a
-//! member's address may be an impostor. Each proof covers the dialer's hello, whose nonce and attempt number are unique, so it is useless
-//! in any other handshake.
+//! Proofs that a node knows a member's uuid, without revealing it. The uuids are the cluster's secrets, and the process
+//! that listens at a member's address may be an impostor. Each proof covers the dialer's hello, whose nonce and attempt
+//! number are unique, so it is useless in any other handshake.
 
 use crate::peers::wire::handshake::{Hello, Proof};
 use crate::raft::EntryId;

@@ -1,5 +1,5 @@
-//! The frames that past releases send. Later releases must understand them, so their bytes never change. Greetings and node stats have such
-//! tests next to their code.
+//! The frames that past releases send. Later releases must understand them, so their bytes never change. Greetings and
+//! node stats have such tests next to their code.
 
 use std::fmt::Debug;
 
@@ -55,8 +55,10 @@ fn link_frames() -> Vec<LinkFrame> {
         Message::Arriving,
     ];
     let envelope = |message| Envelope { from: NodeId(1), to: NodeId(2), term: 3, message };
-    let mut frames: Vec<_> =
-        messages.map(|message| LinkFrame::Message { envelope: envelope(message), records: Vec::new() }).into_iter().collect();
+    let mut frames: Vec<_> = messages
+        .map(|message| LinkFrame::Message { envelope: envelope(message), records: Vec::new() })
+        .into_iter()
+        .collect();
     let mut records = Vec::new();
     encode_operation(&mut records, &Operation::Set { key: b"key", value: b"value" });
     seal(&mut records, EntryId { term: 3, index: 10 });
@@ -89,7 +91,10 @@ fn encode_link(out: &mut Vec<u8>, frame: &LinkFrame) -> Result<()> {
 }
 
 fn members() -> MembershipEntry {
-    MembershipEntry::founded(&BootstrapRecord { cluster: 1, members: vec![InitialMember { id: "a:1".to_owned(), uuid: 5 }] })
+    MembershipEntry::founded(&BootstrapRecord {
+        cluster: 1,
+        members: vec![InitialMember { id: "a:1".to_owned(), uuid: 5 }],
+    })
 }
 
 fn snapshot_frames() -> [SnapshotFrame; 7] {
@@ -122,7 +127,8 @@ fn repair_frames() -> Vec<RepairFrame> {
 
 #[test]
 fn this_release_sends_and_understands_the_frames_of_0_1_0() {
-    let mut frames: Vec<_> = link_frames().iter().map(|frame| round_trip(frame, encode_link, messages::decode)).collect();
+    let mut frames: Vec<_> =
+        link_frames().iter().map(|frame| round_trip(frame, encode_link, messages::decode)).collect();
     frames.extend(snapshot_frames().iter().map(|frame| round_trip(frame, snapshot::encode, snapshot::decode)));
     frames.extend(repair_frames().iter().map(|frame| round_trip(frame, repair::encode, repair::decode)));
     assert_released_frames("0.1.0/peer_frames", &frames);
@@ -132,6 +138,7 @@ fn this_release_sends_and_understands_the_frames_of_0_1_0() {
 fn this_release_sends_and_understands_the_read_lease_frames_of_0_2_0() {
     let ask = Ask { term: 7, stamp: 1 << 40, promise_ms: 150 };
     let decode = |frame| Ok(read_lease::decode(&frame)?.expect("a frame of read leases"));
-    let frames = [ReadLeaseMessage::Ask(ask), ReadLeaseMessage::Grant(ask)].map(|message| round_trip(&message, read_lease::encode, decode));
+    let frames = [ReadLeaseMessage::Ask(ask), ReadLeaseMessage::Grant(ask)]
+        .map(|message| round_trip(&message, read_lease::encode, decode));
     assert_released_frames("0.2.0/read_lease_frames", &frames);
 }

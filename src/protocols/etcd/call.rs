@@ -1,5 +1,5 @@
-//! What the transport and the services know of each other. Everything here runs on the connection's thread, which serves all calls of the
-//! connection, so nothing here may block.
+//! What the transport and the services know of each other. Everything here runs on the connection's thread, which
+//! serves all calls of the connection, so nothing here may block.
 
 use super::status::Status;
 use crate::runtime::promise::Waker;
@@ -96,15 +96,17 @@ pub(crate) trait Call {
     /// The client has sent its last request.
     fn end_requests(&mut self);
 
-    /// Returns what to send next. It is called only while the stream has no unsent reply, after requests and after each wake-up, until it
-    /// returns something other than a message. A unary call is polled only once it has its request, and ends with its message.
+    /// Returns what to send next. It is called only while the stream has no unsent reply, after requests and after each
+    /// wake-up, until it returns something other than a message. A unary call is polled only once it has its request,
+    /// and ends with its message.
     fn poll(&mut self, now: Instant) -> Step;
 
-    /// The client has gone. Returns whether work for this call is still under way: then the call counts against the connection's limit, and
-    /// is asked again after each wake-up.
+    /// The client has gone. Returns whether work for this call is still under way: then the call counts against the
+    /// connection's limit, and is asked again after each wake-up.
     fn cancel(&mut self) -> bool;
 
-    /// Whether the stream must be reset, because others need the memory of its unsent reply. Asked after each wake-up while it has one.
+    /// Whether the stream must be reset, because others need the memory of its unsent reply. Asked after each wake-up
+    /// while it has one.
     fn is_evicted(&self) -> bool {
         false
     }

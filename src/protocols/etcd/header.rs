@@ -32,8 +32,9 @@ impl Headers {
         ResponseHeader { cluster_id: self.cluster_id, member_id: member.0.into(), revision: revision as i64, raft_term }
     }
 
-    /// Returns the current revision, which is no lower than any that this node has reported. A member of etcd applies a write before it
-    /// replies, so clients rely on that. Here a follower passes the reply on at once, and may not have applied this revision yet.
+    /// Returns the current revision, which is no lower than any that this node has reported. A member of etcd applies a
+    /// write before it replies, so clients rely on that. Here a follower passes the reply on at once, and may not have
+    /// applied this revision yet.
     pub(super) fn revision(&self) -> u64 {
         self.store.applied().max(self.forwarded.load(SeqCst))
     }

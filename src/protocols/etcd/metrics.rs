@@ -45,23 +45,35 @@ impl EtcdMetrics {
         self.durations[method as usize].observe(took);
     }
 
-    /// Passes the name with labels, the help text and the value of each metric to `visit`. Omits errors that have not occurred, and the
-    /// durations of methods other than Range that were not called.
+    /// Passes the name with labels, the help text and the value of each metric to `visit`. Omits errors that have not
+    /// occurred, and the durations of methods other than Range that were not called.
     pub(crate) fn each(&self, visit: &mut dyn FnMut(&str, &'static str, MetricValue)) {
         visit("etcd_connections", "Open connections to the etcd port.", MetricValue::Level(self.connections.get()));
-        visit("etcd_streams", "Open streams of watches and keep-alives on the etcd port.", MetricValue::Level(self.streams.get()));
+        visit(
+            "etcd_streams",
+            "Open streams of watches and keep-alives on the etcd port.",
+            MetricValue::Level(self.streams.get()),
+        );
         let names = Method::ALL.iter().map(|method| format!("{method:?}")).chain(["other".to_owned()]);
         for (row, method) in names.enumerate() {
             let counts = CODES.iter().zip(&self.calls[row]).filter(|(code, count)| **code == "OK" || count.get() > 0);
             for (code, count) in counts {
                 let name = format!("etcd_calls_total{{method=\"{method}\",code=\"{code}\"}}");
-                visit(&name, "Calls of the etcd API that have ended, by method and gRPC code.", MetricValue::Total(count.get()));
+                visit(
+                    &name,
+                    "Calls of the etcd API that have ended, by method and gRPC code.",
+                    MetricValue::Total(count.get()),
+                );
             }
             if let Some(durations) = self.durations.get(row).map(Histogram::get)
                 && (durations.count() > 0 || row == Method::Range as usize)
             {
                 let name = format!("etcd_call_duration_seconds{{method=\"{method}\"}}");
-                visit(&name, "Time from the headers of a call to its reply, excluding streams.", MetricValue::Times(durations));
+                visit(
+                    &name,
+                    "Time from the headers of a call to its reply, excluding streams.",
+                    MetricValue::Times(durations),
+                );
             }
         }
     }

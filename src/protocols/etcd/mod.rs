@@ -1,7 +1,7 @@
 //! The etcd v3 API, as gRPC and as the JSON gateway.
 //!
-//! The transport turns a connection into calls, whose messages are protobuf whichever way they arrived. The services answer them. The two
-//! meet in [`call`].
+//! The transport turns a connection into calls, whose messages are protobuf whichever way they arrived. The services
+//! answer them. The two meet in [`call`].
 
 mod call;
 #[cfg(any(test, fuzzing))]

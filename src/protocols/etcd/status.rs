@@ -39,24 +39,32 @@ impl Status {
     pub(crate) const NO_LEADER: Status = Status::constant(Code::Unavailable, "etcdserver: no leader");
     /// The only error of a write that may have taken effect: clients take all others to mean that it has not.
     pub(crate) const TIMED_OUT: Status = Status::constant(Code::Unavailable, "etcdserver: request timed out");
-    pub(crate) const NO_SPACE: Status = Status::constant(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
-    pub(crate) const TOO_MANY_REQUESTS: Status = Status::constant(Code::ResourceExhausted, "etcdserver: too many requests");
-    pub(crate) const COMPACTED: Status = Status::constant(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
+    pub(crate) const NO_SPACE: Status =
+        Status::constant(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+    pub(crate) const TOO_MANY_REQUESTS: Status =
+        Status::constant(Code::ResourceExhausted, "etcdserver: too many requests");
+    pub(crate) const COMPACTED: Status =
+        Status::constant(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
     pub(crate) const FUTURE_REVISION: Status =
         Status::constant(Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision");
-    pub(crate) const LEASE_NOT_FOUND: Status = Status::constant(Code::NotFound, "etcdserver: requested lease not found");
-    pub(crate) const LEASE_EXISTS: Status = Status::constant(Code::FailedPrecondition, "etcdserver: lease already exists");
-    pub(crate) const LEASE_TTL_TOO_LARGE: Status = Status::constant(Code::OutOfRange, "etcdserver: too large lease TTL");
+    pub(crate) const LEASE_NOT_FOUND: Status =
+        Status::constant(Code::NotFound, "etcdserver: requested lease not found");
+    pub(crate) const LEASE_EXISTS: Status =
+        Status::constant(Code::FailedPrecondition, "etcdserver: lease already exists");
+    pub(crate) const LEASE_TTL_TOO_LARGE: Status =
+        Status::constant(Code::OutOfRange, "etcdserver: too large lease TTL");
     pub(crate) const EMPTY_KEY: Status = Status::constant(Code::InvalidArgument, "etcdserver: key is not provided");
     pub(crate) const KEY_NOT_FOUND: Status = Status::constant(Code::InvalidArgument, "etcdserver: key not found");
     pub(crate) const VALUE_PROVIDED: Status = Status::constant(Code::InvalidArgument, "etcdserver: value is provided");
     pub(crate) const LEASE_PROVIDED: Status = Status::constant(Code::InvalidArgument, "etcdserver: lease is provided");
     pub(crate) const INVALID_SORT: Status = Status::constant(Code::InvalidArgument, "etcdserver: invalid sort option");
-    pub(crate) const DUPLICATE_KEY: Status = Status::constant(Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
+    pub(crate) const DUPLICATE_KEY: Status =
+        Status::constant(Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
     pub(crate) const TOO_MANY_OPERATIONS: Status =
         Status::constant(Code::InvalidArgument, "etcdserver: too many operations in txn request");
     pub(crate) const TOO_LARGE: Status = Status::constant(Code::InvalidArgument, "etcdserver: request is too large");
-    pub(crate) const PERMISSION_DENIED: Status = Status::constant(Code::PermissionDenied, "etcdserver: permission denied");
+    pub(crate) const PERMISSION_DENIED: Status =
+        Status::constant(Code::PermissionDenied, "etcdserver: permission denied");
     pub(crate) const USER_EMPTY: Status = Status::constant(Code::InvalidArgument, "etcdserver: user name is empty");
     pub(crate) const INVALID_TOKEN: Status = Status::constant(Code::Unauthenticated, "etcdserver: invalid auth token");
 

@@ -28,8 +28,10 @@ use std::sync::Arc;
 /// Longest name of a node.
 const ID_BYTES_MAX: usize = 300;
 
-pub(super) static PUT_USER: Command = Command::new("AUTH", 3, KeySpec::None, BLIND | DIRECT, put_user).counted_as(Metric::Auth);
-pub(super) static LIST_USERS: Command = Command::new("AUTH", 3, KeySpec::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
+pub(super) static PUT_USER: Command =
+    Command::new("AUTH", 3, KeySpec::None, BLIND | DIRECT, put_user).counted_as(Metric::Auth);
+pub(super) static LIST_USERS: Command =
+    Command::new("AUTH", 3, KeySpec::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
 
 // A denial depends on a user record, which may be stale on this node. So it is confirmed like a read.
 pub(super) static CHECK_LOGIN: Command = Command::new("AUTH", 0, KeySpec::None, LOGIN, check_login);
@@ -96,7 +98,8 @@ pub(super) fn parse_member_request(value: &[u8]) -> Result<MemberAction, Fault> 
     };
     let member = NodeId(u32::from_le_bytes([a, b, c, d]));
     let id = std::str::from_utf8(id).ok().filter(|id| id.len() <= ID_BYTES_MAX);
-    let id = id.ok_or_else(|| format!("the name in a MEMBER must be UTF-8 of at most {ID_BYTES_MAX} bytes"))?.to_owned();
+    let id =
+        id.ok_or_else(|| format!("the name in a MEMBER must be UTF-8 of at most {ID_BYTES_MAX} bytes"))?.to_owned();
     let order = match (action, flags) {
         (1, 0 | 2) if id.is_empty() => return Err("MEMBER needs the --id of the node to add".into()),
         (1, 0 | 2) => MembershipCommand::Add { id, learns: flags == 2 },
@@ -107,9 +110,20 @@ pub(super) fn parse_member_request(value: &[u8]) -> Result<MemberAction, Fault> 
         (6, 0) if member.0 == 0 && id.is_empty() => return Ok(MemberAction::Upgrade),
         (6, 0) => return Err("an upgrade applies to the whole cluster: send MEMBER without a number and a name".into()),
         (7, 0) if member.0 == 0 && id.is_empty() => return Ok(MemberAction::ReadLeases(ReadLeaseCommand::Off)),
-        (7, 1) if id.is_empty() => return Ok(MemberAction::ReadLeases(ReadLeaseCommand::On(Some(member.0).filter(|ms| *ms > 0)))),
-        (7, 0 | 1) => return Err("a MEMBER for read leases takes no name, and a promise time only with flag 1, which turns them on".into()),
-        _ => return Err(format!("a MEMBER with action {action} and flags {flags:#04x} is not known to this server").into()),
+        (7, 1) if id.is_empty() => {
+            return Ok(MemberAction::ReadLeases(ReadLeaseCommand::On(Some(member.0).filter(|ms| *ms > 0))));
+        }
+        (7, 0 | 1) => {
+            return Err(
+                "a MEMBER for read leases takes no name, and a promise time only with flag 1, which turns them on"
+                    .into(),
+            );
+        }
+        _ => {
+            return Err(
+                format!("a MEMBER with action {action} and flags {flags:#04x} is not known to this server").into()
+            );
+        }
     };
     if !matches!(order, MembershipCommand::Add { .. }) && member.0 == 0 {
         return Err("MEMBER needs the number of the member; see apexkv-client member list".into());

@@ -1,4 +1,5 @@
-//! BACKUP. A backup belongs to one connection, whose thread reads the files and builds the parts. The Raft thread only pins the state.
+//! BACKUP. A backup belongs to one connection, whose thread reads the files and builds the parts. The Raft thread only
+//! pins the state.
 
 use crate::connection::client::ConnectedClient;
 use crate::dispatch::admin::pin_state;
@@ -29,12 +30,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A backup that the client does not read for this long is abandoned.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(60);
-/// A backup may take this long, plus its size divided by [`RATE_MIN`]. Without a limit, a slow client could pin the files forever.
+/// A backup may take this long, plus its size divided by [`RATE_MIN`]. Without a limit, a slow client could pin the
+/// files forever.
 pub(super) const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
 pub(super) const RATE_MIN: u64 = 1 << 20;
 
-pub(super) static RECORD_BACKUP: Command = Command::new("BACKUP", 3, KeySpec::None, WRITE, record).counted_as(Metric::Backup);
+pub(super) static RECORD_BACKUP: Command =
+    Command::new("BACKUP", 3, KeySpec::None, WRITE, record).counted_as(Metric::Backup);
 
 /// Counts as an open backup until it is dropped.
 struct BackupPermit(Arc<NodeContext>);
@@ -70,7 +73,8 @@ fn report_failure(backup: &OpenBackup, error: &Error) -> Fault {
     if let Error::Corrupt { .. } = error {
         (backup.on_corruption)(error);
     }
-    let remedy = "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
+    let remedy =
+        "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
     Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
 }
 
@@ -88,7 +92,11 @@ pub(super) fn open(
     let Some(attached) = node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
     let maker = match node.backups.maker.get() {
         Some(maker) if others < BACKUPS_MAX => maker,
-        _ => return Ok(Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"))),
+        _ => {
+            return Ok(Err(Fault::overload(
+                "this node has as many open backups as it serves at a time; try again later",
+            )));
+        }
     };
     let state = match pin_state(&mut client.pipeline, timeout_ms)? {
         Ok(state) if permissions.hold_in(&attached.values.store) => state,
@@ -122,8 +130,13 @@ pub(super) fn open(
 pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> Result<Reply<'static>, Fault> {
     let Some(mut backup) = current.take_if(|backup| backup.id == id && backup.next == position) else {
         return Err(match current {
-            Some(OpenBackup { id, next, .. }) => format!("backup {id} is open on this connection and continues at position {next}").into(),
-            None => "no backup is open on this connection: it was read to the end, or not read for too long; open another".into(),
+            Some(OpenBackup { id, next, .. }) => {
+                format!("backup {id} is open on this connection and continues at position {next}").into()
+            }
+            None => {
+                "no backup is open on this connection: it was read to the end, or not read for too long; open another"
+                    .into()
+            }
         });
     };
     // Whether more follow (1 byte), the next position (8), and the number of keys (4).
@@ -143,7 +156,8 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
     Ok(Reply::Bytes(reply.into()))
 }
 
-/// Records that a backup is stored, which only its client can know. The request has an age, so that the client's clock does not matter.
+/// Records that a backup is stored, which only its client can know. The request has an age, so that the client's clock
+/// does not matter.
 fn record<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let admin = &mut txn.as_admin()?;
     admin.require_feature(Feature::LastBackup)?;

@@ -1,4 +1,5 @@
-//! The native commands on keys. Their arguments are the command byte, the key and the value of the frame, which `parse` has validated.
+//! The native commands on keys. Their arguments are the command byte, the key and the value of the frame, which `parse`
+//! has validated.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, POINT, READ, STALE};
@@ -13,8 +14,8 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::store::Page;
 use apexkv_client::protocol::{
-    Command as Metric, Extension, LARGEST_KEY, RequestHeader, SCAN_COUNT, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT,
-    SCAN_PAGE_BYTES, Status,
+    Command as Metric, Extension, LARGEST_KEY, RequestHeader, SCAN_COUNT, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY,
+    SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status,
 };
 use apexkv_client::user::Need;
 use byteorder::{ByteOrder, LE};
@@ -24,9 +25,11 @@ pub(super) const VALUE: usize = 2;
 /// The value of a PEEK begins with the maximum age (4 bytes) and an index (8 bytes).
 pub(super) const PEEK_BYTES: usize = 12;
 
-// All are `DIRECT`, because their replies contain versions, and a key that was changed in the executor has no version yet.
+// All are `DIRECT`, because their replies contain versions, and a key that was changed in the executor has no version
+// yet.
 pub(super) static GET: Command = Command::new("GET", 3, KeySpec::First, POINT | DIRECT, get);
-pub(super) static GETV: Command = Command::new("GETV", 3, KeySpec::First, POINT | DIRECT, getv).counted_as(Metric::Getv);
+pub(super) static GETV: Command =
+    Command::new("GETV", 3, KeySpec::First, POINT | DIRECT, getv).counted_as(Metric::Getv);
 pub(super) static SET: Command = Command::new("SET", 3, KeySpec::First, BLIND | DIRECT, set);
 pub(super) static DEL: Command = Command::new("DEL", 3, KeySpec::First, BLIND | DIRECT, del).counted_as(Metric::Del);
 pub(super) static CAS: Command = Command::new("CAS", 3, KeySpec::First, BLIND | DIRECT, cas).counted_as(Metric::Cas);
@@ -68,7 +71,8 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let reply = |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
+    let reply =
+        |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
     in_session(txn, args).write(&[Operation::Delete { key: &args[KEY] }], reply)
 }
 
@@ -93,18 +97,27 @@ pub(super) struct ScanRequest<'a> {
 impl<'a> ScanRequest<'a> {
     pub(super) fn parse(prefix: &'a [u8], options: &'a [u8]) -> Result<ScanRequest<'a>, Fault> {
         let Some((&[a, b, c, d, flags], cursor)) = options.split_first_chunk::<5>() else {
-            return Err(
-                format!("SCAN needs limit (4 bytes) and flags (1 byte) before the cursor, {} bytes were sent", options.len()).into()
-            );
+            return Err(format!(
+                "SCAN needs limit (4 bytes) and flags (1 byte) before the cursor, {} bytes were sent",
+                options.len()
+            )
+            .into());
         };
         if !matches!(flags, 0 | SCAN_KEYS_ONLY | SCAN_COUNT) {
-            return Err(format!("SCAN flags {flags:#04x} are not known to this server; send 0, 1 (keys only) or 4 (count)").into());
+            return Err(format!(
+                "SCAN flags {flags:#04x} are not known to this server; send 0, 1 (keys only) or 4 (count)"
+            )
+            .into());
         }
         if flags == SCAN_COUNT && !cursor.is_empty() {
             return Err("a SCAN that counts takes no cursor".into());
         }
         if cursor.len() > LARGEST_KEY {
-            return Err(format!("the SCAN cursor has {} bytes and cannot be a key; send the last key received", cursor.len()).into());
+            return Err(format!(
+                "the SCAN cursor has {} bytes and cannot be a key; send the last key received",
+                cursor.len()
+            )
+            .into());
         }
         if is_reserved(cursor) {
             return Err(RESERVED.into());
@@ -116,7 +129,13 @@ impl<'a> ScanRequest<'a> {
             0 => SCAN_DEFAULT_LIMIT,
             limit => limit.min(SCAN_MAX_LIMIT),
         };
-        Ok(ScanRequest { prefix, cursor, limit: limit as usize, keys_only: flags == SCAN_KEYS_ONLY, counts: flags == SCAN_COUNT })
+        Ok(ScanRequest {
+            prefix,
+            cursor,
+            limit: limit as usize,
+            keys_only: flags == SCAN_KEYS_ONLY,
+            counts: flags == SCAN_COUNT,
+        })
     }
 
     /// The store's lock is held while locations are taken, not while values are copied.
@@ -125,7 +144,12 @@ impl<'a> ScanRequest<'a> {
             head.put_u64(values.store.count_prefix(self.prefix));
             return Reply::Bytes(head.into());
         }
-        page(values.store.scan(self.prefix, self.cursor, self.limit, SCAN_PAGE_BYTES, self.keys_only), head, 0, self.keys_only)
+        page(
+            values.store.scan(self.prefix, self.cursor, self.limit, SCAN_PAGE_BYTES, self.keys_only),
+            head,
+            0,
+            self.keys_only,
+        )
     }
 }
 
@@ -139,7 +163,10 @@ pub(super) fn page(page: Page, mut head: Vec<u8>, hidden: usize, keys_only: bool
         head.put_u64(located.version);
         head.extend_from_slice(&key[hidden..]);
         if !keys_only {
-            fields.extend([Reply::Bytes(std::mem::take(&mut head).into()), KeyEntry::from(located).reply(key.into_vec())]);
+            fields.extend([
+                Reply::Bytes(std::mem::take(&mut head).into()),
+                KeyEntry::from(located).reply(key.into_vec()),
+            ]);
         }
     }
     fields.push(Reply::Bytes(head.into()));
@@ -172,7 +199,9 @@ fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Ok(ScanRequest::parse(key, options)?.run(values, head));
     }
     Ok(match txn.get(key)? {
-        Some(entry) => Reply::Tagged(Status::Ok, vec![Reply::Bytes(head.into()), Reply::Version(entry.version), entry.reply(key)]),
+        Some(entry) => {
+            Reply::Tagged(Status::Ok, vec![Reply::Bytes(head.into()), Reply::Version(entry.version), entry.reply(key)])
+        }
         None => Reply::Tagged(Status::NotFound, vec![Reply::Bytes(head.into())]),
     })
 }

@@ -12,7 +12,9 @@ use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::storage::files::reserved::LEASED;
-use apexkv_client::protocol::coordination::{LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, SESSION_OPEN, SESSION_QUERY};
+use apexkv_client::protocol::coordination::{
+    LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, SESSION_OPEN, SESSION_QUERY,
+};
 use apexkv_client::protocol::{Status, TXN_LIFE_MAX};
 use std::sync::Arc;
 
@@ -41,14 +43,23 @@ pub(super) enum Coordination {
 
 impl Coordination {
     pub(super) fn parse_lease(value: &[u8]) -> Result<Coordination, Fault> {
-        let shape = || format!("LEASE takes a 1 and a TTL, or a 2 or 3 and an id (8 bytes each); {} other bytes were sent", value.len());
+        let shape = || {
+            format!(
+                "LEASE takes a 1 and a TTL, or a 2 or 3 and an id (8 bytes each); {} other bytes were sent",
+                value.len()
+            )
+        };
         let [action, number @ ..] = <[u8; 9]>::try_from(value).map_err(|_| shape())?;
         match (action, u64::from_le_bytes(number)) {
             (LEASE_GRANT, ttl_ms @ LEASE_TTL_MIN..=TXN_LIFE_MAX) => Ok(Coordination::Grant { ttl_ms }),
-            (LEASE_GRANT, ttl_ms) => Err(format!("a lease has a TTL of {LEASE_TTL_MIN} to {TXN_LIFE_MAX} ms, not {ttl_ms} ms").into()),
+            (LEASE_GRANT, ttl_ms) => {
+                Err(format!("a lease has a TTL of {LEASE_TTL_MIN} to {TXN_LIFE_MAX} ms, not {ttl_ms} ms").into())
+            }
             (LEASE_RENEW, id @ 1..LEASED) => Ok(Coordination::Renew(id)),
             (LEASE_REVOKE, id @ 1..LEASED) => Ok(Coordination::Revoke(id)),
-            (LEASE_RENEW | LEASE_REVOKE, id) => Err(format!("{id:x} is not the id of a lease; ids go from 1 to {:x}", LEASED - 1).into()),
+            (LEASE_RENEW | LEASE_REVOKE, id) => {
+                Err(format!("{id:x} is not the id of a lease; ids go from 1 to {:x}", LEASED - 1).into())
+            }
             _ => Err(shape().into()),
         }
     }
@@ -63,10 +74,16 @@ impl Coordination {
         }
     }
 
-    pub(super) fn run(self, client: &mut ConnectedClient, timeout_ms: u32) -> Result<Result<Reply<'static>, Fault>, Closed> {
+    pub(super) fn run(
+        self,
+        client: &mut ConnectedClient,
+        timeout_ms: u32,
+    ) -> Result<Result<Reply<'static>, Fault>, Closed> {
         let node = Arc::clone(&client.pipeline.node);
         let principal = client.session.caller.principal();
-        match Blocking::begin(&mut client.pipeline, &node, &principal, timeout_ms).and_then(|mut request| self.reply(&mut request)) {
+        match Blocking::begin(&mut client.pipeline, &node, &principal, timeout_ms)
+            .and_then(|mut request| self.reply(&mut request))
+        {
             Ok(reply) => Ok(Ok(reply)),
             Err(Failure::Fault(fault)) => Ok(Err(fault)),
             Err(Failure::Closed) => Err(Closed),
@@ -90,7 +107,9 @@ impl Coordination {
                 let (version, value) = session::query(request, id)?;
                 vec![number(version), Reply::bytes(value)]
             }
-            Coordination::BelowLevel => return Err(Fault::overload("this node has only just learned the feature level; try again").into()),
+            Coordination::BelowLevel => {
+                return Err(Fault::overload("this node has only just learned the feature level; try again").into());
+            }
         };
         Ok(Reply::Tagged(Status::Ok, fields))
     }

@@ -1,4 +1,5 @@
-//! Encodes replies. A response is a status and a payload; the fields of a reply are concatenated without tags or lengths.
+//! Encodes replies. A response is a status and a payload; the fields of a reply are concatenated without tags or
+//! lengths.
 
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{ReplyFormat, ReplyWriter};

@@ -1,4 +1,5 @@
-//! The native protocol, whose wire format is documented in `apexkv-client`. Its clients follow redirects, so nothing is forwarded.
+//! The native protocol, whose wire format is documented in `apexkv-client`. Its clients follow redirects, so nothing is
+//! forwarded.
 //!
 //! | file | contents |
 //! |---|---|
@@ -145,7 +146,12 @@ impl Protocol for Native {
         (self.backup.is_some() || self.export.is_some() || has_watches).then_some(POLL_INTERVAL)
     }
 
-    fn wait_for_input(&mut self, client: &ConnectedClient, socket: &ClientSocket, timeout: Option<Duration>) -> Result<bool, Closed> {
+    fn wait_for_input(
+        &mut self,
+        client: &ConnectedClient,
+        socket: &ClientSocket,
+        timeout: Option<Duration>,
+    ) -> Result<bool, Closed> {
         match &mut self.watches {
             Some(watches) => watches.send_until_input(client, socket, timeout),
             None => Ok(true),
@@ -158,8 +164,11 @@ impl Protocol for Native {
     }
 }
 
-/// Returns the error for a connection over the connection limit that starts with `head`, or `None` while `head` is too short.
+/// Returns the error for a connection over the connection limit that starts with `head`, or `None` while `head` is too
+/// short.
 pub(crate) fn refusal(head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
-    let text = format!("this node has no free connection slot for this address (--max-connections {connections_max}); try again later");
+    let text = format!(
+        "this node has no free connection slot for this address (--max-connections {connections_max}); try again later"
+    );
     parse::is_answerable(head).then(|| encode::format(parse::id_so_far(head)).to_bytes(&Fault::overload(text).into()))
 }

@@ -24,8 +24,8 @@ use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
 use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
 use apexkv_client::protocol::{
-    AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING,
-    REQUEST_HEADER, RequestHeader, request_crc,
+    AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED,
+    EXTENDED_REQUEST_HEADER, MAX_PING, REQUEST_HEADER, RequestHeader, request_crc,
 };
 use apexkv_client::user::{Need, ROOT, SECRET_BYTES_MAX, User, check_name};
 use byteorder::{ByteOrder, LE};
@@ -76,7 +76,11 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     let incomplete = |bytes| Parsed::Incomplete { bytes, is_oversized: false };
     let Some((key_length, value_length)) = RequestHeader::lengths(bytes) else { return incomplete(REQUEST_HEADER) };
     if let Some(reason) = too_long(key_length, value_length, &context.shared.limits) {
-        return if is_answerable(bytes) { Parsed::Fatal(reason) } else { Parsed::Incomplete { bytes: HEADER_WITH_ID, is_oversized: true } };
+        return if is_answerable(bytes) {
+            Parsed::Fatal(reason)
+        } else {
+            Parsed::Incomplete { bytes: HEADER_WITH_ID, is_oversized: true }
+        };
     }
     let Some(header) = RequestHeader::parse(bytes) else { return incomplete(EXTENDED_REQUEST_HEADER) };
     let Some(frame) = bytes.get(..header.frame_bytes()) else { return incomplete(header.frame_bytes()) };
@@ -111,7 +115,10 @@ fn is_extended(bytes: &[u8]) -> bool {
 /// Returns an error text if a length exceeds the limits of all commands.
 fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<String> {
     let text = |what: &str, length: u32, limit: u32| {
-        format!("a {what} of {length} bytes is over this server's limit of {limit} (--max-{what}-bytes); the connection is closed")
+        format!(
+            "a {what} of {length} bytes is over this server's limit of {limit} (--max-{what}-bytes); the connection is \
+             closed"
+        )
     };
     if key_length > limits.key_bytes_max {
         return Some(text("key", key_length, limits.key_bytes_max));
@@ -123,7 +130,11 @@ fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<Strin
     None
 }
 
-fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<FrameContent<'a>, Fault> {
+fn parse_content<'a>(
+    header: &RequestHeader,
+    frame: &'a [u8],
+    context: &Context<'_>,
+) -> Result<FrameContent<'a>, Fault> {
     let (key, value) = frame[header.header_bytes()..].split_at(header.key_length as usize);
     let session = session_of(header);
     let is_below_level = |needs_level: bool| needs_level && !Feature::Leases.is_available_at(context.level);
@@ -137,18 +148,25 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
         FrameContent::Action(Action::Call(Call { command, args }))
     };
     let coordination = |request| FrameContent::Local(LocalRequest::Coordination(request));
-    // With version 0, a write would create a session under an id that the client has chosen, and could be applied again after its expiry.
+    // With version 0, a write would create a session under an id that the client has chosen, and could be applied again
+    // after its expiry.
     let is_query = header.command == SESSION && value == [SESSION_QUERY];
     if session.is_some_and(|session| session.sequence == 0) && !is_query {
-        return Err("a request in a session must name the session's version as its sequence; open a session first".into());
+        return Err(
+            "a request in a session must name the session's version as its sequence; open a session first".into()
+        );
     }
     let Some(command) = Command::from_byte(header.command) else {
         return match header.command {
-            LEASE | SESSION if !key.is_empty() => Err(format!("LEASE and SESSION take no key, {} bytes were sent", key.len()).into()),
+            LEASE | SESSION if !key.is_empty() => {
+                Err(format!("LEASE and SESSION take no key, {} bytes were sent", key.len()).into())
+            }
             LEASE => Coordination::parse_lease(value).map(coordination),
             SESSION if value == [SESSION_FENCE] && session.is_some() => Ok(call(&FENCE)),
             SESSION => Coordination::parse_session(value, session.map_or(0, |session| session.id)).map(coordination),
-            WATCH => WatchCommand::parse(header, key, value).map(|command| FrameContent::Local(LocalRequest::Watch(command))),
+            WATCH => {
+                WatchCommand::parse(header, key, value).map(|command| FrameContent::Local(LocalRequest::Watch(command)))
+            }
             other => Err(format!("command {other:#04x} is not known to this server (protocol version 1)").into()),
         };
     };
@@ -171,11 +189,13 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
             ([AUTH_LOGIN, secret @ ..], _) if secret.len() <= SECRET_BYTES_MAX => {
                 FrameContent::Local(LocalRequest::Login(context.caller.candidate(check_name(key)?, secret)?))
             }
-            ([AUTH_PUT, rest @ ..], _) if rest.len() >= 8 => return check_user(key, &rest[8..], context).map(|()| call(&PUT_USER)),
+            ([AUTH_PUT, rest @ ..], _) if rest.len() >= 8 => {
+                return check_user(key, &rest[8..], context).map(|()| call(&PUT_USER));
+            }
             ([AUTH_LIST, rest @ ..], []) if rest.len() >= 4 => return Ok(call(&LIST_USERS)),
             _ => {
-                let shapes =
-                    "a 1 and a secret, a 3, a version (8 bytes) and a record, or, without a key, a 4, a limit (4 bytes) and a name";
+                let shapes = "a 1 and a secret, a 3, a version (8 bytes) and a record, or, without a key, a 4, a limit \
+                              (4 bytes) and a name";
                 return Err(format!("AUTH takes {shapes}; {} bytes in another format were sent", value.len()).into());
             }
         },
@@ -183,9 +203,15 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
         Command::Status => {
             let cluster = context.cluster;
             let is_user = context.caller.permissions().include(Need::User);
-            FrameContent::Action(Action::Done(Reply::bytes(if is_user { cluster.status_json() } else { cluster.status_for_strangers() })))
+            FrameContent::Action(Action::Done(Reply::bytes(if is_user {
+                cluster.status_json()
+            } else {
+                cluster.status_for_strangers()
+            })))
         }
-        Command::Backup if matches!(value, [BACKUP_RECORD, age @ ..] if age.len() == 8) => return Ok(call(&RECORD_BACKUP)),
+        Command::Backup if matches!(value, [BACKUP_RECORD, age @ ..] if age.len() == 8) => {
+            return Ok(call(&RECORD_BACKUP));
+        }
         Command::Backup => FrameContent::Local(parse_backup(value)?),
         Command::Member => FrameContent::Local(LocalRequest::Member(admin::parse_member_request(value)?)),
     };
@@ -195,7 +221,8 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
 }
 
 fn check_fields(command: Command, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-    let takes_no_key = matches!(command, Command::Ping | Command::Status | Command::Backup | Command::Txn | Command::Member);
+    let takes_no_key =
+        matches!(command, Command::Ping | Command::Status | Command::Backup | Command::Txn | Command::Member);
     if takes_no_key && !key.is_empty() {
         return Err(format!("{command:?} takes no key, {} bytes were sent", key.len()).into());
     }
@@ -219,19 +246,27 @@ fn check_fields(command: Command, key: &[u8], value: &[u8]) -> Result<(), Fault>
 fn check_value(value: &[u8], limits: &Limits) -> Result<(), Fault> {
     let limit = limits.value_bytes_max;
     if value.len() > limit as usize {
-        return Err(format!("a value of {} bytes is over this server's limit of {limit} (--max-value-bytes)", value.len()).into());
+        return Err(format!(
+            "a value of {} bytes is over this server's limit of {limit} (--max-value-bytes)",
+            value.len()
+        )
+        .into());
     }
     Ok(())
 }
 
 fn check_cas(value: &[u8], limits: &Limits) -> Result<(), Fault> {
-    let short = || format!("CAS needs the expected version as 8 bytes before the value, {} bytes were sent", value.len());
+    let short =
+        || format!("CAS needs the expected version as 8 bytes before the value, {} bytes were sent", value.len());
     check_value(value.get(8..).ok_or_else(short)?, limits)
 }
 
 fn check_peek(key: &[u8], value: &[u8]) -> Result<(), Fault> {
     match value.get(PEEK_BYTES..) {
-        None => Err(format!("PEEK needs the maximum age (4 bytes) and an index (8 bytes), {} bytes were sent", value.len()).into()),
+        None => {
+            Err(format!("PEEK needs the maximum age (4 bytes) and an index (8 bytes), {} bytes were sent", value.len())
+                .into())
+        }
         Some([]) if key.is_empty() => Err("PEEK needs a key, or the options of a SCAN".into()),
         Some([]) => Ok(()),
         Some(options) => {
@@ -248,16 +283,21 @@ fn check_user(name: &[u8], record: &[u8], context: &Context<'_>) -> Result<(), F
         return Err("root has no record: its secret is a file of each node".into());
     }
     if record.len() > USER_RECORD_BYTES_MAX {
-        return Err(
-            format!("a user record has at most {USER_RECORD_BYTES_MAX} bytes, this one {}: use fewer permissions", record.len()).into()
-        );
+        return Err(format!(
+            "a user record has at most {USER_RECORD_BYTES_MAX} bytes, this one {}: use fewer permissions",
+            record.len()
+        )
+        .into());
     }
     let user = User::decode(record);
     if user.is_none() && !record.is_empty() {
         return Err("the user record has an unknown format; use a newer client, or the client of this release".into());
     }
     if !context.users.may_store(name, &user.unwrap_or_default()) {
-        return Err("the first user must be an admin with a secret: without one, no further user could be made; add --admin".into());
+        return Err(
+            "the first user must be an admin with a secret: without one, no further user could be made; add --admin"
+                .into(),
+        );
     }
     if context.caller.permissions().include(Need::Admin) {
         let what = if record.is_empty() { "remove" } else { "store" };

@@ -1,4 +1,5 @@
-//! TXN: checks, writes and reads several keys at one position in the log. `apexkv_client::protocol` documents the wire format.
+//! TXN: checks, writes and reads several keys at one position in the log. `apexkv_client::protocol` documents the wire
+//! format.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
@@ -12,10 +13,13 @@ use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{LEASED, is_reserved};
-use apexkv_client::protocol::{NOT_SENT, Status, TXN_ANSWER_BYTES, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS};
+use apexkv_client::protocol::{
+    NOT_SENT, Status, TXN_ANSWER_BYTES, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS,
+};
 use apexkv_client::user::Need;
 
-/// The values of a reply are copied immediately up to this many bytes. Further values are only verified, and streamed later.
+/// The values of a reply are copied immediately up to this many bytes. Further values are only verified, and streamed
+/// later.
 const COPIED_BYTES_MAX: usize = 32 << 10;
 
 static READING: Command = Command::new("TXN", 3, KeySpec::Custom(keys), READ | DIRECT, read);
@@ -33,7 +37,10 @@ pub(super) fn validate(value: &[u8], limits: &Limits) -> Result<ValidTxn, Fault>
     let transaction = TxnRequest::parse(value).map_err(malformed)?;
     transaction.check(limits)?;
     let command = if transaction.operations.len() == transaction.conditions { &READING } else { &WRITING };
-    let names_lease = transaction.operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { life: LEASED.., .. }));
+    let names_lease = transaction
+        .operations
+        .iter()
+        .any(|operation| matches!(operation, Operation::SetWithLife { life: LEASED.., .. }));
     Ok(ValidTxn { command, names_lease })
 }
 
@@ -109,7 +116,11 @@ impl<'a> TxnRequest<'a> {
         for key in self.keys() {
             if key.is_empty() || key.len() > limits.key_bytes_max as usize {
                 let limit = limits.key_bytes_max;
-                return Err(format!("a key of a TXN has {} bytes; this server takes 1 to {limit} (--max-key-bytes)", key.len()).into());
+                return Err(format!(
+                    "a key of a TXN has {} bytes; this server takes 1 to {limit} (--max-key-bytes)",
+                    key.len()
+                )
+                .into());
             }
             if is_reserved(key) {
                 return Err(RESERVED.into());
@@ -132,7 +143,11 @@ impl<'a> TxnRequest<'a> {
         }
         let mut written: Vec<&[u8]> = writes.iter().map(Operation::key).collect();
         written.sort_unstable();
-        if written.is_sorted_by(|a, b| a < b) { Ok(()) } else { Err("a TXN writes a key twice; keep the last write".into()) }
+        if written.is_sorted_by(|a, b| a < b) {
+            Ok(())
+        } else {
+            Err("a TXN writes a key twice; keep the last write".into())
+        }
     }
 }
 
@@ -160,8 +175,15 @@ fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Mal
         (1, 0) => Operation::Set { key, value },
         (1, ttl) if ttl <= TXN_LIFE_MAX || ttl > LEASED => Operation::SetWithLife { key, value, life: ttl },
         (2, 0) if value.is_empty() => Operation::Remove { key },
-        (1, ttl) => return Err(Malformed(format!("a TTL of {ttl} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none"))),
-        _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a TTL of {ttl}", value.len()))),
+        (1, ttl) => {
+            return Err(Malformed(format!("a TTL of {ttl} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none")));
+        }
+        _ => {
+            return Err(Malformed(format!(
+                "a write of kind {kind} with {} bytes of value and a TTL of {ttl}",
+                value.len()
+            )));
+        }
     };
     Ok((operation, kind & TXN_RETURNS != 0))
 }
@@ -217,8 +239,10 @@ fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         });
     }
     let keys = |reads: &[TxnRead<'_>]| reads.iter().map(|read| read.key.into()).collect();
-    let done =
-        txn.write_and_read(&operations, TransactionReads { before: keys(&before), after: keys(&after), otherwise: keys(&otherwise) })?;
+    let done = txn.write_and_read(
+        &operations,
+        TransactionReads { before: keys(&before), after: keys(&after), otherwise: keys(&otherwise) },
+    )?;
     let reads = if done.result.is_ok() { [before, after].concat() } else { otherwise };
     let entries = done.found.into_iter().map(|found| found.map(KeyEntry::from));
     Ok(build_reply(txn, done.result, reads.into_iter().zip(entries)))
@@ -228,7 +252,8 @@ fn conflict(condition: u16, current: u64) -> Vec<u8> {
     [&current.to_le_bytes()[..], &condition.to_le_bytes()].concat()
 }
 
-/// Builds the reply. A value that cannot be read or does not fit is omitted rather than reported as an error, since the writes took effect.
+/// Builds the reply. A value that cannot be read or does not fit is omitted rather than reported as an error, since the
+/// writes took effect.
 fn build_reply<'a>(
     txn: &mut Txn<'_>,
     result: Result<u64, (u16, u64)>,

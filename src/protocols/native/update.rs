@@ -14,7 +14,8 @@ use apexkv_client::user::Need;
 
 pub(super) static UPDATE: Command = Command::new("UPDATE", 3, KeySpec::First, WRITE, update);
 
-/// The conditions for setting a TTL, indexed by their codes. They compare the current and the new expiry time; no TTL is `u64::MAX`.
+/// The conditions for setting a TTL, indexed by their codes. They compare the current and the new expiry time; no TTL
+/// is `u64::MAX`.
 const CONDITIONS: [fn(u64, u64) -> bool; 5] = [
     |_, _| true,
     |current, _| current == u64::MAX,
@@ -43,8 +44,13 @@ impl UpdateOp<'_> {
             (2, _) => Ok(UpdateOp::Append(rest)),
             (4, _) => Ok(UpdateOp::Set(rest)),
             (3, Some((ttl, [condition]))) => match u64::from_le_bytes(*ttl) {
-                ttl @ ..=TXN_LIFE_MAX => Ok(UpdateOp::Expire(ttl, *CONDITIONS.get(usize::from(*condition)).ok_or_else(wrong)?)),
-                ttl => Err(format!("a TTL of {ttl} ms is longer than the maximum, {TXN_LIFE_MAX} ms; 0 means no TTL").into()),
+                ttl @ ..=TXN_LIFE_MAX => {
+                    Ok(UpdateOp::Expire(ttl, *CONDITIONS.get(usize::from(*condition)).ok_or_else(wrong)?))
+                }
+                ttl => {
+                    Err(format!("a TTL of {ttl} ms is longer than the maximum, {TXN_LIFE_MAX} ms; 0 means no TTL")
+                        .into())
+                }
             },
             _ => Err(wrong().into()),
         }
@@ -62,7 +68,9 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
     let (value, number) = match operation {
         UpdateOp::Add(by) => {
-            let number = current()?.map_or(Some(0), |digits| parse_integer(&digits)).ok_or_else(|| impossible(ComputeError::Number))?;
+            let number = current()?
+                .map_or(Some(0), |digits| parse_integer(&digits))
+                .ok_or_else(|| impossible(ComputeError::Number))?;
             let sum = number.checked_add(by).ok_or_else(|| impossible(ComputeError::Sum(number, by)))?;
             (sum.to_string().into_bytes(), Some(sum))
         }

@@ -1,5 +1,5 @@
-//! WATCH. The first one dedicates its connection to watches. From then on the connection's thread sleeps in poll(2), on its socket and on
-//! the notifier's signal, and sends the messages of its watches as fast as the client reads them.
+//! WATCH. The first one dedicates its connection to watches. From then on the connection's thread sleeps in poll(2), on
+//! its socket and on the notifier's signal, and sends the messages of its watches as fast as the client reads them.
 
 use crate::connection::client::ConnectedClient;
 use crate::connection::socket::ClientSocket;
@@ -22,8 +22,8 @@ use crate::watch::notifier::refresh;
 use crate::watch::registry::Watcher;
 use crate::watch::stream::WatchStream;
 use apexkv_client::protocol::coordination::{
-    STATE_FIRST, STATE_LAST, WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY, WATCH_STATE, WATCH_STATE_ONLY,
-    WATCH_WITH_STATE,
+    STATE_FIRST, STATE_LAST, WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY, WATCH_STATE,
+    WATCH_STATE_ONLY, WATCH_WITH_STATE,
 };
 use apexkv_client::protocol::{Command, EXTENDED, EXTENDED_RESPONSE_HEADER, RequestHeader, Status, response_crc};
 use apexkv_client::user::Need;
@@ -40,9 +40,11 @@ const ITEM_HEADER_BYTES: usize = 25;
 /// Messages are collected for at most this long before they are sent and the input is checked, in milliseconds.
 const BATCH_MS_MAX: u64 = 2;
 
-pub(super) const DEDICATED: &str = "this connection has had a WATCH, and takes only WATCH and PING; use another connection";
+pub(super) const DEDICATED: &str =
+    "this connection has had a WATCH, and takes only WATCH and PING; use another connection";
 const NOT_SERVING: &str = "this node serves no watches yet; try again, or ask another node";
-const NO_DESCRIPTOR: &str = "this node has too few file descriptors left for a watch; raise its ulimit -n, or ask another node";
+const NO_DESCRIPTOR: &str =
+    "this node has too few file descriptors left for a watch; raise its ulimit -n, or ask another node";
 
 /// A WATCH request.
 #[derive(Debug)]
@@ -62,7 +64,11 @@ impl WatchCommand {
         }
         let has = |flag: u8| value[0] & flag != 0;
         if has(!(WATCH_EXACT | WATCH_KEYS_ONLY | WATCH_WITH_STATE | WATCH_STATE_ONLY | WATCH_CANCEL)) {
-            return Err(format!("WATCH flags {:#04x} are not known to this server; only 1, 2, 4, 8 and 128 are", value[0]).into());
+            return Err(format!(
+                "WATCH flags {:#04x} are not known to this server; only 1, 2, 4, 8 and 128 are",
+                value[0]
+            )
+            .into());
         }
         if has(WATCH_CANCEL) {
             return Ok(WatchCommand::Cancel);
@@ -152,7 +158,9 @@ impl Watcher for Signals {
 
     fn evict(&self) {
         self.queued_at.store(0, Relaxed);
-        self.replies.evict(format_args!("the watcher had not read its messages while the node's memory for watches was exhausted"));
+        self.replies.evict(format_args!(
+            "the watcher had not read its messages while the node's memory for watches was exhausted"
+        ));
     }
 }
 
@@ -171,8 +179,12 @@ impl WatchConnection {
         if !client.session.caller.permissions().include(Need::User) {
             return Err(client.session.caller.principal().denial());
         }
-        let wake = Wake::new().ok().filter(|wake| has_spare_files(&wake.descriptor())).ok_or(Fault::overload(NO_DESCRIPTOR))?;
-        let signals = Arc::new(Signals { wake, replies: Arc::clone(&client.session.replies), queued_at: AtomicU64::new(0) });
+        let wake = Wake::new()
+            .ok()
+            .filter(|wake| has_spare_files(&wake.descriptor()))
+            .ok_or(Fault::overload(NO_DESCRIPTOR))?;
+        let signals =
+            Arc::new(Signals { wake, replies: Arc::clone(&client.session.replies), queued_at: AtomicU64::new(0) });
         signals.replies.dedicate_to_watches();
         let stream = WatchStream::new(Arc::clone(&watches), Arc::clone(&signals) as Arc<dyn Watcher>);
         Ok(WatchConnection { watches, stream, signals, format })
@@ -192,7 +204,8 @@ impl WatchConnection {
         let signals = Arc::clone(&self.signals);
         let limit = client.node().shared.limits.unsent_bytes;
         let until = timeout.map_or(u64::MAX, |timeout| machine_time() + timeout.as_millis() as u64);
-        let unsent_now = || signals.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.unsent()) });
+        let unsent_now =
+            || signals.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.unsent()) });
         let mut unsent = unsent_now()?;
         while self.has_watches() || unsent > 0 {
             let has_more = if unsent < limit { self.send_some(client, limit) } else { true };
@@ -244,7 +257,9 @@ impl WatchConnection {
         // The messages keep their memory reserved until the reply queue is charged.
         let mut messages = Vec::new();
         let has_more = loop {
-            let Some(message) = self.stream.next(began, &|need| caller.permissions().include(need)) else { break false };
+            let Some(message) = self.stream.next(began, &|need| caller.permissions().include(need)) else {
+                break false;
+            };
             let format = ReplyFormat { tag: message.id, ..self.format };
             match &message.body {
                 Body::Failed(Failure::Denied) => encoded.push(format, &caller.principal().denial().into()),
@@ -269,7 +284,14 @@ impl WatchConnection {
     }
 
     /// Appends a whole response. It is not encoded as a [`Reply`], which would copy the values once more.
-    fn put_message(&self, out: &mut Vec<u8>, message: &WatchMessage, kind: u8, flags: &[u8], items: Option<&[WatchItem]>) {
+    fn put_message(
+        &self,
+        out: &mut Vec<u8>,
+        message: &WatchMessage,
+        kind: u8,
+        flags: &[u8],
+        items: Option<&[WatchItem]>,
+    ) {
         let start = out.len();
         let bytes = |item: &WatchItem| ITEM_HEADER_BYTES + item.key.len() + item.value.as_ref().map_or(0, Vec::len);
         out.reserve(64 + items.unwrap_or_default().iter().map(bytes).sum::<usize>());
@@ -290,7 +312,8 @@ impl WatchConnection {
             out.extend_from_slice(value);
         }
         let frame = &mut out[start..];
-        let length = u32::try_from(frame.len() - EXTENDED_RESPONSE_HEADER).expect("a message ends with the revision that fills it");
+        let length = u32::try_from(frame.len() - EXTENDED_RESPONSE_HEADER)
+            .expect("a message ends with the revision that fills it");
         frame[0] = Status::Ok as u8 | EXTENDED;
         LE::write_u32(&mut frame[1..], length);
         LE::write_u64(&mut frame[5..], message.id);

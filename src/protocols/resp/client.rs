@@ -1,5 +1,5 @@
-//! CLIENT. LIST, KILL and UNBLOCK cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone
-//! else.
+//! CLIENT. LIST, KILL and UNBLOCK cover the Redis connections of this node: all of them for an admin, and those of the
+//! same user for anyone else.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
@@ -25,7 +25,8 @@ const HELP: [&str; 9] = [
     "SETNAME <name>, SETINFO LIB-NAME|LIB-VER <value>: label this connection.",
     "LIST [TYPE <type>|ID <id> ...]: lists the connections to this node. Only admins see those of other users.",
     "KILL <ip:port>: closes a connection that LIST shows.",
-    "KILL [ID <id>] [TYPE <type>] [USER <name>] [ADDR <ip:port>] [LADDR <ip:port>] [SKIPME YES|NO]: closes all that match.",
+    "KILL [ID <id>] [TYPE <type>] [USER <name>] [ADDR <ip:port>] [LADDR <ip:port>] [SKIPME YES|NO]: closes all that \
+     match.",
     "UNBLOCK <id> [TIMEOUT|ERROR]: ends the blocking command of a connection that LIST shows.",
     "NO-EVICT ON|OFF, NO-TOUCH ON|OFF: do nothing.",
     "HELP: prints this.",
@@ -87,9 +88,20 @@ impl Client {
         self.details.channels + self.details.patterns > 0
     }
 
-    /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning here, and are 0.
+    /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning
+    /// here, and are 0.
     fn line(&self) -> String {
-        let ClientDetails { name, library_name, library_version, version, database, channels, patterns, last_command, .. } = &self.details;
+        let ClientDetails {
+            name,
+            library_name,
+            library_version,
+            version,
+            database,
+            channels,
+            patterns,
+            last_command,
+            ..
+        } = &self.details;
         let id = self.id();
         let [address, local_address] = self.addresses();
         let user = &self.user;
@@ -101,10 +113,10 @@ impl Client {
         let (queued, queued_bytes) = self.details.queued.map_or((-1, 0), |(count, bytes)| (count as i64, bytes));
         let unsent = self.record.session.replies.with(|slots| slots.unsent());
         format!(
-            "id={id} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={} db={database} sub={channels} \
-             psub={patterns} ssub=0 multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll=0 \
-             omem={unsent} tot-mem={} events={} cmd={last_command} user={user} redir=-1 resp={version} lib-name={library_name} \
-             lib-ver={library_version}\n",
+            "id={id} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={} \
+             db={database} sub={channels} psub={patterns} ssub=0 multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 \
+             multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll=0 omem={unsent} tot-mem={} events={} cmd={last_command} \
+             user={user} redir=-1 resp={version} lib-name={library_name} lib-ver={library_version}\n",
             if flags.is_empty() { "N" } else { &flags },
             queued_bytes + unsent,
             if unsent > 0 { "rw" } else { "r" },
@@ -131,7 +143,8 @@ fn visible(state: &RespState, context: &Context<'_>) -> Result<Vec<Client>, Faul
     Ok(state.node.clients().into_iter().map(Client::of).filter(|client| is_admin || client.user == user).collect())
 }
 
-/// Parses the type of a connection into whether it is a subscriber. Other nodes are not clients, so no connection has their types.
+/// Parses the type of a connection into whether it is a subscriber. Other nodes are not clients, so no connection has
+/// their types.
 fn parse_type(rest: &mut OptionReader<'_>) -> Result<Option<bool>, Fault> {
     match &*rest.option().ok_or(SYNTAX)? {
         "NORMAL" => Ok(Some(false)),
@@ -154,7 +167,8 @@ fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandRes
             clients.retain(|client| Some(client.is_subscriber()) == is_subscriber);
         }
         ("ID", 4..) => {
-            let ids: BTreeSet<i64> = args.from(3).map(parse_integer).collect::<Option<_>>().ok_or("Invalid client ID")?;
+            let ids: BTreeSet<i64> =
+                args.from(3).map(parse_integer).collect::<Option<_>>().ok_or("Invalid client ID")?;
             clients.retain(|client| ids.contains(&(client.id() as i64)));
         }
         _ => return Err(SYNTAX.into()),
@@ -183,7 +197,9 @@ impl<'a> Filter<'a> {
         while let Some(option) = rest.option() {
             match &*option {
                 "ID" => {
-                    let id = parse_integer(rest.value()?).filter(|id| *id > 0).ok_or("client-id should be greater than 0")?;
+                    let id = parse_integer(rest.value()?)
+                        .filter(|id| *id > 0)
+                        .ok_or("client-id should be greater than 0")?;
                     filter.id = Some(id as u64);
                 }
                 "TYPE" => filter.is_subscriber = Some(parse_type(&mut rest)?),

@@ -52,7 +52,11 @@ impl Description {
         let uses_data = !is_pubsub && !self.has(flags::SCRIPT) && self.name != "watch";
         let traits = [
             ("write", Some("@write"), uses_data && self.has(flags::WRITE)),
-            ("readonly", Some("@read"), uses_data && self.has(flags::READ) || self.has(flags::SCRIPT) && !self.has(flags::WRITE)),
+            (
+                "readonly",
+                Some("@read"),
+                uses_data && self.has(flags::READ) || self.has(flags::SCRIPT) && !self.has(flags::WRITE),
+            ),
             ("pubsub", Some("@pubsub"), is_pubsub),
             ("noscript", Some("@scripting"), self.has(flags::NO_SCRIPT)),
             ("blocking", Some("@blocking"), self.has(flags::BLOCKS)),
@@ -62,8 +66,9 @@ impl Description {
         traits.into_iter().filter_map(|(flag, category, applies)| applies.then_some((flag, category)))
     }
 
-    /// Returns the position of its first key, that of its last one (negative if it counts from the end), and the step between them. They
-    /// are found by asking for the keys of a short and a long call, whose arguments name their positions.
+    /// Returns the position of its first key, that of its last one (negative if it counts from the end), and the step
+    /// between them. They are found by asking for the keys of a short and a long call, whose arguments name their
+    /// positions.
     fn key_positions(&self) -> [i64; 3] {
         let Some(command) = self.command else { return [0; 3] };
         let positions = |count: usize| {
@@ -103,7 +108,9 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
         ("INFO" | "DOCS", count) if count - 2 > DESCRIBED_COMMANDS_MAX => {
             return Err(format!("ask for at most {DESCRIBED_COMMANDS_MAX} commands at once").into());
         }
-        ("INFO", _) => Reply::Array(args.from(2).map(|name| find(name).map_or(Reply::Nil, Description::info)).collect()),
+        ("INFO", _) => {
+            Reply::Array(args.from(2).map(|name| find(name).map_or(Reply::Nil, Description::info)).collect())
+        }
         ("DOCS", 2) => command_docs::all(),
         ("DOCS", _) => command_docs::named(args.from(2)),
         ("GETKEYS", 4..) => {
@@ -116,7 +123,9 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
 }
 
 fn list(all: &[Description], args: &Args<'_>) -> Result<Reply<'static>, Fault> {
-    let names = |is_wanted: &dyn Fn(&&Description) -> bool| all.iter().filter(is_wanted).map(|known| Reply::bytes(known.name)).collect();
+    let names = |is_wanted: &dyn Fn(&&Description) -> bool| {
+        all.iter().filter(is_wanted).map(|known| Reply::bytes(known.name)).collect()
+    };
     if args.len() == 2 {
         return Ok(Reply::Array(names(&|_| true)));
     }
@@ -129,7 +138,9 @@ fn list(all: &[Description], args: &Args<'_>) -> Result<Reply<'static>, Fault> {
             names(&|known| pattern.matches(known.name.as_bytes()))
         }
         "PATTERN" => return Err(format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into()),
-        "ACLCAT" => names(&|known| known.traits().filter_map(|(_, category)| category).any(|name| args.is(4, &name[1..]))),
+        "ACLCAT" => {
+            names(&|known| known.traits().filter_map(|(_, category)| category).any(|name| args.is(4, &name[1..])))
+        }
         "MODULE" => Vec::new(),
         _ => return Err(SYNTAX.into()),
     }))
@@ -142,7 +153,9 @@ fn keys(description: &Description, call: &Args<'_>) -> Result<Reply<'static>, Fa
         return Err("Invalid number of arguments specified for command".into());
     }
     if command.has(flags::SCRIPT) {
-        let count = parse_integer(&call[2]).and_then(|count| usize::try_from(count).ok()).filter(|count| *count <= call.len() - 3);
+        let count = parse_integer(&call[2])
+            .and_then(|count| usize::try_from(count).ok())
+            .filter(|count| *count <= call.len() - 3);
         return Ok(Reply::Array(call.from(3).take(count.unwrap_or(0)).map(Reply::bytes).collect()));
     }
     let mut keys = Vec::new();

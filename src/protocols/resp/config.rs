@@ -21,7 +21,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Redis's settings for the forms of its collections, with their names and defaults. They have no effect here, but tools set them.
+/// Redis's settings for the forms of its collections, with their names and defaults. They have no effect here, but
+/// tools set them.
 const ENCODINGS: [(&[&str], i64); 12] = [
     (&["hash-max-listpack-entries", "hash-max-ziplist-entries"], 512),
     (&["hash-max-listpack-value", "hash-max-ziplist-value"], 64),
@@ -39,7 +40,8 @@ const ENCODINGS: [(&[&str], i64); 12] = [
 const HELP: [&str; 5] = [
     "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
     "GET <pattern> ...: the settings with matching names.",
-    "SET <name> <value> ...: changes notify-keyspace-events or pop-redelivery for the cluster. The server's flags set everything else.",
+    "SET <name> <value> ...: changes notify-keyspace-events or pop-redelivery for the cluster. The server's flags set \
+     everything else.",
     "RESETSTAT: restarts the counters of INFO on this node.",
     "HELP: prints this.",
 ];
@@ -85,8 +87,12 @@ fn get(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Reply<'stat
         names.iter().map(move |name| (*name, Cow::from(value.clone())))
     });
     let cluster = settings::ALL.iter().map(|setting| (setting.name, setting.applied(context.values)));
-    let mut all: Vec<_> =
-        fixed(&context.shared.limits).into_iter().chain(encodings).chain(cluster).map(|(name, value)| (name, value, false)).collect();
+    let mut all: Vec<_> = fixed(&context.shared.limits)
+        .into_iter()
+        .chain(encodings)
+        .chain(cluster)
+        .map(|(name, value)| (name, value, false))
+        .collect();
     for pattern in args.from(2).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX) {
         let pattern = Glob::new(&pattern.to_ascii_lowercase());
         for (name, _, is_wanted) in &mut all {
@@ -117,30 +123,38 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
             }
             continue;
         }
-        if let Some((names, default)) = ENCODINGS.into_iter().find(|(names, _)| names.iter().any(|known| is_named(known))) {
+        if let Some((names, default)) =
+            ENCODINGS.into_iter().find(|(names, _)| names.iter().any(|known| is_named(known)))
+        {
             require_admin(context)?;
-            let number = parse_integer(value).ok_or_else(|| set_failed(&name, "argument couldn't be parsed into an integer"))?;
+            let number =
+                parse_integer(value).ok_or_else(|| set_failed(&name, "argument couldn't be parsed into an integer"))?;
             if number < 0 && default >= 0 {
                 return Err(set_failed(&name, "argument must be between 0 and 9223372036854775807 inclusive").into());
             }
             encodings.insert(names[0], number);
             continue;
         }
-        let (_, fixed) =
-            fixed(&context.shared.limits).into_iter().find(|(known, _)| is_named(known)).ok_or_else(|| unknown_setting(&name))?;
+        let (_, fixed) = fixed(&context.shared.limits)
+            .into_iter()
+            .find(|(known, _)| is_named(known))
+            .ok_or_else(|| unknown_setting(&name))?;
         if fixed.as_bytes() != value {
             return Err(set_failed(&name, "can't set immutable config").into());
         }
     }
     state.node.encodings.lock().extend(encodings);
     if !for_leader.is_empty() {
-        let words = ["CONFIG", "SET"].into_iter().chain(for_leader.iter().flat_map(|(name, value)| [name, value.as_str()]));
-        state.local = Some(LocalCommand::ConfigSet(Call { command: &settings::SET, args: request_of(words.map(str::as_bytes)) }));
+        let words =
+            ["CONFIG", "SET"].into_iter().chain(for_leader.iter().flat_map(|(name, value)| [name, value.as_str()]));
+        state.local =
+            Some(LocalCommand::ConfigSet(Call { command: &settings::SET, args: request_of(words.map(str::as_bytes)) }));
     }
     Ok(Reply::OK)
 }
 
-/// Changes cluster settings. Then waits until this node has the new values, so that the connection's next commands see them.
+/// Changes cluster settings. Then waits until this node has the new values, so that the connection's next commands see
+/// them.
 pub(super) fn run_set(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
     let principal = client.session.caller.principal();
     let index = state.call(client, call, &principal)?.index;

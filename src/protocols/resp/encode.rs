@@ -11,7 +11,8 @@ use apexkv_client::protocol::Status;
 /// Errors are truncated to this length, because some repeat what the client sent.
 const ERROR_BYTES_MAX: usize = 1 << 10;
 
-/// Bits of a format's tag that hide replies: they encode to nothing, and only their status is known. For the attempts of blocking commands.
+/// Bits of a format's tag that hide replies: they encode to nothing, and only their status is known. For the attempts
+/// of blocking commands.
 pub(super) mod hide {
     /// Nil, with the status `NotFound`, and a version, with the status `Conflict`.
     pub(crate) const INTERIM: u64 = 1 << 8;
@@ -35,7 +36,9 @@ fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) 
         Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
         Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
         Reply::Error(fault) => match fault.kind {
-            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader | Cause::Load | Cause::Majority) if hides(hide::OUTAGE) => {
+            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader | Cause::Load | Cause::Majority)
+                if hides(hide::OUTAGE) =>
+            {
                 Status::NotLeader
             }
             FaultKind::Unknown if hides(hide::UNKNOWN) => Status::Unknown,
@@ -76,8 +79,11 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
         Reply::Version(_) => line(bytes, b'+', b"OK"),
         Reply::Error(fault) => {
             let is_line_end = |byte: u8| matches!(byte, b'\r' | b'\n');
-            let text: Vec<u8> =
-                error_line(fault).bytes().take(ERROR_BYTES_MAX).map(|byte| if is_line_end(byte) { b' ' } else { byte }).collect();
+            let text: Vec<u8> = error_line(fault)
+                .bytes()
+                .take(ERROR_BYTES_MAX)
+                .map(|byte| if is_line_end(byte) { b' ' } else { byte })
+                .collect();
             line(bytes, b'-', &text);
         }
         Reply::Int(number) => head(bytes, b':', *number),
@@ -88,7 +94,9 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
             if resp3 { line(bytes, b',', text.as_bytes()) } else { bulk(bytes, text.as_bytes()) }
         }
         Reply::Bytes(value) => bulk(bytes, value),
-        Reply::Verbatim(text) if resp3 => bytes.extend_from_slice(format!("={}\r\ntxt:{text}\r\n", text.len() + 4).as_bytes()),
+        Reply::Verbatim(text) if resp3 => {
+            bytes.extend_from_slice(format!("={}\r\ntxt:{text}\r\n", text.len() + 4).as_bytes())
+        }
         Reply::Verbatim(text) => bulk(bytes, text.as_bytes()),
         Reply::Stored(stored) => {
             head(bytes, b'$', stored.range.len() as i64);

@@ -1,8 +1,9 @@
 //! The encoding of Redis requests on a forwarding link.
 //!
-//! * A command is sent as the client sent it. `DATABASE number` precedes each one that is not for database 0, and has no reply.
-//! * A transaction is the array `EXEC count [database key index]…`, followed by `count` commands. A command that the client's node has
-//!   already answered is sent as `ANSWERED reply`.
+//! * A command is sent as the client sent it. `DATABASE number` precedes each one that is not for database 0, and has
+//!   no reply.
+//! * A transaction is the array `EXEC count [database key index]…`, followed by `count` commands. A command that the
+//!   client's node has already answered is sent as `ANSWERED reply`.
 //! * `AUTH` carries no secret, because the batch header has the identity to check.
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
@@ -23,7 +24,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The commands that only a client's node sends.
-static INTERNAL: &[&Command] = &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET, &blocking::PROBE, &blocking::POP, &receipts::ACKNOWLEDGE];
+static INTERNAL: &[&Command] =
+    &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET, &blocking::PROBE, &blocking::POP, &receipts::ACKNOWLEDGE];
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {
@@ -55,10 +57,13 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
         Action::Done(_) => return,
     };
     let count = multi.commands.len().to_string();
-    let numbers = |watched: &WatchedKey| (watched.database.to_string(), watched.since.map_or(String::new(), |index| index.to_string()));
+    let numbers = |watched: &WatchedKey| {
+        (watched.database.to_string(), watched.since.map_or(String::new(), |index| index.to_string()))
+    };
     let numbers: Vec<_> = multi.watched.iter().map(numbers).collect();
     let watched = multi.watched.iter().zip(&numbers);
-    let watched = watched.flat_map(|(watched, (database, index))| [database.as_bytes(), &*watched.key, index.as_bytes()]);
+    let watched =
+        watched.flat_map(|(watched, (database, index))| [database.as_bytes(), &*watched.key, index.as_bytes()]);
     put_request(out, [b"EXEC", count.as_bytes()].into_iter().chain(watched));
     for command in &multi.commands {
         match command {
@@ -89,7 +94,8 @@ fn next_command<'a>(bytes: &mut &'a [u8], shared: &SharedState) -> Option<Args<'
 pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState) -> Vec<Request<'a>> {
     let mut requests = Vec::with_capacity(1);
     while let Some(args) = next_command(&mut bytes, shared) {
-        let action = if args.is(0, "EXEC") { multi(&args, &mut bytes, shared) } else { call(args, shared).map(Action::Call) };
+        let action =
+            if args.is(0, "EXEC") { multi(&args, &mut bytes, shared) } else { call(args, shared).map(Action::Call) };
         requests.push(Request {
             action: action.unwrap_or_else(|fault| Action::Done(fault.into())),
             format: encode::format(version),
@@ -101,7 +107,8 @@ pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState
 
 /// Validates a command again, because the client's node may have different limits or run a later release.
 fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
-    let command = commands::find(&args[0]).or_else(|| INTERNAL.iter().copied().find(|command| args.is(0, command.name)));
+    let command =
+        commands::find(&args[0]).or_else(|| INTERNAL.iter().copied().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
     let command = command.filter(|command| has_arity(args.len(), command.arity)).ok_or_else(unknown)?;
     let limit = shared.limits.value_bytes_max as usize;
@@ -132,7 +139,11 @@ fn multi<'a>(head: &Args<'_>, bytes: &mut &'a [u8], shared: &SharedState) -> Res
         let since = String::from_utf8_lossy(rest.value()?).parse().ok();
         watched.push(WatchedKey { database, key, since });
     }
-    Ok(Action::Multi(Arc::new(Multi { commands: commands.into_iter().collect::<Result<_, _>>()?, watched, _memory: None })))
+    Ok(Action::Multi(Arc::new(Multi {
+        commands: commands.into_iter().collect::<Result<_, _>>()?,
+        watched,
+        _memory: None,
+    })))
 }
 
 #[cfg(test)]

@@ -26,11 +26,21 @@ pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
             let (host, port) = host_and_port(address);
             Reply::Array(vec![Reply::bytes(host), Reply::bytes(port), Reply::bytes(index.to_string())])
         };
-        return Reply::Array(vec![Reply::bytes("master"), commit, Reply::Array(facts.followers.iter().map(follower).collect())]);
+        return Reply::Array(vec![
+            Reply::bytes("master"),
+            commit,
+            Reply::Array(facts.followers.iter().map(follower).collect()),
+        ]);
     }
     let (host, port) = host_and_port(facts.leader.as_deref().unwrap_or_default());
     let link = if facts.leader.is_some() { "connected" } else { "connect" };
-    Reply::Array(vec![Reply::bytes("slave"), Reply::bytes(host), Reply::Int(port.parse().unwrap_or(0)), Reply::bytes(link), commit])
+    Reply::Array(vec![
+        Reply::bytes("slave"),
+        Reply::bytes(host),
+        Reply::Int(port.parse().unwrap_or(0)),
+        Reply::bytes(link),
+        commit,
+    ])
 }
 
 /// INFO: returns the sections that the arguments name, or all of them.
@@ -66,8 +76,8 @@ fn server(facts: &NodeInfo, port: u16) -> String {
     let process = std::process::id();
     let release = env!("CARGO_PKG_VERSION");
     format!(
-        "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:standalone\r\narch_bits:{}\r\nprocess_id:{process}\r\n\
-         run_id:{}\r\ntcp_port:{port}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{}\r\n",
+        "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:standalone\r\narch_bits:{}\r\n\
+         process_id:{process}\r\nrun_id:{}\r\ntcp_port:{port}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{}\r\n",
         usize::BITS,
         facts.run,
         seconds / 86_400,
@@ -76,13 +86,15 @@ fn server(facts: &NodeInfo, port: u16) -> String {
 
 fn memory() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let number = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<u64>().ok());
+    let number = |name: &str| {
+        status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<u64>().ok())
+    };
     let used = number("VmRSS:").unwrap_or(0) * 1024;
     let peak = number("VmHWM:").unwrap_or(0) * 1024;
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / f64::from(1 << 20));
     format!(
-        "used_memory:{used}\r\nused_memory_human:{}\r\nused_memory_rss:{used}\r\nused_memory_peak:{peak}\r\nused_memory_peak_human:{}\r\n\
-         maxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
+        "used_memory:{used}\r\nused_memory_human:{}\r\nused_memory_rss:{used}\r\nused_memory_peak:{peak}\r\n\
+         used_memory_peak_human:{}\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
         human(used),
         human(peak),
     )
@@ -154,7 +166,8 @@ pub(super) fn counters(context: &Context<'_>) -> [(&'static str, u64); 10] {
 fn stats(facts: &NodeInfo, context: &Context<'_>, node: &RespNode) -> String {
     let at_reset = node.counters_at_reset.lock().clone();
     let channels = &context.shared.channels;
-    let counters = counters(context).map(|(name, count)| (name, count.saturating_sub(at_reset.get(name).copied().unwrap_or(0))));
+    let counters =
+        counters(context).map(|(name, count)| (name, count.saturating_sub(at_reset.get(name).copied().unwrap_or(0))));
     let gauges = [
         ("instantaneous_ops_per_sec", node.command_rate.lock().sample(facts.uptime, total(context, "requests_total"))),
         ("pubsub_channels", channels.channels() as u64),

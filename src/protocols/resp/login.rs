@@ -20,7 +20,12 @@ use apexkv_client::protocol::Status;
 use std::sync::Arc;
 
 /// Returns the principal that this login would give, or `None` if the cluster has no users and the login has no effect.
-fn candidate(state: &RespState, context: &Context<'_>, name: Option<&[u8]>, secret: &[u8]) -> Result<Option<Arc<Principal>>, Fault> {
+fn candidate(
+    state: &RespState,
+    context: &Context<'_>,
+    name: Option<&[u8]>,
+    secret: &[u8],
+) -> Result<Option<Arc<Principal>>, Fault> {
     // A follower may not have applied the first user yet.
     let may_have_users = context.caller.must_log_in() || context.is_remote && state.transaction.queue.is_none();
     if !may_have_users || state.sentinel.is_some() {
@@ -40,8 +45,15 @@ pub(super) fn auth(state: &mut RespState, context: &Context<'_>, args: &Args<'_>
         3 => (Some(&args[1]), &args[2]),
         _ => return Err(SYNTAX.into()),
     };
-    let login = |candidate| Login { candidate, is_default: name.is_none(), version: state.version, name: None, reply: Reply::OK };
-    state.local = candidate(state, context, name, secret)?.map(|candidate| LocalCommand::Login(Box::new(login(candidate))));
+    let login = |candidate| Login {
+        candidate,
+        is_default: name.is_none(),
+        version: state.version,
+        name: None,
+        reply: Reply::OK,
+    };
+    state.local =
+        candidate(state, context, name, secret)?.map(|candidate| LocalCommand::Login(Box::new(login(candidate))));
     Ok(Reply::OK)
 }
 
@@ -101,13 +113,15 @@ fn describe_server(state: &RespState, context: &Context<'_>, version: u64) -> Re
     Reply::Map(facts.into_iter().map(|(name, fact)| (Reply::bytes(name), fact)).collect())
 }
 
-/// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes nothing.
+/// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes
+/// nothing.
 pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login: Login) -> Result<Flow, Closed> {
     let caller = Arc::clone(&client.session.caller);
     let is_remote = client.is_remote();
     if is_remote || !caller.try_log_in(&login.candidate) {
         let name = if login.is_default { None } else { login.candidate.identity.name() };
-        let check = Call { command: &CHECK_LOGIN, args: request_of([&b"AUTH"[..]].into_iter().chain(name.map(str::as_bytes))) };
+        let check =
+            Call { command: &CHECK_LOGIN, args: request_of([&b"AUTH"[..]].into_iter().chain(name.map(str::as_bytes))) };
         let status = state.call(client, check, &login.candidate)?.status;
         if status != Status::Ok {
             let is_wrong = status == Status::Denied || !is_remote;
@@ -142,7 +156,8 @@ pub(super) fn run_reset(state: &mut RespState, client: &mut ConnectedClient) {
     client.reply(state.format(), Reply::simple("RESET"));
 }
 
-/// The greeting of a relaying node. It is sent once, as the first command; a second one comes from that node's client, and is refused.
+/// The greeting of a relaying node. It is sent once, as the first command; a second one comes from that node's client,
+/// and is refused.
 ///
 /// * `APEXKV RELAY 3`: the client uses RESP3.
 /// * `APEXKV RELAY 3 NAME`: the client has presented the certificate of this user.
@@ -153,7 +168,8 @@ pub(super) fn relay(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> 
             if !state.is_relay && state.transaction.queue.is_none() && args.len() <= 4 =>
         {
             let user = args.get(3).map(|_| args.text(3).into_owned());
-            state.local = Some(LocalCommand::Relay(Relay { version: version as u64, user, is_exposed: how == "RELAY-OPEN" }));
+            state.local =
+                Some(LocalCommand::Relay(Relay { version: version as u64, user, is_exposed: how == "RELAY-OPEN" }));
             Ok(Reply::Silent)
         }
         _ => Err(bad_subcommand(args, &[])),
@@ -165,7 +181,8 @@ pub(super) fn run_relay(state: &mut RespState, client: &mut ConnectedClient, rel
     if let Some(user) = &relay.user
         && !caller.act_for(user)
     {
-        return client.reply(state.format(), Fault::from("only a node speaks for other clients: it shows its certificate"));
+        return client
+            .reply(state.format(), Fault::from("only a node speaks for other clients: it shows its certificate"));
     }
     if relay.is_exposed {
         caller.expose();

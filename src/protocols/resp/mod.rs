@@ -1,5 +1,5 @@
-//! The Redis protocol (RESP). It is used by connections whose first byte is a line end or a printable character; clients choose version 2
-//! or 3 with HELLO. `docs/redis.md` lists the commands and the differences from Redis.
+//! The Redis protocol (RESP). It is used by connections whose first byte is a line end or a printable character;
+//! clients choose version 2 or 3 with HELLO. `docs/redis.md` lists the commands and the differences from Redis.
 //!
 //! | file | contents |
 //! |---|---|
@@ -88,7 +88,8 @@ impl Resp {
         Resp { progress: ParseProgress::default(), state: RespState::new(id, addresses, options) }
     }
 
-    /// Creates the state of a connection that CLIENT LIST shows. Clients of the Sentinel port need no login, so they have no common list.
+    /// Creates the state of a connection that CLIENT LIST shows. Clients of the Sentinel port need no login, so they
+    /// have no common list.
     pub(crate) fn connect(session: &ClientSession, options: &RespOptions) -> Resp {
         let mut resp = Resp::new(session.replies.id(), session.addresses, options);
         if resp.state.sentinel.is_some() {
@@ -100,7 +101,12 @@ impl Resp {
     }
 
     /// Handles a command that needs the leader.
-    fn call<'a>(&mut self, command: &'static Command, args: Args<'a>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
+    fn call<'a>(
+        &mut self,
+        command: &'static Command,
+        args: Args<'a>,
+        context: &Context<'_>,
+    ) -> Result<Action<'a>, Stop> {
         self.state.last_command = command.name;
         self.check(command.name, command.arity, &args)?;
         command.check_subcommand(&args).map_err(Stop::Abort)?;
@@ -125,7 +131,8 @@ impl Resp {
         Ok(Action::Call(call))
     }
 
-    /// Handles a command that this node answers itself. After MULTI it still runs immediately, but its reply is queued until EXEC.
+    /// Handles a command that this node answers itself. After MULTI it still runs immediately, but its reply is queued
+    /// until EXEC.
     fn answer<'a>(&mut self, row: &SessionCommand, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         // EXEC and DISCARD end a transaction even if the user has lost all permissions.
         let ends_transaction = matches!(row.name, "exec" | "discard");
@@ -162,8 +169,13 @@ impl Resp {
 
     fn check_login(&self, context: &Context<'_>) -> Result<(), Stop> {
         // A follower may not have applied the user's record yet.
-        let lacks = if context.is_remote { context.caller.is_unauthenticated() } else { !context.caller.permissions().include(Need::User) };
-        // It aborts an open transaction, which would otherwise run without this command if the user is enabled again before EXEC.
+        let lacks = if context.is_remote {
+            context.caller.is_unauthenticated()
+        } else {
+            !context.caller.permissions().include(Need::User)
+        };
+        // It aborts an open transaction, which would otherwise run without this command if the user is enabled again
+        // before EXEC.
         if lacks { Err(Stop::Abort(Fault::UNAUTHENTICATED)) } else { Ok(()) }
     }
 }
@@ -223,8 +235,17 @@ impl Protocol for Resp {
                 state.publish_activity(client.pipeline.last_progress(), true);
                 let timeout_ms = state.timeout_ms(&client.node().shared.limits);
                 let is_subscribed = state.is_subscribed();
-                let unblocker = state.registration.as_ref().map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
-                let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed, unblocker };
+                let unblocker = state
+                    .registration
+                    .as_ref()
+                    .map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
+                let session = RespSession {
+                    remote: &mut state.remote,
+                    version: state.version,
+                    timeout_ms,
+                    is_subscribed,
+                    unblocker,
+                };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
             }
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
@@ -269,7 +290,12 @@ impl Protocol for Resp {
         }
     }
 
-    fn wait_for_input(&mut self, client: &ConnectedClient, _: &ClientSocket, _: Option<Duration>) -> Result<bool, Closed> {
+    fn wait_for_input(
+        &mut self,
+        client: &ConnectedClient,
+        _: &ClientSocket,
+        _: Option<Duration>,
+    ) -> Result<bool, Closed> {
         self.state.publish_activity(client.pipeline.last_progress(), false);
         Ok(true)
     }

@@ -51,7 +51,11 @@ impl CommandRate {
     pub(super) fn sample(&mut self, uptime: Duration, commands: u64) -> u64 {
         let elapsed = uptime.saturating_sub(self.uptime).as_secs_f64();
         if elapsed >= 1.0 {
-            *self = CommandRate { uptime, commands, per_second: (commands.saturating_sub(self.commands) as f64 / elapsed) as u64 };
+            *self = CommandRate {
+                uptime,
+                commands,
+                per_second: (commands.saturating_sub(self.commands) as f64 / elapsed) as u64,
+            };
         }
         self.per_second
     }

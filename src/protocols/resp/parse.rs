@@ -1,5 +1,5 @@
-//! Parses RESP requests: arrays of bulk strings, which borrow the received bytes, and inline commands. Every length is checked before the
-//! bytes are awaited or memory is reserved.
+//! Parses RESP requests: arrays of bulk strings, which borrow the received bytes, and inline commands. Every length is
+//! checked before the bytes are awaited or memory is reserved.
 
 use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::{Args, Spans};
@@ -25,7 +25,8 @@ pub(super) enum Split<'a> {
     Fault(Cow<'static, str>),
 }
 
-/// How far an incomplete array has been parsed. Without it, a long array would be parsed from the start for each packet.
+/// How far an incomplete array has been parsed. Without it, a long array would be parsed from the start for each
+/// packet.
 #[derive(Debug, Default)]
 pub(super) struct ParseProgress {
     /// Where the next argument begins; 0 if nothing has been read.
@@ -42,13 +43,18 @@ pub(super) fn split<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_byt
     }
 }
 
-fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usize) -> Result<Split<'a>, Cow<'static, str>> {
+fn array<'a>(
+    bytes: &'a [u8],
+    progress: &mut ParseProgress,
+    value_bytes_max: usize,
+) -> Result<Split<'a>, Cow<'static, str>> {
     let resumed = progress.at > 0;
     if !resumed {
         let Some((count, next)) = line(bytes, 1, "too big mbulk count string")? else {
             return Ok(Split::Incomplete(bytes.len() + 1));
         };
-        let count = parse_integer(count).filter(|count| *count <= ARGUMENTS_MAX as i64).ok_or("invalid multibulk length")?;
+        let count =
+            parse_integer(count).filter(|count| *count <= ARGUMENTS_MAX as i64).ok_or("invalid multibulk length")?;
         if count <= 0 {
             return Ok(Split::Nothing(next));
         }
@@ -65,7 +71,8 @@ fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usi
         if bytes[progress.at] != b'$' {
             return Err(format!("expected '$', got '{}'", char::from(bytes[progress.at])).into());
         }
-        let length = parse_integer(length).and_then(|length| usize::try_from(length).ok()).ok_or("invalid bulk length")?;
+        let length =
+            parse_integer(length).and_then(|length| usize::try_from(length).ok()).ok_or("invalid bulk length")?;
         let end = start.saturating_add(length).saturating_add(2);
         if length > value_bytes_max || end > bytes_max {
             return Err(too_long(length, value_bytes_max));
@@ -80,15 +87,19 @@ fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usi
     }
     let end = std::mem::take(progress).at;
     // The request is complete: one more pass finds the arguments of the earlier packets.
-    if resumed { array(bytes, progress, value_bytes_max) } else { Ok(Split::Args(Args::new(&bytes[..end], spans), end)) }
+    if resumed {
+        array(bytes, progress, value_bytes_max)
+    } else {
+        Ok(Split::Args(Args::new(&bytes[..end], spans), end))
+    }
 }
 
 fn too_long(length: usize, limit: usize) -> Cow<'static, str> {
     format!("invalid bulk length: {length} bytes are over this server's limit of {limit} (--max-value-bytes)").into()
 }
 
-/// Returns the line at `start` without its terminator, and the offset of the next line, or `None` if it is incomplete. Fails with `error`
-/// if it is too long.
+/// Returns the line at `start` without its terminator, and the offset of the next line, or `None` if it is incomplete.
+/// Fails with `error` if it is too long.
 fn line<'a>(bytes: &'a [u8], start: usize, error: &'static str) -> Result<Option<(&'a [u8], usize)>, &'static str> {
     let rest = bytes.get(start..).unwrap_or_default();
     let end = rest.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\r');
@@ -102,7 +113,11 @@ fn line<'a>(bytes: &'a [u8], start: usize, error: &'static str) -> Result<Option
 /// Parses an inline command. Its arguments may contain escapes, so it is copied and re-encoded as an array.
 fn inline(bytes: &[u8], value_bytes_max: usize) -> Result<Split<'static>, Cow<'static, str>> {
     let Some(end) = bytes.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n') else {
-        return if bytes.len() < LINE_BYTES_MAX { Ok(Split::Incomplete(bytes.len() + 1)) } else { Err("too big inline request".into()) };
+        return if bytes.len() < LINE_BYTES_MAX {
+            Ok(Split::Incomplete(bytes.len() + 1))
+        } else {
+            Err("too big inline request".into())
+        };
     };
     let args = split_line(&bytes[..end]).ok_or("unbalanced quotes in request")?;
     match args.iter().find(|arg| arg.len() > value_bytes_max) {
@@ -133,7 +148,8 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t'..=b'\r')
 }
 
-/// Splits a line into arguments, handling quotes and escapes. Returns `None` if a quote is not closed, or does not end an argument.
+/// Splits a line into arguments, handling quotes and escapes. Returns `None` if a quote is not closed, or does not end
+/// an argument.
 fn split_line(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut args = Vec::new();
     loop {
@@ -177,7 +193,9 @@ fn quoted<'a>(mut line: &'a [u8], quote: u8, arg: &mut Vec<u8>) -> Option<&'a [u
                 other => (*other, rest),
             },
             ([b'\\', b'\'', rest @ ..], b'\'') => (b'\'', rest),
-            ([first, rest @ ..], _) if *first == quote => return rest.first().is_none_or(|next| is_space(*next)).then_some(rest),
+            ([first, rest @ ..], _) if *first == quote => {
+                return rest.first().is_none_or(|next| is_space(*next)).then_some(rest);
+            }
             ([first, rest @ ..], _) => (*first, rest),
             ([], _) => return None,
         };

@@ -1,4 +1,5 @@
-//! The commands that a node answers by itself: those that change the connection, and what client libraries ask when they connect.
+//! The commands that a node answers by itself: those that change the connection, and what client libraries ask when
+//! they connect.
 
 use crate::commands;
 use crate::commands::connection::{WATCH, time};
@@ -59,7 +60,9 @@ static TABLE: &[SessionCommand] = &[
     row("punsubscribe", -1, SENTINEL, subscribe::command),
     row("client", -2, SENTINEL, client::command),
     row("select", 2, NOT_QUEUED, select::command),
-    row("info", -1, 0, |state, context, args| Ok(info::info(args, context, &state.node, state.addresses, state.is_always_master))),
+    row("info", -1, 0, |state, context, args| {
+        Ok(info::info(args, context, &state.node, state.addresses, state.is_always_master))
+    }),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
     row("config", -2, 0, config::command),
     row("command", -1, 0, |_, _, args| command_table::command(&descriptions(), args)),
@@ -106,7 +109,9 @@ pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     let text = format!("unknown command '{}', with args beginning with: {shown}", args.text(0));
     let instead = match &*args.text(0).to_ascii_lowercase() {
         "acl" => "users are managed with `apexkv-client user`",
-        "save" | "bgsave" | "lastsave" => "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup",
+        "save" | "bgsave" | "lastsave" => {
+            "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup"
+        }
         "latency" => "SLOWLOG GET lists slow requests, and /metrics of the admin port has histograms",
         "swapdb" => "databases cannot be swapped; MOVE moves one key",
         "fcall" | "fcall_ro" => "ApexKV has no functions; use EVAL or EVALSHA",

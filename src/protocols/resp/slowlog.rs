@@ -1,5 +1,5 @@
-//! SLOWLOG: this node's [slow requests](crate::runtime::slow), for admins. An entry has the kind of request and the start of its key, and
-//! neither its command nor its client.
+//! SLOWLOG: this node's [slow requests](crate::runtime::slow), for admins. An entry has the kind of request and the
+//! start of its key, and neither its command nor its client.
 
 use crate::commands::numbers::parse_integer;
 use crate::connection::protocol::Context;
@@ -21,15 +21,22 @@ const HELP: [&str; 5] = [
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     let first_id = &state.node.first_slow_id;
-    let entries = || require_admin(context).map(|()| slow::recent().into_iter().filter(|entry| entry.id >= first_id.load(Relaxed)));
+    let entries = || {
+        require_admin(context).map(|()| slow::recent().into_iter().filter(|entry| entry.id >= first_id.load(Relaxed)))
+    };
     Ok(match (&*args.option(1), args.len()) {
         ("GET", 2..=3) => {
             let count = args.get(2).map_or(Some(10), parse_integer).filter(|count| *count >= -1);
-            let count = usize::try_from(count.ok_or("count should be greater than or equal to -1")?).unwrap_or(usize::MAX);
+            let count =
+                usize::try_from(count.ok_or("count should be greater than or equal to -1")?).unwrap_or(usize::MAX);
             Reply::Array(entries()?.take(count).map(describe).collect())
         }
         ("GET", _) => {
-            return Err(format!("unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.", args.text(1)).into());
+            return Err(format!(
+                "unknown subcommand or wrong number of arguments for '{}'. Try SLOWLOG HELP.",
+                args.text(1)
+            )
+            .into());
         }
         ("LEN", 2) => Reply::count(entries()?.count()),
         ("RESET", 2) => {

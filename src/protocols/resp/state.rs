@@ -30,7 +30,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Commands that a node of release 0.1.0 has relayed time out this much earlier, so that the relaying node learns their outcome.
+/// Commands that a node of release 0.1.0 has relayed time out this much earlier, so that the relaying node learns their
+/// outcome.
 const RELAY_MARGIN: Duration = Duration::from_millis(100);
 
 /// The settings of this protocol on one node.
@@ -49,7 +50,9 @@ impl RespOptions {
 
     /// Returns the Sentinel configuration if the connection is to the Sentinel port.
     pub(crate) fn sentinel_at(&self, addresses: Option<SocketAddresses>) -> Option<&SentinelPort> {
-        self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|addresses| addresses.server.port() == sentinel.port))
+        self.sentinel
+            .as_ref()
+            .filter(|sentinel| addresses.is_some_and(|addresses| addresses.server.port() == sentinel.port))
     }
 }
 
@@ -75,7 +78,8 @@ pub(super) struct RespState {
     pub(super) transaction: MultiState,
     pub(super) remote: Remote,
     pub(super) sleeper: Option<Sleeper>,
-    /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is discarded.
+    /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is
+    /// discarded.
     pub(super) local: Option<LocalCommand>,
 }
 
@@ -179,7 +183,9 @@ impl MultiQueue {
                 ));
             }
             if !self.memory.try_grow(bytes) {
-                return Err(Stop::Abort(Fault::overload("the memory for open transactions is exhausted; try again later")));
+                return Err(Stop::Abort(Fault::overload(
+                    "the memory for open transactions is exhausted; try again later",
+                )));
             }
             commands.push(command);
         }
@@ -237,7 +243,8 @@ impl RespState {
         self.copy_activity(details);
     }
 
-    /// Like [`RespState::publish`], for what any command changes. Called once for all the commands that arrived together, `at` this time.
+    /// Like [`RespState::publish`], for what any command changes. Called once for all the commands that arrived
+    /// together, `at` this time.
     pub(super) fn publish_activity(&self, at: Option<Instant>, is_blocked: bool) {
         let Some(Registration { record, .. }) = &self.registration else { return };
         let details = &mut *record.details.lock();
@@ -248,7 +255,11 @@ impl RespState {
 
     fn copy_activity(&self, details: &mut ClientDetails) {
         details.last_command = self.last_command;
-        details.queued = self.transaction.queue.as_ref().map(|queue| (queue.commands.as_ref().map_or(0, Vec::len), queue.memory.bytes()));
+        details.queued = self
+            .transaction
+            .queue
+            .as_ref()
+            .map(|queue| (queue.commands.as_ref().map_or(0, Vec::len), queue.memory.bytes()));
     }
 
     /// Returns the database of the next command.
@@ -275,8 +286,11 @@ impl RespState {
         call: Call<'_>,
         principal: &Arc<Principal>,
     ) -> Result<ReplySummary, Closed> {
-        let request =
-            Request { action: Action::Call(call), format: self.format(), timeout_ms: self.timeout_ms(&client.node().shared.limits) };
+        let request = Request {
+            action: Action::Call(call),
+            format: self.format(),
+            timeout_ms: self.timeout_ms(&client.node().shared.limits),
+        };
         client.call(&mut self.remote, request, principal)
     }
 
@@ -310,13 +324,15 @@ pub(super) fn printable(name: &[u8], what: &str) -> Result<String, Fault> {
         return Err(format!("{what} have at most {CLIENT_NAME_BYTES_MAX} bytes").into());
     }
     let name = std::str::from_utf8(name).ok().filter(|name| name.bytes().all(|byte| byte.is_ascii_graphic()));
-    name.map(str::to_owned).ok_or_else(|| format!("{what} cannot contain spaces, newlines or special characters.").into())
+    name.map(str::to_owned)
+        .ok_or_else(|| format!("{what} cannot contain spaces, newlines or special characters.").into())
 }
 
-/// Returns the client's permissions for a command that no leader checks. Fails if this node knows no user, but the cluster may have some.
+/// Returns the client's permissions for a command that no leader checks. Fails if this node knows no user, but the
+/// cluster may have some.
 pub(super) fn local_permissions(context: &Context<'_>) -> Result<Permissions, Fault> {
-    const UNCHECKED: &str = "NOAUTH this node cannot check logins: it has not caught up with a leader yet, or it lacks the \
-                             --root-secret-file that the leader has";
+    const UNCHECKED: &str = "NOAUTH this node cannot check logins: it has not caught up with a leader yet, or it lacks \
+                             the --root-secret-file that the leader has";
     // In this order, because the users may arrive in between.
     let requires_login = context.host.map_or(Some(false), Host::requires_login);
     match (context.caller.permissions(), requires_login) {
@@ -329,5 +345,9 @@ pub(super) fn local_permissions(context: &Context<'_>) -> Result<Permissions, Fa
 
 /// Fails unless the client is an admin according to this node's state. For commands that concern only this node.
 pub(super) fn require_admin(context: &Context<'_>) -> Result<(), Fault> {
-    if local_permissions(context)?.include(Need::Admin) { Ok(()) } else { Err(Fault::coded("NOPERM only admins may run this command")) }
+    if local_permissions(context)?.include(Need::Admin) {
+        Ok(())
+    } else {
+        Err(Fault::coded("NOPERM only admins may run this command"))
+    }
 }

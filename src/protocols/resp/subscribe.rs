@@ -1,5 +1,5 @@
-//! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. A client that has the reply to a subscription misses no later message, and no
-//! message overtakes that reply.
+//! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. A client that has the reply to a subscription misses no later
+//! message, and no message overtakes that reply.
 
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
@@ -20,7 +20,8 @@ use crate::service::reply_queue::Closed;
 use std::sync::Arc;
 use std::time::Duration;
 
-const NO_ROOT_SECRET: &str = "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
+const NO_ROOT_SECRET: &str =
+    "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
 
 /// Restricts the commands of a RESP2 subscriber, which could not tell other replies from messages.
 pub(super) fn check_allowed(state: &RespState, command: &str) -> Result<(), Fault> {
@@ -28,8 +29,11 @@ pub(super) fn check_allowed(state: &RespState, command: &str) -> Result<(), Faul
     if state.version == 3 || !state.is_subscribed() || allowed.contains(&command) {
         return Ok(());
     }
-    Err(format!("Can't execute '{command}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
-        .into())
+    Err(format!(
+        "Can't execute '{command}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
+         context"
+    )
+    .into())
 }
 
 pub(super) fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -41,15 +45,27 @@ pub(super) fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -
 }
 
 /// Builds one confirmation per name, with the number of subscriptions after it.
-fn confirmations<'a>(format: ReplyFormat, command: &str, names: impl Iterator<Item = (Option<&'a [u8]>, usize)>) -> Reply<'static> {
+fn confirmations<'a>(
+    format: ReplyFormat,
+    command: &str,
+    names: impl Iterator<Item = (Option<&'a [u8]>, usize)>,
+) -> Reply<'static> {
     let mut all = Encoded::default();
     for (name, count) in names {
-        all.push(format, &Reply::Push(vec![Reply::bytes(command), name.map_or(Reply::Nil, Reply::bytes), Reply::count(count)]));
+        all.push(
+            format,
+            &Reply::Push(vec![Reply::bytes(command), name.map_or(Reply::Nil, Reply::bytes), Reply::count(count)]),
+        );
     }
     Reply::Encoded(all.bytes)
 }
 
-pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &mut ReceiveBuffer, args: &Args<'_>) -> Result<Flow, Closed> {
+pub(super) fn run(
+    state: &mut RespState,
+    client: &mut ConnectedClient,
+    input: &mut ReceiveBuffer,
+    args: &Args<'_>,
+) -> Result<Flow, Closed> {
     let command = args.text(0).to_lowercase();
     let format = state.format();
     let kind = if command.starts_with('p') { TopicKind::Pattern } else { TopicKind::Channel };
@@ -97,7 +113,9 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         Ok(_) if state.sentinel.is_none() && !client.sync_subscriptions(Some(subscriptions), timeout) => {
             (Fault::NO_LEADER.into(), Flow::Close)
         }
-        Ok(counts) => (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue),
+        Ok(counts) => {
+            (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
+        }
     };
     state.publish();
     let mut encoded = Encoded::default();
@@ -109,7 +127,9 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
 
 fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
     let caller = &client.session.caller;
-    if !caller.must_log_in() && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true)) {
+    if !caller.must_log_in()
+        && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true))
+    {
         return Err(Fault::coded(NO_ROOT_SECRET));
     }
     let permissions = caller.permissions();

@@ -1,5 +1,5 @@
-//! MULTI, EXEC and WATCH. The client's node queues the commands, and EXEC turns them into one request, so a leader change before EXEC is
-//! harmless.
+//! MULTI, EXEC and WATCH. The client's node queues the commands, and EXEC turns them into one request, so a leader
+//! change before EXEC is harmless.
 
 use crate::commands::connection::WATCH;
 use crate::commands::scripting;
@@ -24,7 +24,8 @@ pub(super) fn multi(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) 
         return Err("MULTI calls can not be nested".into());
     }
     let memory = context.session_memory.reservation();
-    state.transaction.queue = Some(MultiQueue { commands: Some(Vec::new()), scripts: HashSet::new(), database: state.database, memory });
+    state.transaction.queue =
+        Some(MultiQueue { commands: Some(Vec::new()), scripts: HashSet::new(), database: state.database, memory });
     Ok(Reply::OK)
 }
 
@@ -52,8 +53,11 @@ pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -
         state.transaction.executed = Some(multi);
     } else {
         // The database of the next commands depends on the outcome.
-        let request =
-            Request { action: Action::Multi(multi), format: state.format(), timeout_ms: state.timeout_ms(&context.shared.limits) };
+        let request = Request {
+            action: Action::Multi(multi),
+            format: state.format(),
+            timeout_ms: state.timeout_ms(&context.shared.limits),
+        };
         state.local = Some(LocalCommand::Select(request, database));
     }
     Ok(Reply::Silent)
@@ -105,7 +109,9 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
     if count > WATCHED_KEYS_MAX {
         return Err(format!("a connection watches at most {WATCHED_KEYS_MAX} keys").into());
     }
-    if count > 1 && transaction.watched.iter().map(|watched| watched.key.len()).sum::<usize>() + bytes > WATCHED_BYTES_MAX {
+    if count > 1
+        && transaction.watched.iter().map(|watched| watched.key.len()).sum::<usize>() + bytes > WATCHED_BYTES_MAX
+    {
         return Err(format!("the keys that a connection watches have at most {WATCHED_BYTES_MAX} bytes").into());
     }
     let memory = transaction.watched_memory.get_or_insert_with(|| context.session_memory.reservation());
@@ -116,7 +122,11 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
 }
 
 /// Runs WATCH as a read that returns the applied index. If it fails, the next EXEC does nothing.
-pub(super) fn run_watch(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
+pub(super) fn run_watch(
+    state: &mut RespState,
+    client: &mut ConnectedClient,
+    call: Call<'static>,
+) -> Result<(), Closed> {
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
     let database = call.args.database;
     let principal = client.session.caller.principal();

@@ -9,7 +9,12 @@ fn a_vote_that_arrives_before_the_request_is_sent_does_not_count() {
     let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
     let log_terms = LogTerms::new(EntryId::default(), config);
     let settings = Settings { append_bytes: 10, window_bytes: 10, ..Settings::few_ticks() };
-    let mut node = Node::new(NodeId(1), settings, 7, Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 });
+    let mut node = Node::new(
+        NodeId(1),
+        settings,
+        7,
+        Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 },
+    );
     let from_second = |term, message| Envelope { from: NodeId(2), to: NodeId(1), term, message };
     node.tick(20);
     node.step(from_second(0, Message::PreVoteReply { proposed_term: 1, granted: true }), true);
@@ -25,7 +30,8 @@ fn a_vote_that_arrives_before_the_request_is_sent_does_not_count() {
 #[test]
 fn the_first_election_of_a_cluster_waits_for_a_peer_and_a_segment_only() {
     let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
-    let recovered = Recovered { hard_state: HardState::default(), outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    let recovered =
+        Recovered { hard_state: HardState::default(), outline: LogTerms::new(EntryId::default(), config), commit: 0 };
     for segment_after in [0, 200] {
         let mut node = Node::new(NodeId(1), Settings::few_ticks(), 7, recovered.clone());
         node.set_disk(segment_after == 0, false);

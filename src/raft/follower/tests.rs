@@ -4,9 +4,11 @@ use crate::raft::{Config, EqualSizes, HardState, LogTerms, Recovered, Settings};
 #[test]
 fn held_replies_are_bounded_while_the_disk_hangs_during_a_term_change() {
     let config = Config { voters: [1, 2, 3].map(NodeId).to_vec(), learners: Vec::new() };
-    let recovered = Recovered { hard_state: HardState::default(), outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    let recovered =
+        Recovered { hard_state: HardState::default(), outline: LogTerms::new(EntryId::default(), config), commit: 0 };
     let mut node = Node::new(NodeId(1), Settings::default(), 1, recovered);
-    let heartbeat = |round| Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Heartbeat { commit: 0, round } };
+    let heartbeat =
+        |round| Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Heartbeat { commit: 0, round } };
     for round in 0..10_000 {
         node.step(heartbeat(round), true);
     }

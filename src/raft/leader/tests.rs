@@ -25,7 +25,12 @@ fn leader(append_bytes: u64, window_bytes: u64) -> Node {
     let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
     let log_terms = LogTerms::new(EntryId::default(), config);
     let settings = Settings { append_bytes, window_bytes, ..Settings::few_ticks() };
-    let mut node = Node::new(NodeId(1), settings, 7, Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 });
+    let mut node = Node::new(
+        NodeId(1),
+        settings,
+        7,
+        Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 },
+    );
     node.tick(20);
     for message in [Message::PreVoteReply { proposed_term: 1, granted: true }, Message::VoteReply { granted: true }] {
         receive(&mut node, 2, message);
@@ -93,7 +98,10 @@ fn a_leader_is_obstructed_when_nothing_commits_and_too_few_have_space() {
     assert!(both_reply(&mut node, [false, false]));
     assert!(!both_reply(&mut node, [false, true]), "one of two followers is enough");
     assert!(both_reply(&mut node, [false, false]));
-    node.step(Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Appended { matched: 1, round: 0 } }, true);
+    node.step(
+        Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Appended { matched: 1, round: 0 } },
+        true,
+    );
     settle(&mut node);
     assert_eq!(node.commit(), 1);
     for _ in 0..30 {
@@ -113,9 +121,16 @@ fn a_new_leader_accepts_no_entries_for_which_the_others_may_have_no_space() {
     for others_full in [true, false] {
         let mut node = leader(10, 10);
         for peer in [2, 3] {
-            receive(&mut node, peer, Message::HeartbeatReply { round: 0, verified: 0, able: false, short: others_full });
+            receive(
+                &mut node,
+                peer,
+                Message::HeartbeatReply { round: 0, verified: 0, able: false, short: others_full },
+            );
         }
-        node.step(Envelope { from: NodeId(2), to: NodeId(1), term: 2, message: Message::Heartbeat { commit: 0, round: 0 } }, true);
+        node.step(
+            Envelope { from: NodeId(2), to: NodeId(1), term: 2, message: Message::Heartbeat { commit: 0, round: 0 } },
+            true,
+        );
         settle(&mut node);
         assert!(!node.is_leader());
         receive(&mut node, 2, Message::TimeoutNow);

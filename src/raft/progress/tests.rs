@@ -12,7 +12,10 @@ fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
     progress.sent(100, 900, 50);
     // The follower matches up to 10 and has no space for more, so the match index does not advance.
     assert!(!progress.acknowledge(10, last));
-    assert!(progress.mode == ProgressMode::Probe && !progress.may_send(last, window), "it would be sent a window with every reply");
+    assert!(
+        progress.mode == ProgressMode::Probe && !progress.may_send(last, window),
+        "it would be sent a window with every reply"
+    );
     progress.tick(50, 600);
     assert!(progress.may_send(last, window));
     assert!(progress.acknowledge(110, last));

@@ -8,7 +8,8 @@ fn voters(count: u32) -> Vec<NodeId> {
 fn any_two_majorities_of_up_to_seven_voters_intersect() {
     for count in 1..=7_u32 {
         let all = voters(count);
-        let majorities: Vec<u32> = (0..1_u32 << count).filter(|mask| reached(&all, |voter| mask >> (voter.0 - 1) & 1 == 1)).collect();
+        let majorities: Vec<u32> =
+            (0..1_u32 << count).filter(|mask| reached(&all, |voter| mask >> (voter.0 - 1) & 1 == 1)).collect();
         for first in &majorities {
             assert!(majorities.iter().all(|second| first & second != 0), "{count} voters: disjoint majorities");
         }

@@ -29,7 +29,11 @@ fn paused_writes_admit_reads_and_a_drain_admits_nothing() {
 fn a_waiter_wakes_when_its_reason_ends_or_its_deadline_passes() {
     type Change = fn(&AdmissionControl);
     let cases: [(Change, Blocked, Change); 4] = [
-        (|admission| admission.try_enter(100, true).expect("empty"), Blocked::Backpressure, |admission| admission.release(1)),
+        (
+            |admission| admission.try_enter(100, true).expect("empty"),
+            Blocked::Backpressure,
+            |admission| admission.release(1),
+        ),
         (
             |admission| admission.set_state(AdmissionState::WritesPaused),
             Blocked::Backpressure,
@@ -40,7 +44,11 @@ fn a_waiter_wakes_when_its_reason_ends_or_its_deadline_passes() {
             Blocked::Backpressure,
             |admission| admission.set_state(AdmissionState::Closed),
         ),
-        (|admission| admission.set_state(AdmissionState::Closed), Blocked::Draining, |admission| admission.set_state(AdmissionState::Open)),
+        (
+            |admission| admission.set_state(AdmissionState::Closed),
+            Blocked::Draining,
+            |admission| admission.set_state(AdmissionState::Open),
+        ),
     ];
     for (block, why, unblock) in cases {
         let admission = AdmissionControl::new(100);

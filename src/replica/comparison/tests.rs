@@ -9,7 +9,8 @@ fn voters(count: u32) -> Vec<NodeId> {
     (1..=count).map(NodeId).collect()
 }
 
-/// Returns the nodes that differ from a majority, or `None` if no majority agrees. `hashes` lists the nodes from 1; 0 is unknown.
+/// Returns the nodes that differ from a majority, or `None` if no majority agrees. `hashes` lists the nodes from 1; 0
+/// is unknown.
 fn differing(count: u32, hashes: &[u64]) -> Option<Vec<u32>> {
     match compare_hashes(&voters(count), &nodes(hashes)) {
         HashVerdict::Agreed { .. } => Some(Vec::new()),

@@ -1,6 +1,6 @@
-//! Decides whether a learner has caught up enough to be promoted (Ongaro's thesis, section 4.2.1). Each catch-up round targets the leader's
-//! last index at its start, and ends when the learner has that entry. After two short rounds in a row, no commit will have to wait long for
-//! the learner.
+//! Decides whether a learner has caught up enough to be promoted (Ongaro's thesis, section 4.2.1). Each catch-up round
+//! targets the leader's last index at its start, and ends when the learner has that entry. After two short rounds in a
+//! row, no commit will have to wait long for the learner.
 
 const ROUNDS: u8 = 2;
 
@@ -20,7 +20,8 @@ impl CatchUpRounds {
         CatchUpRounds { goal: last, since_ms: now_ms, short_rounds: 0 }
     }
 
-    /// Records the learner's match index and the leader's `last` index. A round counts as short if it takes less than `limit_ms`.
+    /// Records the learner's match index and the leader's `last` index. A round counts as short if it takes less than
+    /// `limit_ms`.
     pub(crate) fn update(&mut self, matched: u64, last: u64, now_ms: u64, limit_ms: u64) {
         let is_short = now_ms - self.since_ms < limit_ms;
         if matched >= self.goal {

@@ -1,6 +1,7 @@
-//! Operators' membership commands. A command is evaluated once, when it arrives, and leaves no state except in the membership. So it is
-//! idempotent: the client repeats it, at whichever node is the leader by then, until the reply is [`CommandVerdict::Done`]. Commands
-//! identify members by number, because the name may belong to another machine by the time a command is repeated.
+//! Operators' membership commands. A command is evaluated once, when it arrives, and leaves no state except in the
+//! membership. So it is idempotent: the client repeats it, at whichever node is the leader by then, until the reply is
+//! [`CommandVerdict::Done`]. Commands identify members by number, because the name may belong to another machine by the
+//! time a command is repeated.
 
 use crate::raft::NodeId;
 use crate::replica::controller::rules::{with_learner, with_replacement, without};
@@ -60,7 +61,9 @@ pub enum CommandVerdict {
 pub fn judge(view: &ClusterView<'_>, command: &MembershipCommand) -> CommandVerdict {
     match command {
         MembershipCommand::Add { id, learns } => add(view, id, *learns),
-        MembershipCommand::Remove { member, accepts_less } => with_member(view, *member, |member| remove(view, member, *accepts_less)),
+        MembershipCommand::Remove { member, accepts_less } => {
+            with_member(view, *member, |member| remove(view, member, *accepts_less))
+        }
         MembershipCommand::Promote(member) => with_member(view, *member, |member| promote(view, member)),
         MembershipCommand::Replace { member, id } => match view.replacement_of(*member) {
             Some(new) => replacement_progress(view, new, view.membership.member(*member)),
@@ -70,7 +73,11 @@ pub fn judge(view: &ClusterView<'_>, command: &MembershipCommand) -> CommandVerd
     }
 }
 
-fn with_member(view: &ClusterView<'_>, number: NodeId, evaluate: impl FnOnce(&Member) -> CommandVerdict) -> CommandVerdict {
+fn with_member(
+    view: &ClusterView<'_>,
+    number: NodeId,
+    evaluate: impl FnOnce(&Member) -> CommandVerdict,
+) -> CommandVerdict {
     match view.membership.member(number) {
         Some(member) => evaluate(member),
         None if number.0 <= view.membership.last_number => {
@@ -98,7 +105,9 @@ fn admit(next: Option<Membership>, request: &JoinRequest) -> CommandVerdict {
             let number = next.last_number;
             CommandVerdict::Change(next, format!("{}: joins as a learner (member {number})", request.id))
         }
-        None => CommandVerdict::Refused(format!("the membership has no capacity for {}: remove a member first", request.id)),
+        None => {
+            CommandVerdict::Refused(format!("the membership has no capacity for {}: remove a member first", request.id))
+        }
     }
 }
 
@@ -108,7 +117,10 @@ fn wait_for_node(view: &ClusterView<'_>, id: &str) -> CommandVerdict {
         return CommandVerdict::Waits(format!("several nodes have the id {id}: stop all but one"));
     }
     let peers: Vec<&str> = view.membership.members.iter().take(3).map(|member| &*member.address).collect();
-    CommandVerdict::Waits(format!("waiting for {id}: start it with an empty data directory and --id {id} --peers {}", peers.join(",")))
+    CommandVerdict::Waits(format!(
+        "waiting for {id}: start it with an empty data directory and --id {id} --peers {}",
+        peers.join(",")
+    ))
 }
 
 /// Refuses a node that has the name of a member, but a different data directory.
@@ -135,7 +147,11 @@ fn remove(view: &ClusterView<'_>, member: &Member, accepts_less: bool) -> Comman
         return CommandVerdict::Refused(format!("{} is the only voter", member.id));
     }
     if !after.decides() {
-        return CommandVerdict::Refused(format!("{} cannot be removed: {}", member.id, explain_lost_quorum(view, &next)));
+        return CommandVerdict::Refused(format!(
+            "{} cannot be removed: {}",
+            member.id,
+            explain_lost_quorum(view, &next)
+        ));
     }
     if after.may_fail() < before.may_fail() && !accepts_less {
         let then = if after.may_fail() == 0 { "none".to_owned() } else { after.may_fail().to_string() };
@@ -171,7 +187,8 @@ fn hand_over(view: &ClusterView<'_>, to: Option<&Member>, what: String) -> Comma
 fn explain_lost_quorum(view: &ClusterView<'_>, next: &Membership) -> String {
     let quorum = view.quorum_of(next);
     let names = |live: bool| {
-        let voters = next.members.iter().filter(|member| member.role == Role::Voter && view.health(member.number).live == live);
+        let voters =
+            next.members.iter().filter(|member| member.role == Role::Voter && view.health(member.number).live == live);
         voters.map(|member| &*member.id).collect::<Vec<_>>().join(", ")
     };
     let Quorum { voters, live } = quorum;
@@ -179,7 +196,8 @@ fn explain_lost_quorum(view: &ClusterView<'_>, next: &Membership) -> String {
     let verb = if live == 1 { "is" } else { "are" };
     let named = if live == 0 { String::new() } else { format!(" ({})", names(true)) };
     format!(
-        "of the {voters} voters left, {live} {verb} live{named} and {needed} are needed. Bring {} back or replace it first",
+        "of the {voters} voters left, {live} {verb} live{named} and {needed} are needed. Bring {} back or replace it \
+         first",
         names(false)
     )
 }
@@ -198,9 +216,10 @@ fn promote(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
 fn replace(view: &ClusterView<'_>, old: &Member, id: &str) -> CommandVerdict {
     let Some(request) = view.join_request(id) else {
         return match view.named(id) {
-            Some(member) if member.number != old.number => {
-                CommandVerdict::Refused(format!("{id} is a member already (member {}): remove it first", member.number.0))
-            }
+            Some(member) if member.number != old.number => CommandVerdict::Refused(format!(
+                "{id} is a member already (member {}): remove it first",
+                member.number.0
+            )),
             _ => wait_for_node(view, id),
         };
     };
@@ -214,7 +233,10 @@ fn replace(view: &ClusterView<'_>, old: &Member, id: &str) -> CommandVerdict {
         return refuse_duplicate_name(view, old);
     }
     if !view.is_silent(old.number) {
-        return CommandVerdict::Waits(format!("waiting until the old disk of {id} has been silent for {} s", view.silent_after_ms / 1000));
+        return CommandVerdict::Waits(format!(
+            "waiting until the old disk of {id} has been silent for {} s",
+            view.silent_after_ms / 1000
+        ));
     }
     admit(with_replacement(view.membership, request, old.number), request)
 }
@@ -222,7 +244,9 @@ fn replace(view: &ClusterView<'_>, old: &Member, id: &str) -> CommandVerdict {
 /// Reports the progress of a replacement: `new` is replacing `old`, or has replaced it.
 fn replacement_progress(view: &ClusterView<'_>, new: &Member, old: Option<&Member>) -> CommandVerdict {
     match old {
-        Some(old) if new.role == Role::Voter => CommandVerdict::Waits(format!("{} is a voter; removing {}", new.id, old.id)),
+        Some(old) if new.role == Role::Voter => {
+            CommandVerdict::Waits(format!("{} is a voter; removing {}", new.id, old.id))
+        }
         Some(old) if old.id == new.id && !view.is_silent(old.number) => CommandVerdict::Refused(format!(
             "two machines are called {}: stop one, or apexkv-client member remove {}",
             new.id, new.number.0
@@ -272,7 +296,8 @@ fn progress(view: &ClusterView<'_>, member: &Member) -> CommandVerdict {
         return CommandVerdict::Done(format!("{id} has caught up, and stays a learner: there are {VOTERS_MAX} voters"));
     }
     // If a second learner is waiting for promotion, both will become voters.
-    let awaiting_promotion = view.membership.members.iter().filter(|other| other.role == Role::Learner && other.plan != Plan::Stay).count();
+    let awaiting_promotion =
+        view.membership.members.iter().filter(|other| other.role == Role::Learner && other.plan != Plan::Stay).count();
     let is_useful = voters.is_multiple_of(2) || member.replaces.is_some() || awaiting_promotion > 1;
     if member.plan == Plan::VoteIfUseful && !is_useful {
         let fail = Quorum { voters, live: voters }.may_fail();

@@ -1,5 +1,5 @@
-//! The membership controller runs on the leader: it replaces dead members with new machines, and promotes learners to voters. Its rules and
-//! operators' commands are the only sources of membership changes, which happen one at a time.
+//! The membership controller runs on the leader: it replaces dead members with new machines, and promotes learners to
+//! voters. Its rules and operators' commands are the only sources of membership changes, which happen one at a time.
 //!
 //! | file | what |
 //! |---|---|
@@ -11,7 +11,8 @@
 //! | `catch_up.rs` | whether a learner has caught up enough to be promoted |
 //! | `upgrade.rs` | whether the members allow a higher feature level; `handlers/upgrade.rs` proposes it |
 //!
-//! Rules and commands are pure functions of the [`ClusterView`]. Only the membership itself carries over from one leader to the next.
+//! Rules and commands are pure functions of the [`ClusterView`]. Only the membership itself carries over from one
+//! leader to the next.
 
 mod auto_join;
 pub(super) mod catch_up;
@@ -70,8 +71,9 @@ pub(crate) struct MembershipController {
 
 /// A change of the voters that is not in the log yet.
 ///
-/// A change takes effect as soon as it is in the log. If the new quorum then needs a voter that has just died, or whose disk hangs, the
-/// cluster stalls, permanently if that disk is lost. So a majority of the future voters must first make a no-op durable.
+/// A change takes effect as soon as it is in the log. If the new quorum then needs a voter that has just died, or whose
+/// disk hangs, the cluster stalls, permanently if that disk is lost. So a majority of the future voters must first make
+/// a no-op durable.
 #[derive(Debug)]
 pub(super) struct PendingVoterChange {
     pub(super) next: Membership,
@@ -96,8 +98,8 @@ impl MembershipController {
 // Names in release 0.1.0.
 #[doc(hidden)]
 pub use self::{
-    ClusterView as View, JoinMode as Wish, JoinRequest as Applicant, MemberHealth as Contact, MembershipStatus as Outlook,
-    commands as orders,
+    ClusterView as View, JoinMode as Wish, JoinRequest as Applicant, MemberHealth as Contact,
+    MembershipStatus as Outlook, commands as orders,
 };
 
 #[cfg(test)]

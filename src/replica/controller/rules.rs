@@ -1,8 +1,9 @@
-//! The controller's rules, as a pure function: which automatic membership change comes next. All plans are stored in the membership, so the
-//! next leader continues where the last one stopped.
+//! The controller's rules, as a pure function: which automatic membership change comes next. All plans are stored in
+//! the membership, so the next leader continues where the last one stopped.
 //!
-//! A dead member is removed *before* its replacement is promoted, so that the new machine may safely die at any moment. A live member is
-//! removed *after* the promotion. Either way, fault tolerance between the two changes is never lower than before.
+//! A dead member is removed *before* its replacement is promoted, so that the new machine may safely die at any moment.
+//! A live member is removed *after* the promotion. Either way, fault tolerance between the two changes is never lower
+//! than before.
 
 use crate::raft::NodeId;
 use crate::replica::controller::view::{ClusterView, JoinMode, JoinRequest};
@@ -25,16 +26,18 @@ type Rule = fn(&ClusterView<'_>) -> Vec<Membership>;
 
 /// Returns the first change that the cluster can afford.
 pub fn next_step(view: &ClusterView<'_>) -> Option<ControllerAction> {
-    // These two complete operators' commands. They may lower the fault tolerance, because the second half of a move only takes back what
-    // the first half added.
+    // These two complete operators' commands. They may lower the fault tolerance, because the second half of a move
+    // only takes back what the first half added.
     let commanded: [Rule; 2] = [finish_move, free_voter_slot];
     let automatic: [Rule; 6] = [replace, promote, give_up, add_replacement, admit, update_addresses];
     let commanded = commanded.iter().flat_map(|rule| rule(view)).filter(|next| is_affordable(view, next, true));
-    let automatic =
-        automatic.iter().flat_map(|rule| rule(view)).filter(|next| is_affordable(view, next, false) && !endangers_data(view, next));
-    let mut steps = commanded
-        .chain(automatic)
-        .map(|next| if next.member(view.own).is_none() { ControllerAction::HandOver } else { ControllerAction::Change(next) });
+    let automatic = automatic
+        .iter()
+        .flat_map(|rule| rule(view))
+        .filter(|next| is_affordable(view, next, false) && !endangers_data(view, next));
+    let mut steps = commanded.chain(automatic).map(|next| {
+        if next.member(view.own).is_none() { ControllerAction::HandOver } else { ControllerAction::Change(next) }
+    });
     // A leader that is to be removed makes the other changes until it has a transfer target.
     steps.find(|step| *step != ControllerAction::HandOver || view.has_transfer_target(None))
 }
@@ -53,14 +56,16 @@ fn is_affordable(view: &ClusterView<'_>, next: &Membership, may_tolerate_less: b
     after.decides() && (may_tolerate_less || after.may_fail() >= before.may_fail())
 }
 
-/// Whether the change permanently gives up a disk while another node is looking for entries that only this disk may have.
+/// Whether the change permanently gives up a disk while another node is looking for entries that only this disk may
+/// have.
 fn endangers_data(view: &ClusterView<'_>, next: &Membership) -> bool {
     view.mending && view.membership.members.iter().any(|member| next.member(member.number).is_none())
 }
 
 /// A planned move: the new member is a voter, so remove the old one.
 fn finish_move(view: &ClusterView<'_>) -> Vec<Membership> {
-    let moved = view.membership.members.iter().filter(|member| member.role == Role::Voter && view.health(member.number).live);
+    let moved =
+        view.membership.members.iter().filter(|member| member.role == Role::Voter && view.health(member.number).live);
     moved.filter_map(|member| Some(without(view.membership, view.replaced_by(member)?.number))).collect()
 }
 
@@ -92,7 +97,8 @@ fn promote(view: &ClusterView<'_>) -> Vec<Membership> {
     let free = || ready(view).filter(|learner| view.replaced_by(learner).is_none());
     let has_pair = free().count() >= 2 && voters + 2 <= VOTERS_MAX;
     let helps = voters.is_multiple_of(2) || has_pair;
-    let mut useful: Vec<&Member> = free().filter(|learner| helps || learner.plan == Plan::Vote || learner.replaces.is_some()).collect();
+    let mut useful: Vec<&Member> =
+        free().filter(|learner| helps || learner.plan == Plan::Vote || learner.replaces.is_some()).collect();
     // A vacancy goes to the learner that was meant to fill it.
     useful.sort_by_key(|learner| learner.replaces.is_none());
     useful.into_iter().map(|learner| with_promoted(view.membership, learner.number)).collect()
@@ -101,7 +107,8 @@ fn promote(view: &ClusterView<'_>) -> Vec<Membership> {
 /// Returns the learners that are meant to become voters, and are ready for it.
 fn ready<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = &'a Member> {
     let view = *view;
-    let learners = view.membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Plan::Stay);
+    let learners =
+        view.membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Plan::Stay);
     learners.filter(move |learner| view.is_fit(learner.number))
 }
 
@@ -124,7 +131,11 @@ fn add_replacement(view: &ClusterView<'_>) -> Vec<Membership> {
         let is_replaceable = is_gone && old.number != view.own && view.replacement_of(old.number).is_none();
         let is_only_request = view.join_request(&request.id).is_some();
         let is_reached = request.address == old.address || request.address == old.id;
-        if is_replaceable && is_only_request && is_reached { with_replacement(view.membership, request, old.number) } else { None }
+        if is_replaceable && is_only_request && is_reached {
+            with_replacement(view.membership, request, old.number)
+        } else {
+            None
+        }
     };
     view.applicants.iter().filter_map(change).collect()
 }
@@ -158,7 +169,12 @@ fn admit(view: &ClusterView<'_>) -> Vec<Membership> {
 }
 
 /// Returns the membership with one more learner, or `None` if it is full or a member already has this data directory.
-pub(super) fn with_learner(membership: &Membership, request: &JoinRequest, plan: Plan, replaces: Option<NodeId>) -> Option<Membership> {
+pub(super) fn with_learner(
+    membership: &Membership,
+    request: &JoinRequest,
+    plan: Plan,
+    replaces: Option<NodeId>,
+) -> Option<Membership> {
     let mut next = membership.clone();
     next.last_number += 1;
     next.members.push(Member {
@@ -173,7 +189,8 @@ pub(super) fn with_learner(membership: &Membership, request: &JoinRequest, plan:
     next.fault().is_none().then_some(next)
 }
 
-/// Returns the membership in which a joining node is to replace `old`. If `old` is a learner, it is replaced immediately.
+/// Returns the membership in which a joining node is to replace `old`. If `old` is a learner, it is replaced
+/// immediately.
 pub(super) fn with_replacement(membership: &Membership, request: &JoinRequest, old: NodeId) -> Option<Membership> {
     let member = membership.member(old)?;
     if member.role == Role::Learner {

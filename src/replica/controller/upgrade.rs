@@ -1,12 +1,14 @@
-//! Whether the cluster's feature level can be raised: which level each member supports, and which members are in the way.
+//! Whether the cluster's feature level can be raised: which level each member supports, and which members are in the
+//! way.
 
 use crate::raft::NodeId;
 use crate::storage::files::membership::{LEVEL_MAX, Membership};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// The highest feature level that each connected peer supports, from the hello of its control link. Shared between the peer port and the
-/// membership controller. A level is forgotten when the link closes, because the peer may come back with another release.
+/// The highest feature level that each connected peer supports, from the hello of its control link. Shared between the
+/// peer port and the membership controller. A level is forgotten when the link closes, because the peer may come back
+/// with another release.
 #[derive(Debug, Default)]
 pub(crate) struct SupportedLevels(Mutex<BTreeMap<NodeId, u32>>);
 

@@ -1,5 +1,5 @@
-//! The controller's view of the cluster: the membership, the health of each member, and the join requests. Also computes the fault
-//! tolerance, against which every change is checked.
+//! The controller's view of the cluster: the membership, the health of each member, and the join requests. Also
+//! computes the fault tolerance, against which every change is checked.
 
 use crate::raft::{NodeId, quorum};
 use crate::storage::files::membership::{Member, Membership, Role};
@@ -55,17 +55,18 @@ pub struct ClusterView<'a> {
     pub contacts: &'a BTreeMap<NodeId, MemberHealth>,
     /// The join requests of nodes that are not members.
     pub applicants: &'a [JoinRequest],
-    /// A member counts as silent after this many milliseconds without a message. It may then be replaced on an operator's command, or once
-    /// a replacement has caught up.
+    /// A member counts as silent after this many milliseconds without a message. It may then be replaced on an
+    /// operator's command, or once a replacement has caught up.
     pub silent_after_ms: u64,
-    /// A member that was silent for this many milliseconds may be replaced automatically, and nodes may join automatically. With `None`,
-    /// only operators change the membership.
+    /// A member that was silent for this many milliseconds may be replaced automatically, and nodes may join
+    /// automatically. With `None`, only operators change the membership.
     pub replace_after_ms: Option<u64>,
     /// Members whose address differs from the one in the membership, with their new addresses.
     pub addresses: &'a [(NodeId, String)],
     /// A node is searching all others for entries that its log lacks, so no disk may be given up without a command.
     pub mending: bool,
-    /// Enough time has passed since the last leadership transfer. Each one that fails stalls all writes for an election timeout.
+    /// Enough time has passed since the last leadership transfer. Each one that fails stalls all writes for an election
+    /// timeout.
     pub may_hand_over: bool,
 }
 
@@ -84,10 +85,11 @@ impl<'a> ClusterView<'a> {
         contact.live && contact.able && contact.caught_up
     }
 
-    /// Whether leadership may be transferred to `to`, or with `None` to any voter. The leader accepts no writes until the target has the
-    /// whole log, so a target that is behind must catch up first.
+    /// Whether leadership may be transferred to `to`, or with `None` to any voter. The leader accepts no writes until
+    /// the target has the whole log, so a target that is behind must catch up first.
     pub(super) fn has_transfer_target(&self, to: Option<NodeId>) -> bool {
-        let mut others = self.membership.members.iter().filter(|member| member.role == Role::Voter && member.number != self.own);
+        let mut others =
+            self.membership.members.iter().filter(|member| member.role == Role::Voter && member.number != self.own);
         self.may_hand_over && others.any(|voter| to.is_none_or(|to| to == voter.number) && self.is_fit(voter.number))
     }
 
@@ -96,7 +98,8 @@ impl<'a> ClusterView<'a> {
         self.membership.members.iter().rev().find(|member| member.id == id)
     }
 
-    /// Returns the join request with this id, if there is exactly one. If there are several, an operator must find out which one is meant.
+    /// Returns the join request with this id, if there is exactly one. If there are several, an operator must find out
+    /// which one is meant.
     pub(super) fn join_request(&self, id: &str) -> Option<&'a JoinRequest> {
         // The list may be older than the membership.
         let is_new = |request: &&JoinRequest| self.membership.with_uuid(request.uuid).is_none();

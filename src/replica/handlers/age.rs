@@ -4,15 +4,16 @@ use crate::replica::Replica;
 use crate::replica::age::{LEADS, NO_STATE, UNKNOWN_AGE};
 
 impl<C: Clone> Replica<C> {
-    /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is suspended.
+    /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is
+    /// suspended.
     pub fn set_clock(&mut self, now: u64) {
         self.age.now = now;
         self.set_lease_clock(now);
     }
 
-    /// Returns the time, by the clock of [`Replica::set_clock`], at which the applied state was up to date: it contains everything that was
-    /// committed then. The special results are [`NO_STATE`], [`UNKNOWN_AGE`], and [`LEADS`] with a time;
-    /// [`age_at`](crate::replica::age::age_at) decodes all of them.
+    /// Returns the time, by the clock of [`Replica::set_clock`], at which the applied state was up to date: it contains
+    /// everything that was committed then. The special results are [`NO_STATE`], [`UNKNOWN_AGE`], and [`LEADS`] with a
+    /// time; [`age_at`](crate::replica::age::age_at) decodes all of them.
     pub fn fresh_at(&mut self) -> u64 {
         // Keys are missing while a quarantined log is being fetched again.
         if self.is_without_state() || self.node.floor().term > 0 {

@@ -4,7 +4,8 @@ use crate::replica::Replica;
 use crate::replica::waiting::WaitingWrite;
 
 impl<C: Clone> Replica<C> {
-    /// Applies the entries up to `commit`, at most about `Limits::apply_turn` operations, and replies to their writes and lookups.
+    /// Applies the entries up to `commit`, at most about `Limits::apply_turn` operations, and replies to their writes
+    /// and lookups.
     pub(crate) fn apply(&mut self, commit: u64) {
         self.applier.set_time(self.clock.time.now());
         let mut left = self.limits.apply_turn;
@@ -25,8 +26,8 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Continues a large entry for `budget` steps, and returns whether it is applied. Its write stays queued until then, so that it still
-    /// fails when its deadline passes or leadership is lost.
+    /// Continues a large entry for `budget` steps, and returns whether it is applied. Its write stays queued until
+    /// then, so that it still fails when its deadline passes or leadership is lost.
     fn apply_part(&mut self, budget: u64) -> bool {
         let is_first = !self.applier.is_within_entry();
         let mut slice = self.applier.slice();
@@ -41,8 +42,8 @@ impl<C: Clone> Replica<C> {
         true
     }
 
-    /// Applies entries up to `commit` until `budget` operations are done or a large entry is next, and returns the number done. An entry
-    /// without operations counts as one, and so does each key that is looked up for a reply.
+    /// Applies entries up to `commit` until `budget` operations are done or a large entry is next, and returns the
+    /// number done. An entry without operations counts as one, and so does each key that is looked up for a reply.
     fn apply_slice(&mut self, commit: u64, budget: u64) -> u64 {
         let mut slice = self.applier.slice();
         let mut done = 0;

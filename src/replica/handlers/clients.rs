@@ -1,4 +1,5 @@
-//! The path of a client's batch into the log: the checks before a proposal, and the hold queue during a temporary shortage.
+//! The path of a client's batch into the log: the checks before a proposal, and the hold queue during a temporary
+//! shortage.
 
 use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
@@ -100,7 +101,8 @@ impl<C: Clone> Replica<C> {
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
         }
-        let clock = self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
+        let clock =
+            self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);
         let clocks = u64::from(clock.is_some());
@@ -109,7 +111,8 @@ impl<C: Clone> Replica<C> {
             return Ok(());
         }
         let Some(EntryId { term, index }) = self.node.propose(clocks + writes) else {
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER)).counted(|all| &all.busy_no_leader));
+            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER))
+                .counted(|all| &all.busy_no_leader));
         };
         let mut records = std::mem::take(&mut batch.records);
         if let Some(clock) = clock {
@@ -121,12 +124,15 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before them.
+    /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before
+    /// them.
     fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), WriteRefusal> {
         // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
         if self.applier.index_bytes() >= self.limits.index_bytes && record::may_grow_index(records) {
-            let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text)).counted(|all| &all.busy_index));
+            let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a \
+                        higher limit";
+            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text))
+                .counted(|all| &all.busy_index));
         }
         let backlog = self.check_backlog(bytes);
         // Check the space even if there is a backlog: a batch must not be held only to fail afterwards.
@@ -136,9 +142,11 @@ impl<C: Clone> Replica<C> {
         backlog
     }
 
-    /// Checks whether the leader's clock or expiry records may be staged now. They may use the same space as clients' deletes.
+    /// Checks whether the leader's clock or expiry records may be staged now. They may use the same space as clients'
+    /// deletes.
     pub(crate) fn admit_own(&mut self, records: &[u8]) -> Result<(), WriteRefusal> {
-        // Held batches keep the backlog at its limit, so skip that check. The leader has at most one group of its own records in flight.
+        // Held batches keep the backlog at its limit, so skip that check. The leader has at most one group of its own
+        // records in flight.
         if !self.admission_control {
             self.check_backlog(records.len())?;
         }
@@ -152,31 +160,38 @@ impl<C: Clone> Replica<C> {
             let text = "the leader's disk is too slow: too much data waits to be written; try again";
             return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_disk));
         }
-        // The disk is often faster than the network: a long uncommitted log could grow, and the next leader would inherit it.
+        // The disk is often faster than the network: a long uncommitted log could grow, and the next leader would
+        // inherit it.
         let commit = self.node.commit();
         let last = self.node.last().index;
         // Small operations take more bytes in memory than in the log.
         let waiting = || self.log.bytes(commit + 1, last - commit).max(self.applier.pending_bytes());
         if last > commit && waiting() + bytes as u64 > self.limits.uncommitted_bytes {
-            let text = "too much data waits for a majority: the disks or links of the other nodes are too slow; try again";
+            let text =
+                "too much data waits for a majority: the disks or links of the other nodes are too slow; try again";
             return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_quorum));
         }
         Ok(())
     }
 
-    /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only delete keys, which is
-    /// allowed on a full disk.
+    /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only
+    /// delete keys, which is allowed on a full disk.
     fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), WriteRefusal> {
         self.check_cluster_space(records, &removes)
             .map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy).counted(|all| &all.busy_nodes))?;
         let space = self.log.room(bytes);
         self.preparing.note_space(space);
         let may_remove = self.preparing.is_disk_full() && removes();
-        let fits = if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
+        let fits =
+            if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
         if fits {
             return Ok(());
         }
-        let reason = if self.preparing.has_failed(space, self.now) { RefusalReason::Persistent } else { RefusalReason::NoSegment };
+        let reason = if self.preparing.has_failed(space, self.now) {
+            RefusalReason::Persistent
+        } else {
+            RefusalReason::NoSegment
+        };
         let busy = if may_remove { Busy::new(Cause::Disk, TOO_MANY_DELETES) } else { self.preparing.refuse(space) };
         Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_room))
     }

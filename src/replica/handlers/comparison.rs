@@ -8,8 +8,8 @@ use crate::replica::event::ReplicaMessage;
 use crate::storage::files::state_hash::{Checkpoint, StateHash};
 use std::collections::BTreeMap;
 
-/// Interval at which a node resends its latest checkpoint, in case the leader has changed or the message was lost. A node that has applied
-/// nothing for this long counts as idle.
+/// Interval at which a node resends its latest checkpoint, in case the leader has changed or the message was lost. A
+/// node that has applied nothing for this long counts as idle.
 const RESEND_MS: u64 = 1_000;
 
 impl<C: Clone> Replica<C> {
@@ -70,10 +70,13 @@ impl<C: Clone> Replica<C> {
                 self.compare_at(checkpoint.index);
             }
             ReplicaMessage::StateHash(_) => {}
-            ReplicaMessage::LeaderTime { term, time, commit, stamp } => self.on_leader_time(from, term, time, commit, stamp),
+            ReplicaMessage::LeaderTime { term, time, commit, stamp } => {
+                self.on_leader_time(from, term, time, commit, stamp)
+            }
             ReplicaMessage::Heard { stamp } => self.age.record_stamp(from, stamp),
             ReplicaMessage::Diverged { index, expected, found } => {
-                // The leader may have compared an older state: from before a snapshot was installed, or of an earlier process of this node.
+                // The leader may have compared an older state: from before a snapshot was installed, or of an earlier
+                // process of this node.
                 if self.hash_at(index) == Some(found) && expected != found {
                     self.actions.fatal = Some(diverged(index, expected, found));
                 }

@@ -1,4 +1,5 @@
-//! Runs the membership controller on the leader: observes the members, applies its rules, and executes operators' commands.
+//! Runs the membership controller on the leader: observes the members, applies its rules, and executes operators'
+//! commands.
 
 use crate::raft::{ConfigChangeError, NodeId, quorum};
 use crate::replica::Replica;
@@ -15,7 +16,8 @@ use std::sync::Arc;
 
 /// Interval between two observations of the members, in milliseconds.
 const OBSERVE_MS: u64 = 100;
-/// A member counts as silent after this many milliseconds without a message. The limit is higher if heartbeats are rare.
+/// A member counts as silent after this many milliseconds without a message. The limit is higher if heartbeats are
+/// rare.
 const SILENT_MS: u64 = 3_000;
 /// Minimum interval between two leadership transfers.
 const HANDOVER_PAUSE_MS: u64 = 5_000;
@@ -37,8 +39,10 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn run_controller(&mut self) {
         if !self.node.is_leader() {
             if self.controller.leads_since.is_some() {
-                let MembershipController { repairing_until, eligible, levels, .. } = std::mem::take(&mut self.controller);
-                self.controller = MembershipController { repairing_until, eligible, levels, ..MembershipController::default() };
+                let MembershipController { repairing_until, eligible, levels, .. } =
+                    std::mem::take(&mut self.controller);
+                self.controller =
+                    MembershipController { repairing_until, eligible, levels, ..MembershipController::default() };
             }
             return;
         }
@@ -62,8 +66,11 @@ impl<C: Clone> Replica<C> {
         if self.check_may_propose().is_err() {
             return;
         }
-        let is_eligible = |request: &&JoinRequest| self.controller.eligible.as_ref().is_none_or(|eligible| eligible.contains(request));
-        let requests: Vec<JoinRequest> = self.controller.status.applicants.iter().filter(is_eligible).cloned().collect();
+        let is_eligible = |request: &&JoinRequest| {
+            self.controller.eligible.as_ref().is_none_or(|eligible| eligible.contains(request))
+        };
+        let requests: Vec<JoinRequest> =
+            self.controller.status.applicants.iter().filter(is_eligible).cloned().collect();
         match next_step(&ClusterView { applicants: &requests, ..self.view() }) {
             Some(ControllerAction::Change(next)) => {
                 // If there is no space for the entry now, the next observation proposes it again.
@@ -81,7 +88,8 @@ impl<C: Clone> Replica<C> {
             return Ok(());
         }
         let entry = self.propose_noop()?.index;
-        self.controller.proposal = Some(PendingVoterChange { next: next.clone(), entry, until: self.now + self.limits.disk_stall_ms });
+        self.controller.proposal =
+            Some(PendingVoterChange { next: next.clone(), entry, until: self.now + self.limits.disk_stall_ms });
         Ok(())
     }
 
@@ -109,16 +117,21 @@ impl<C: Clone> Replica<C> {
         for member in &self.membership().members {
             let Some(progress) = self.node.contact(member.number) else {
                 let live = member.number == own;
-                contacts.insert(member.number, MemberHealth { silent_ms: 0, live, able: live, caught_up: true, percent: 100 });
+                contacts.insert(
+                    member.number,
+                    MemberHealth { silent_ms: 0, live, able: live, caught_up: true, percent: 100 },
+                );
                 continue;
             };
             let rounds = catch_up.entry(member.number).or_insert_with(|| CatchUpRounds::new(last, now));
-            // The end of a catch-up round is noticed only at the next observation, so the round seems longer than it was.
+            // The end of a catch-up round is noticed only at the next observation, so the round seems longer than it
+            // was.
             rounds.update(progress.matched, last, now, timeout + OBSERVE_MS);
             let silent_ms = u64::from(progress.silent);
             let health = MemberHealth {
                 silent_ms,
-                // A node that cannot lead, because of a full disk or a corrupt value, still counts as live if it keeps up.
+                // A node that cannot lead, because of a full disk or a corrupt value, still counts as live if it keeps
+                // up.
                 live: silent_ms < timeout && (progress.able || progress.matched >= self.controller.committed),
                 able: progress.able,
                 caught_up: rounds.has_caught_up(),
@@ -131,13 +144,15 @@ impl<C: Clone> Replica<C> {
         self.controller.catch_up = catch_up;
         let membership = Arc::clone(self.membership());
         let status = Arc::make_mut(&mut self.controller.status);
-        // Drop the join requests of nodes that are members now. If one is removed before the next list arrives, it must not rejoin.
+        // Drop the join requests of nodes that are members now. If one is removed before the next list arrives, it must
+        // not rejoin.
         status.applicants.retain(|request| membership.with_uuid(request.uuid).is_none());
         status.contacts = contacts;
         status.replace_after_ms = self.limits.replace_after_ms;
     }
 
-    /// Checks whether a change may be proposed now. A new leader must wait, because at first all members seem live to it.
+    /// Checks whether a change may be proposed now. A new leader must wait, because at first all members seem live to
+    /// it.
     fn check_may_propose(&self) -> Result<(), ConfigChangeError> {
         self.node.may_change()?;
         if self.is_handing_over() {
@@ -167,7 +182,8 @@ impl<C: Clone> Replica<C> {
 
     /// Evaluates an operator's command, and starts to execute it.
     pub(crate) fn on_membership_request(&mut self, request: &MembershipRequest) {
-        let verdict = if self.node.is_leader() { Ok(self.execute_command(&request.order)) } else { Err(self.node.leader()) };
+        let verdict =
+            if self.node.is_leader() { Ok(self.execute_command(&request.order)) } else { Err(self.node.leader()) };
         // Ignore errors: the client has disconnected.
         let _ = request.answer.try_send(verdict);
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 /// How many rounds a grant has. Afterwards a round of the replica finds out again which followers are the quickest.
 const GRANT_ROUNDS: u64 = 4096;
-/// A grant ends when no round was confirmed in this time. A follower that stops answering delays reads by twice as much at most.
+/// A grant ends when no round was confirmed in this time. A follower that stops answering delays reads by twice as much
+/// at most.
 const CHECK_INTERVAL_MS: u64 = 4;
 /// Behind slower links, two thread switches make no difference, and the checks would interrupt healthy rounds.
 const ROUND_TIME_MAX_MS: u64 = 1;
@@ -18,8 +19,8 @@ impl<C: Clone> Replica<C> {
         self.direct = Some(Supervision { shared, open: None, own_round_since: None, reserved: 0, confirmed: 0 });
     }
 
-    /// Ends a grant whose conditions no longer hold, or which is not used, and returns the reads that waited for it. Runs in each flush,
-    /// before a vote or a new membership can leave this node.
+    /// Ends a grant whose conditions no longer hold, or which is not used, and returns the reads that waited for it.
+    /// Runs in each flush, before a vote or a new membership can leave this node.
     pub(crate) fn check_direct_rounds(&mut self) -> Vec<EarlyRead<C>> {
         let serving = self.serving();
         let Some(direct) = &mut self.direct else { return Vec::new() };
@@ -66,7 +67,8 @@ impl<C: Clone> Replica<C> {
         let followers = followers.into_iter().map(|follower| (follower, commit(follower))).collect();
         direct.reserved += rounds.end + 1 - rounds.start;
         direct.shared.open(RoundGrant { leader: self.node.id(), term, rounds, followers });
-        direct.open = Some(OpenGrant { term, voters: self.node.config().voters.clone(), check_at: self.now + CHECK_INTERVAL_MS });
+        direct.open =
+            Some(OpenGrant { term, voters: self.node.config().voters.clone(), check_at: self.now + CHECK_INTERVAL_MS });
     }
 
     /// Ends the grant, and returns the reads that waited for it.

@@ -62,8 +62,9 @@ impl<C: Clone> Replica<C> {
         self.log.publish_demand(self.preparing.is_awaited());
     }
 
-    /// After a bulk load, requests a filled segment. As soon as that is ready, it replaces the segments without fill. Small batches would
-    /// otherwise pay for a second sync, and the disk could fill up before these segments are written.
+    /// After a bulk load, requests a filled segment. As soon as that is ready, it replaces the segments without fill.
+    /// Small batches would otherwise pay for a second sync, and the disk could fill up before these segments are
+    /// written.
     fn return_to_fill(&mut self) -> Option<u64> {
         if self.log.prepared() > 0 && !self.log.has_filled_ready() {
             return self.preparing.request_filled(self.now);
@@ -90,7 +91,8 @@ impl<C: Clone> Replica<C> {
         let stalled = waited >= stall || self.preparing.is_stalled(self.now, stall, self.log.usual_bytes());
         let able = has_space && !self.snapshots.is_installing() && waited < self.limits.disk_slow_ms && !stalled;
         self.node.set_disk(able, full || stalled);
-        // A follower without space for one large value cannot accept the entries after it either. The leader must know that.
+        // A follower without space for one large value cannot accept the entries after it either. The leader must know
+        // that.
         let refuses = !self.node.is_leader() && self.preparing.reason(self.now).is_some();
         self.node.set_short(self.preparing.is_disk_full() || refuses);
     }

@@ -1,5 +1,6 @@
-//! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the *drain*), and then
-//! starts a leadership transfer. So no request fails: each one either completes on this leader, or has not started and goes to the next.
+//! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the
+//! *drain*), and then starts a leadership transfer. So no request fails: each one either completes on this leader, or
+//! has not started and goes to the next.
 
 use crate::raft::NodeId;
 use crate::replica::Replica;
@@ -33,8 +34,8 @@ impl<C: Clone> Replica<C> {
         matches!(self.handover.phase, HandoverPhase::Draining { .. })
     }
 
-    /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if that completes a drain, so
-    /// that a flush is due.
+    /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if that
+    /// completes a drain, so that a flush is due.
     pub(crate) fn note_in_flight(&mut self, bytes: usize) -> bool {
         let HandoverPhase::Draining { to, .. } = self.handover.phase else { return false };
         let drained = bytes == 0;
@@ -49,7 +50,8 @@ impl<C: Clone> Replica<C> {
         self.handover.completed.take()
     }
 
-    /// Starts a handover to `to`, or else to the best voter. A handover that is already in progress continues unchanged.
+    /// Starts a handover to `to`, or else to the best voter. A handover that is already in progress continues
+    /// unchanged.
     pub(crate) fn begin_handover(&mut self, to: Option<NodeId>) {
         if !self.admission_control {
             self.node.transfer(to);
@@ -86,7 +88,9 @@ impl<C: Clone> Replica<C> {
                 }
             }
             // The core rejects proposals during a leadership transfer.
-            HandoverPhase::Transferring { .. } if self.node.accepts_proposals() => self.handover.phase = HandoverPhase::Idle,
+            HandoverPhase::Transferring { .. } if self.node.accepts_proposals() => {
+                self.handover.phase = HandoverPhase::Idle
+            }
             HandoverPhase::AwaitingSuccessor { until } if self.now >= until || self.node.leader().is_some() => {
                 self.handover.phase = HandoverPhase::Idle
             }
@@ -98,14 +102,15 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn end_handover(&mut self, term: u64) {
         let HandoverPhase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
         self.handover.completed = drained.then_some(term);
-        // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait for.
+        // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait
+        // for.
         if self.node.term() > term {
             self.handover.phase = HandoverPhase::AwaitingSuccessor { until: self.now + STOP_WAIT_MS };
         }
     }
 
-    /// Whether the process was asked to stop, and has nothing left to wait for. After a handover it waits until it knows the next leader:
-    /// its clients' requests are forwarded there.
+    /// Whether the process was asked to stop, and has nothing left to wait for. After a handover it waits until it
+    /// knows the next leader: its clients' requests are forwarded there.
     pub(crate) fn has_stopped(&self) -> bool {
         if !self.handover.stopping {
             return false;

@@ -8,15 +8,16 @@ use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
 /// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
 const LAGGING_FACTOR: u64 = 4;
-/// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a regular segment.
+/// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
+/// regular segment.
 const FULL_DISK_GAIN_DIVISOR: u64 = 4;
 /// The log counts as quiet once no hint has been written for this many times `Limits::merge_look_ms`.
 const QUIET_INTERVALS: u64 = 10;
-/// The last segment of a quiet log is sealed early if its hint lets merges free `1 / QUIET_GAIN_DIVISOR` of a segment. That costs a new
-/// segment, and shortens the history that is kept for followers.
+/// The last segment of a quiet log is sealed early if its hint lets merges free `1 / QUIET_GAIN_DIVISOR` of a segment.
+/// That costs a new segment, and shortens the history that is kept for followers.
 const QUIET_GAIN_DIVISOR: u64 = 2;
-/// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted none for this many
-/// ticks. The member may be restarting or freeing space, and has no space for a snapshot.
+/// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted
+/// none for this many ticks. The member may be restarting or freeing space, and has no space for a snapshot.
 const RESTART_TICKS: u32 = 60_000;
 /// The history may keep the inputs of a merge on the disk for this long, for the previous values in them.
 const HISTORY_PIN_MS: u64 = 600_000;
@@ -61,7 +62,9 @@ impl<C: Clone> Replica<C> {
             }
             Completion::Merged(_) => {
                 let revision = self.applier.store().history().pins_dropped();
-                self.maintenance.history_releases.push_back(HistoryRelease { due_at: self.now + HISTORY_PIN_MS, revision });
+                self.maintenance
+                    .history_releases
+                    .push_back(HistoryRelease { due_at: self.now + HISTORY_PIN_MS, revision });
                 self.maintenance.merge.running = false;
                 self.maintenance.check_at = self.now;
             }
@@ -72,7 +75,8 @@ impl<C: Clone> Replica<C> {
                 self.node.set_floor(EntryId::default());
                 log::info!(
                     target: "repaired",
-                    "this node's log is complete again: the entries lost to corruption were fetched from the other nodes"
+                    "this node's log is complete again: the entries lost to corruption were fetched from the other \
+                     nodes"
                 );
             }
             _ => {}
@@ -91,7 +95,8 @@ impl<C: Clone> Replica<C> {
         self.maintenance.merge.failed(retry, self.now + self.limits.prepare_retry_ms);
     }
 
-    /// Handles corruption found on this node. A leader must be able to read its whole log, so this node transfers leadership.
+    /// Handles corruption found on this node. A leader must be able to read its whole log, so this node transfers
+    /// leadership.
     pub(crate) fn on_corruption(&mut self, text: String) {
         if self.membership().is_sole_voter(self.node.id()) {
             // Only the text names the file, because the public `Event::Damaged` cannot get another field.
@@ -108,14 +113,16 @@ impl<C: Clone> Replica<C> {
         }
         if let Some(job) = self.log.next_hint(self.applier.applied()) {
             let (first, last) = job.range();
-            self.actions.hint = Some(job.with_effects(self.applier.effects(first, last), self.applier.hash_after(last)));
+            self.actions.hint =
+                Some(job.with_effects(self.applier.effects(first, last), self.applier.hash_after(last)));
             self.maintenance.hint.running = true;
         }
     }
 
     /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
     fn check_files(&mut self) {
-        // The next merge may need the space of the files that the history releases. It cannot release those of a half-applied entry.
+        // The next merge may need the space of the files that the history releases. It cannot release those of a
+        // half-applied entry.
         if self.now < self.maintenance.check_at || self.applier.is_within_entry() {
             return;
         }
@@ -156,14 +163,16 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Compacts the history past the changes that pin the inputs of old merges, or of all merges if the disk is low. Returns false while
-    /// chunks are left to free.
+    /// Compacts the history past the changes that pin the inputs of old merges, or of all merges if the disk is low.
+    /// Returns false while chunks are left to free.
     fn release_dropped_files(&mut self) -> bool {
         let is_low = self.preparing.is_disk_full()
             || self.log.merges_lack_room()
             || self.maintenance.free_bytes.is_some_and(|free| free < LOW_DISK_SEGMENTS * self.log.usual_bytes());
         let history = self.applier.store().history();
-        while let Some(release) = self.maintenance.history_releases.pop_front_if(|release| is_low || release.due_at <= self.now) {
+        while let Some(release) =
+            self.maintenance.history_releases.pop_front_if(|release| is_low || release.due_at <= self.now)
+        {
             history.compact(release.revision);
         }
         let has_chunks_left = history.trim();
@@ -175,8 +184,8 @@ impl<C: Clone> Replica<C> {
         self.now >= self.maintenance.quiet_at && !self.preparing.is_disk_full()
     }
 
-    /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes that garbage, so an
-    /// idle node does this once. Each node decides for itself, because segments are local.
+    /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes
+    /// that garbage, so an idle node does this once. Each node decides for itself, because segments are local.
     fn seal_if_quiet(&mut self) {
         let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.usual_bytes() / QUIET_GAIN_DIVISOR;
         if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) {
@@ -197,8 +206,8 @@ impl<C: Clone> Replica<C> {
         if self.is_quiet() { self.log.next_tombstone_merge(&mut self.maintenance.tombstones) } else { None }
     }
 
-    /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values until the deletes are
-    /// hinted.
+    /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values
+    /// until the deletes are hinted.
     fn may_gain_space(&self) -> bool {
         (self.preparing.is_disk_full() || self.log.merges_lack_room())
             && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR
@@ -213,8 +222,8 @@ impl<C: Clone> Replica<C> {
             self.preparing.is_disk_full() && (self.maintenance.reclaiming_space || self.log.has_many_spares());
     }
 
-    /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node that restarts more
-    /// often than a round takes would otherwise never reach its last files.
+    /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node
+    /// that restarts more often than a round takes would otherwise never reach its last files.
     pub(crate) fn start_scrub_at(&mut self, random: u64) {
         self.maintenance.scrub.after = self.log.scrub_start(random);
     }
@@ -240,9 +249,9 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Returns the first entry that must be kept even if the log exceeds its retention limit. Entries are kept for a follower that is
-    /// receiving or has just received a snapshot, while there is space, and for any follower that can still catch up, unless the log is far
-    /// too long.
+    /// Returns the first entry that must be kept even if the log exceeds its retention limit. Entries are kept for a
+    /// follower that is receiving or has just received a snapshot, while there is space, and for any follower that can
+    /// still catch up, unless the log is far too long.
     fn needed_log(&mut self) -> u64 {
         let node = &self.node;
         let first = self.log.first();
@@ -260,8 +269,8 @@ impl<C: Clone> Replica<C> {
         self.pinned_log().min(lacking)
     }
 
-    /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever acknowledged. Until
-    /// then, persists the floor whenever it is lowered.
+    /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever
+    /// acknowledged. Until then, persists the floor whenever it is lowered.
     fn update_vote_floor(&mut self) {
         let floor = self.node.floor();
         if floor.term == 0 {
@@ -273,7 +282,8 @@ impl<C: Clone> Replica<C> {
             self.maintenance.clearing_floor = true;
             self.actions.jobs.push(Job::Heal);
         }
-        // The old floor may be an estimate that no log can reach. After a restart, no leader of its term may be left to correct it again.
+        // The old floor may be an estimate that no log can reach. After a restart, no leader of its term may be left to
+        // correct it again.
         let stored_floor = *self.maintenance.stored_floor.get_or_insert(floor);
         if floor < stored_floor {
             self.maintenance.stored_floor = Some(floor);

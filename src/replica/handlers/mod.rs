@@ -1,5 +1,5 @@
-//! The methods of [`Replica`](crate::replica::Replica), by topic. Most files work on the data of the module with the same name in the
-//! parent folder, which documents the rules.
+//! The methods of [`Replica`](crate::replica::Replica), by topic. Most files work on the data of the module with the
+//! same name in the parent folder, which documents the rules.
 //!
 //! | file | what |
 //! |---|---|

@@ -1,6 +1,7 @@
 //! Garbage collection: the leader removes the elements of collections that have lost their head.
 //!
-//! The removals need no condition. An orphan never gets a head again, because every entry that names an existing id checks its head.
+//! The removals need no condition. An orphan never gets a head again, because every entry that names an existing id
+//! checks its head.
 
 use crate::replica::Replica;
 use crate::replica::handlers::time::RETRY_AFTER;
@@ -9,13 +10,15 @@ use crate::storage::files::record::{Operation, encode_operations};
 
 /// Maximum number of elements in one entry. Applying them delays the clients' writes by about a millisecond.
 const ELEMENTS_MAX: usize = 1024;
-/// Maximum size of the entry's operations. It is also limited to a quarter of a segment, so that it needs no oversized one.
+/// Maximum size of the entry's operations. It is also limited to a quarter of a segment, so that it needs no oversized
+/// one.
 const BYTES_MAX: u64 = 256 << 10;
 /// The limit on full disks, where the log continues in small segments.
 const BYTES_MAX_DISK_FULL: u64 = 16 << 10;
 
 impl<C: Clone> Replica<C> {
-    /// Whether [`Replica::collect_orphans`] has work to do. One entry is in flight at a time, and takes turns with the held batches.
+    /// Whether [`Replica::collect_orphans`] has work to do. One entry is in flight at a time, and takes turns with the
+    /// held batches.
     pub(crate) fn may_collect_orphans(&self) -> bool {
         self.applier.store().orphaned_elements() > 0
             && self.serving() > 0

@@ -15,7 +15,8 @@ impl<C: Clone> Replica<C> {
             Message::Append { prev, commit, .. } => (prev.index + 1, Some(*commit)),
             _ => (0, None),
         };
-        let has_space = records.is_empty() || (!self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records));
+        let has_space =
+            records.is_empty() || (!self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records));
         let plan = self.node.step(envelope, has_space);
         if self.node.leader() == Some(from) {
             self.to_apply = self.to_apply.or(commit);
@@ -34,8 +35,9 @@ impl<C: Clone> Replica<C> {
         self.stage(records);
     }
 
-    /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it. Reads use the
-    /// leader's applied state, so a follower that is ahead of it could send a watcher an event that the next read contradicts.
+    /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it.
+    /// Reads use the leader's applied state, so a follower that is ahead of it could send a watcher an event that the
+    /// next read contradicts.
     pub(crate) fn announce_commit(&mut self) {
         let node = &self.node;
         let applied = self.applier.applied();

@@ -23,14 +23,24 @@ impl<C: Clone> Replica<C> {
             return Ok(());
         }
         if removes() && !self.node.is_obstructed(true) {
-            return if self.followers_accept_deletes(records) { Ok(()) } else { Err(Busy::new(Cause::Disk, TOO_MANY_DELETES)) };
+            return if self.followers_accept_deletes(records) {
+                Ok(())
+            } else {
+                Err(Busy::new(Cause::Disk, TOO_MANY_DELETES))
+            };
         }
-        let text = "too few nodes have free space and a working disk; see no_room in the STATUS of each node, and try again later";
-        Err(if self.preparing.is_disk_full() { self.preparing.refuse(LogSpace::Yes) } else { Busy::new(Cause::Majority, text) })
+        let text = "too few nodes have free space and a working disk; see no_room in the STATUS of each node, and try \
+                    again later";
+        Err(if self.preparing.is_disk_full() {
+            self.preparing.refuse(LogSpace::Yes)
+        } else {
+            Busy::new(Cause::Majority, text)
+        })
     }
 
-    /// Whether these deletes may be proposed although too few nodes have free space. Followers free space as they process deletes, which
-    /// takes a moment. Meanwhile none should fall further behind than its space allows, because another leader may need its copy to commit.
+    /// Whether these deletes may be proposed although too few nodes have free space. Followers free space as they
+    /// process deletes, which takes a moment. Meanwhile none should fall further behind than its space allows, because
+    /// another leader may need its copy to commit.
     fn followers_accept_deletes(&self, records: &[u8]) -> bool {
         if self.node.config().voters.len() > 1 && longest(records) > REMOVAL_MAX {
             return false;
@@ -39,16 +49,18 @@ impl<C: Clone> Replica<C> {
         let last = self.node.last().index;
         let first = self.log.first();
         let contacts = node.config().voters.iter().filter_map(|peer| node.contact(*peer));
-        let is_progressing = |contact: &PeerProgress| u64::from(contact.silent) < node.patience() && contact.still < GIVEN_UP_TICKS;
+        let is_progressing =
+            |contact: &PeerProgress| u64::from(contact.silent) < node.patience() && contact.still < GIVEN_UP_TICKS;
         // A follower that lacks compacted entries needs a snapshot instead.
-        let lagging = contacts.filter(|contact| is_progressing(contact) && (first..=last).contains(&(contact.matched + 1)));
+        let lagging =
+            contacts.filter(|contact| is_progressing(contact) && (first..=last).contains(&(contact.matched + 1)));
         let lacks = |contact: PeerProgress| self.log.bytes(contact.matched + 1, last - contact.matched);
         lagging.map(lacks).max().is_none_or(|lacks| lacks + records.len() as u64 <= self.log.half_spare())
     }
 
-    /// Whether the log has space for records from the leader. Records that start before the end of the log may conflict with it, and then
-    /// need the next segment. Records that continue the log do not: refusing them while the next segment is being prepared would stall the
-    /// cluster at every segment rotation.
+    /// Whether the log has space for records from the leader. Records that start before the end of the log may conflict
+    /// with it, and then need the next segment. Records that continue the log do not: refusing them while the next
+    /// segment is being prepared would stall the cluster at every segment rotation.
     pub(crate) fn has_space_for_append(&mut self, first: u64, records: &[u8]) -> bool {
         let staged = self.log.staged_bytes();
         let bytes = records.len();

@@ -1,4 +1,5 @@
-//! Asks for and grants read leases, keeps the promise note up to date, and changes the setting on an operator's command.
+//! Asks for and grants read leases, keeps the promise note up to date, and changes the setting on an operator's
+//! command.
 
 use crate::raft::NodeId;
 use crate::replica::Replica;
@@ -6,28 +7,33 @@ use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::read_lease::PROMISE_MS;
 use crate::replica::read_lease::grants::Grants;
 use crate::replica::read_lease::promise::Promise;
-use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage, SharedReadLease};
+use crate::replica::read_lease::shared::{
+    Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage, SharedReadLease,
+};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::READ_LEASES;
 use crate::storage::log::promise_note;
 
 impl<C: Clone> Replica<C> {
-    /// Lets this node take part in read leases. Must be called before the first event. `noted_ms` is the recovered promise note, and `now`
-    /// the machine's clock. The host must send [`Replica::take_read_lease_messages`] after each flush.
+    /// Lets this node take part in read leases. Must be called before the first event. `noted_ms` is the recovered
+    /// promise note, and `now` the machine's clock. The host must send [`Replica::take_read_lease_messages`] after each
+    /// flush.
     pub(crate) fn support_read_leases(&mut self, noted_ms: u32, now: u64) {
         self.read_leases.is_supported = true;
         self.read_leases.promise = Promise::recovered(noted_ms, now);
         self.set_lease_clock(now);
     }
 
-    /// Sets the clock of stamps and promises. It may lag behind the machine's clock, which only shortens leases and prolongs promises.
+    /// Sets the clock of stamps and promises. It may lag behind the machine's clock, which only shortens leases and
+    /// prolongs promises.
     pub(crate) fn set_lease_clock(&mut self, now: u64) {
         self.read_leases.clock = now;
         self.node.set_bound(self.read_leases.promise.binds_at(now));
     }
 
-    /// Returns when the read lease ends, or 0 if there is none. The host publishes it after each flush, before it sends any message.
+    /// Returns when the read lease ends, or 0 if there is none. The host publishes it after each flush, before it sends
+    /// any message.
     pub(crate) fn read_lease_end(&self) -> u64 {
         let voters = &self.node.config().voters;
         let own = self.node.id();
@@ -89,7 +95,8 @@ impl<C: Clone> Replica<C> {
         if !is_due {
             return;
         }
-        let ask = Ask { term: self.node.term(), stamp: self.read_leases.clock, promise_ms: self.read_leases.promise_ms };
+        let ask =
+            Ask { term: self.node.term(), stamp: self.read_leases.clock, promise_ms: self.read_leases.promise_ms };
         let others = self.node.config().voters.iter().filter(|voter| **voter != self.node.id());
         self.read_leases.outbox.extend(others.map(|voter| (*voter, ReadLeaseMessage::Ask(ask))));
     }
@@ -98,7 +105,9 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn on_read_lease_inputs(&mut self, shared: &SharedReadLease) {
         for input in shared.take_inputs() {
             match input {
-                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Ask(ask), arrived } => self.on_ask(from, ask, arrived),
+                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Ask(ask), arrived } => {
+                    self.on_ask(from, ask, arrived)
+                }
                 ReadLeaseInput::Message { from, message: ReadLeaseMessage::Grant(ask), .. } => self.on_grant(from, ask),
                 ReadLeaseInput::Command(command, answer) => {
                     let verdict = self.execute_read_lease_command(command);
@@ -143,7 +152,8 @@ impl<C: Clone> Replica<C> {
             ReadLeaseCommand::On(Some(promise_ms)) if PROMISE_MS.contains(&promise_ms) => promise_ms,
             ReadLeaseCommand::On(Some(promise_ms)) => {
                 return Ok(CommandVerdict::Refused(format!(
-                    "a promise time of {promise_ms} ms is out of range: give {shortest} to {longest} ms, or none for the election timeout"
+                    "a promise time of {promise_ms} ms is out of range: give {shortest} to {longest} ms, or none for \
+                     the election timeout"
                 )));
             }
         };

@@ -7,8 +7,9 @@ use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
 use crate::replica::reads::EarlyRead;
 
 impl<C: Clone> Replica<C> {
-    /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during one they stay queued
-    /// and do not wake the Raft thread. `force` dequeues them even then, so that they time out if the round never completes.
+    /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during
+    /// one they stay queued and do not wake the Raft thread. `force` dequeues them even then, so that they time out if
+    /// the round never completes.
     pub(crate) fn dequeue_reads(&mut self, force: bool) {
         let confirming = self.node.is_confirming();
         if confirming && !force {
@@ -48,8 +49,8 @@ impl<C: Clone> Replica<C> {
         self.read_queue.is_some() && !self.node.is_confirming()
     }
 
-    /// Registers early reads, which share one ReadIndex round. A read whose value was looked up in another term is refused, because the
-    /// value may be stale.
+    /// Registers early reads, which share one ReadIndex round. A read whose value was looked up in another term is
+    /// refused, because the value may be stale.
     fn on_reads(&mut self, reads: Vec<EarlyRead<C>>) {
         if let Some(outcome) = self.refusal() {
             self.refuse_reads(reads, &outcome);
@@ -60,25 +61,36 @@ impl<C: Clone> Replica<C> {
         let (current, stale): (Vec<_>, Vec<_>) = reads.into_iter().partition(|read| read.term == term);
         for EarlyRead { client, slot, deadline_ms, .. } in current {
             let ticket = self.node.read().expect("a leader admits reads");
-            self.waiting.add_read(client, slot, ReadTicket { index: 0, ..ticket }, self.now + u64::from(deadline_ms), None);
+            self.waiting.add_read(
+                client,
+                slot,
+                ReadTicket { index: 0, ..ticket },
+                self.now + u64::from(deadline_ms),
+                None,
+            );
         }
-        self.refuse_reads(stale, &Outcome::Busy(Busy::new(Cause::Leader, "leadership changed while the value was read; try again")));
+        self.refuse_reads(
+            stale,
+            &Outcome::Busy(Busy::new(Cause::Leader, "leadership changed while the value was read; try again")),
+        );
     }
 
     pub(crate) fn refuse_reads(&mut self, reads: Vec<EarlyRead<C>>, outcome: &Outcome) {
-        let refused = reads.into_iter().map(|EarlyRead { client, slot, .. }| Reply { client, slot, outcome: outcome.clone() });
+        let refused =
+            reads.into_iter().map(|EarlyRead { client, slot, .. }| Reply { client, slot, outcome: outcome.clone() });
         self.actions.replies.extend(refused);
     }
 
-    /// Returns the value for [`ReadIndexQueue::serving`](crate::replica::reads::ReadIndexQueue::serving): the current term if this node is
-    /// the leader and its state includes all writes acknowledged in earlier terms, otherwise 0. It is also 0 while a new cluster upgrades itself,
-    /// so that no client sees the level that is about to end.
+    /// Returns the value for [`ReadIndexQueue::serving`](crate::replica::reads::ReadIndexQueue::serving): the current
+    /// term if this node is the leader and its state includes all writes acknowledged in earlier terms, otherwise 0. It
+    /// is also 0 while a new cluster upgrades itself, so that no client sees the level that is about to end.
     pub fn serving(&self) -> u64 {
         let current = self.node.leads_from().is_some_and(|first| self.applier.applied() >= first);
         if current && !self.is_without_state() && !self.awaits_first_upgrade() { self.node.term() } else { 0 }
     }
 
-    /// Registers a backup. Like a read, it waits for a ReadIndex round, and until all writes acknowledged before it are applied.
+    /// Registers a backup. Like a read, it waits for a ReadIndex round, and until all writes acknowledged before it are
+    /// applied.
     pub(crate) fn on_backup(&mut self, request: BackupRequest<C>) {
         let BackupRequest { client, slot, deadline_ms, state } = request;
         if let Some(outcome) = self.refusal() {

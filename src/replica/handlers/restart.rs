@@ -39,8 +39,8 @@ impl<C: Clone> Replica<C> {
         let voters = &self.node.config().voters;
         let statuses: Vec<&(NodeId, DataStatus)> = statuses.iter().filter(|(peer, _)| voters.contains(peer)).collect();
         if self.node.is_leader() {
-            // A node with corruption that has its state serves clients better than a leader without a state. Two such nodes must not keep
-            // transferring leadership to each other.
+            // A node with corruption that has its state serves clients better than a leader without a state. Two such
+            // nodes must not keep transferring leadership to each other.
             let lacks_state = self.is_without_state();
             let is_better = |other: &DataStatus| other.whole || (lacks_state && other.filled && other.has_state);
             let better = statuses.iter().filter(|(_, other)| other.running && is_better(other));
@@ -51,9 +51,10 @@ impl<C: Clone> Replica<C> {
         }
         let helpers = statuses.iter().filter(|(_, other)| self.restart.can_help(other));
         let lasts: Vec<EntryId> = helpers.map(|(_, other)| other.last).collect();
-        let is_needed = statuses.iter().filter(|(_, other)| other.running && other.filled).count() < quorum::majority(voters.len());
-        // Repairing the log at startup needs only the reserve. For other corruption the node fetches all data again while it keeps the old
-        // files, and a full disk cannot hold both.
+        let is_needed =
+            statuses.iter().filter(|(_, other)| other.running && other.filled).count() < quorum::majority(voters.len());
+        // Repairing the log at startup needs only the reserve. For other corruption the node fetches all data again
+        // while it keeps the old files, and a full disk cannot hold both.
         let has_space = !self.preparing.is_disk_full() || self.maintenance.lacks_hints();
         let is_initial_membership = self.log.has_initial_members(self.membership_entry());
         let own_last = self.node.last().max(self.node.floor());
@@ -63,8 +64,8 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Replies to a peer that is repairing its log. The reply only refers to slices of the log. The sending thread reads them, because the
-    /// Raft thread never reads a file.
+    /// Replies to a peer that is repairing its log. The reply only refers to slices of the log. The sending thread
+    /// reads them, because the Raft thread never reads a file.
     pub(crate) fn on_repair(&mut self, query: &RepairQuery) {
         if query.wanted.is_some() {
             self.note_peer_repair();
@@ -72,7 +73,8 @@ impl<C: Clone> Replica<C> {
         let floor = self.node.floor();
         let status = DataStatus {
             running: true,
-            // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking now.
+            // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking
+            // now.
             whole: floor.term == 0 && self.maintenance.corruption.is_none(),
             filled: floor.term == 0,
             has_state: !self.is_without_state(),

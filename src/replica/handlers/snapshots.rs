@@ -12,19 +12,22 @@ use crate::storage::log::jobs::Job;
 const RETRY_MS: u64 = 500;
 
 impl<C: Clone> Replica<C> {
-    /// Returns the first entry that followers need after their snapshots. If it were compacted, a follower would need another snapshot as
-    /// soon as it had installed one, and would never catch up.
+    /// Returns the first entry that followers need after their snapshots. If it were compacted, a follower would need
+    /// another snapshot as soon as it had installed one, and would never catch up.
     pub(crate) fn pinned_log(&mut self) -> u64 {
         let retain = self.limits.retain_log_bytes;
         let compactable = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
-        self.snapshots.transfers.retain(|peer, transfer| transfer.is_pinning(self.node.matched(*peer), compactable, self.now));
+        self.snapshots
+            .transfers
+            .retain(|peer, transfer| transfer.is_pinning(self.node.matched(*peer), compactable, self.now));
         if self.preparing.is_disk_full() {
             return u64::MAX;
         }
         // Always allow a few segments, even if the log's retention limit is lower.
         let max_bytes = retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor);
         let log_bytes = self.log.log_bytes();
-        let kept = self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
+        let kept =
+            self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
         kept.map(SnapshotTransfer::needed).min().unwrap_or(u64::MAX)
     }
 
@@ -43,11 +46,16 @@ impl<C: Clone> Replica<C> {
             let Some(snapshot) = self.log.snapshot() else { continue };
             let term = self.node.term();
             let last = snapshot.last;
-            let transfer =
-                SnapshotTransfer { last: last.index, reached: last.index, advanced_at: self.now, bytes: snapshot.bytes(), ended: None };
+            let transfer = SnapshotTransfer {
+                last: last.index,
+                reached: last.index,
+                advanced_at: self.now,
+                bytes: snapshot.bytes(),
+                ended: None,
+            };
             self.snapshots.transfers.insert(peer, transfer);
-            // A follower that already has the snapshot's last entry replies to this message. It would not reply to the files, because it
-            // discards them.
+            // A follower that already has the snapshot's last entry replies to this message. It would not reply to the
+            // files, because it discards them.
             let envelope = Envelope { from: self.node.id(), to: peer, term, message: Message::Snapshot { last } };
             self.actions.send.push(Outgoing { envelope, records: Vec::new() });
             self.actions.snapshots.push(OutgoingSnapshot { to: peer, term, snapshot });
@@ -64,19 +72,20 @@ impl<C: Clone> Replica<C> {
             self.actions.discard.add(received.discard());
         }
         self.snapshots.unwanted.push(unwanted);
-        // A released sender would send another snapshot immediately. So keep it waiting while this node installs any snapshot, and while
-        // this node cannot use one because it must restart first.
+        // A released sender would send another snapshot immediately. So keep it waiting while this node installs any
+        // snapshot, and while this node cannot use one because it must restart first.
         if !self.snapshots.is_installing() && !self.is_without_state() {
             self.snapshots.release_senders();
         }
     }
 
-    /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit index, and the log
-    /// lacks its last entry, so that appends could not continue the log.
+    /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit
+    /// index, and the log lacks its last entry, so that appends could not continue the log.
     fn needs_snapshot(&self, received: &ReceivedSnapshot, term: u64) -> bool {
         let last = received.last;
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
-        // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the next startup.
+        // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the
+        // next startup.
         let may_install = !self.node.is_leader() && !self.is_without_state();
         self.node.term() == term && may_install && !held
     }

@@ -11,8 +11,8 @@ use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
 const BROADCAST_INTERVAL_MS: u64 = 50;
-/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous one, so with smaller
-/// groups clients could write keys faster than they expire.
+/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous
+/// one, so with smaller groups clients could write keys faster than they expire.
 const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
 /// The limit on full disks, where the log continues in small segments. Longer keys expire once there is space again.
 const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
@@ -46,18 +46,25 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Returns the leader time while this node serves reads and any key is past its expiry time, otherwise 0. The host publishes it after
-    /// each flush, with [`ReadIndexQueue::set_overdue`](crate::replica::reads::ReadIndexQueue::set_overdue).
+    /// Returns the leader time while this node serves reads and any key is past its expiry time, otherwise 0. The host
+    /// publishes it after each flush, with
+    /// [`ReadIndexQueue::set_overdue`](crate::replica::reads::ReadIndexQueue::set_overdue).
     pub(crate) fn overdue(&self) -> u64 {
         let time = self.clock.time.now();
-        if self.applier.store().next_end().is_some_and(|expires_at| expires_at <= time) && self.serving() > 0 { time } else { 0 }
+        if self.applier.store().next_end().is_some_and(|expires_at| expires_at <= time) && self.serving() > 0 {
+            time
+        } else {
+            0
+        }
     }
 
     /// Returns the milliseconds until a key expires, or until [`Replica::overdue`] must be refreshed.
     pub(crate) fn ms_to_expiry(&self) -> u64 {
         let time = self.clock.time.now();
         let Some(expires_at) = self.applier.store().next_end() else { return u64::MAX };
-        let waits = self.clock.last_expiry > self.applier.applied() || self.now < self.clock.retry_at || !self.held.may_overtake();
+        let waits = self.clock.last_expiry > self.applier.applied()
+            || self.now < self.clock.retry_at
+            || !self.held.may_overtake();
         if time == 0 || (waits && !self.admission_control) {
             return u64::MAX;
         }
@@ -108,7 +115,10 @@ impl<C: Clone> Replica<C> {
     /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group
     /// is not applied. Returns false if the log refuses them all, or if the keys are too long for a full disk.
     fn expire_keys(&mut self, time: u64) -> bool {
-        if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() || self.applier.is_within_entry() {
+        if self.clock.last_expiry > self.applier.applied()
+            || !self.held.may_overtake()
+            || self.applier.is_within_entry()
+        {
             return true;
         }
         let limits = if self.are_disks_full() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
@@ -138,7 +148,8 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// At shutdown, the leader proposes a clock record if any key has a TTL. If the log refuses it, keys merely expire later.
+    /// At shutdown, the leader proposes a clock record if any key has a TTL. If the log refuses it, keys merely expire
+    /// later.
     pub(crate) fn save_clock(&mut self) {
         let has_advanced = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded);
         if !has_advanced || self.applier.store().next_end().is_none() {
@@ -155,7 +166,8 @@ impl<C: Clone> Replica<C> {
         self.node.durable() >= self.clock.shutdown_record
     }
 
-    /// Proposes `count` of the leader's own records, if the log would accept as many bytes from a client that deletes keys.
+    /// Proposes `count` of the leader's own records, if the log would accept as many bytes from a client that deletes
+    /// keys.
     pub(super) fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
         self.admit_own(&records).map_err(|refusal| refusal.busy)?;
         let first = self.node.propose(count).ok_or_else(|| Busy::new(Cause::Leader, HANDOVER))?;
@@ -163,7 +175,8 @@ impl<C: Clone> Replica<C> {
         Ok(first)
     }
 
-    /// The clock record that must precede a batch, if one is due. `timed` is [`ClientBatch::timed`](crate::replica::event::ClientBatch).
+    /// The clock record that must precede a batch, if one is due. `timed` is
+    /// [`ClientBatch::timed`](crate::replica::event::ClientBatch).
     pub(crate) fn clock_record_for(&self, timed: u64) -> Result<Option<Vec<u8>>, Busy> {
         match timed {
             0 => Ok(None),
@@ -194,8 +207,8 @@ fn expiry_records(expired: &[(Box<[u8]>, u64)]) -> (Vec<u8>, u64) {
     (records, expired.len() as u64)
 }
 
-/// Returns a record for the keys of each lease that is gone, and their number. The keys of a lease vanish at one revision. If one of them
-/// is overwritten first, the entry has no effect, and the next group has the remaining ones.
+/// Returns a record for the keys of each lease that is gone, and their number. The keys of a lease vanish at one
+/// revision. If one of them is overwritten first, the entry has no effect, and the next group has the remaining ones.
 fn orphan_records(orphans: &[Orphans]) -> (Vec<u8>, u64) {
     let mut records = Vec::new();
     for Orphans { lease, keys } in orphans {

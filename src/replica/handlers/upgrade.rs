@@ -1,10 +1,11 @@
 //! Raises the cluster's feature level: on an operator's command, or automatically in a new cluster.
 //!
-//! The level is part of the membership, so an upgrade is a membership entry with the same members. It is proposed only if the current
-//! process of every member supports the level, and features may be used once it is committed.
+//! The level is part of the membership, so an upgrade is a membership entry with the same members. It is proposed only
+//! if the current process of every member supports the level, and features may be used once it is committed.
 //!
-//! Every cluster starts at level 1. While its log has never held a command, there is nothing that an older release could go back to, so
-//! the leader upgrades it unasked. Clients wait for that, because their first write would end the chance.
+//! Every cluster starts at level 1. While its log has never held a command, there is nothing that an older release
+//! could go back to, so the leader upgrades it unasked. Clients wait for that, because their first write would end the
+//! chance.
 
 use crate::raft::{ConfigChangeError, NodeId};
 use crate::replica::Replica;
@@ -28,13 +29,17 @@ impl<C: Clone> Replica<C> {
         self.committed_membership().membership.level
     }
 
-    /// Whether this leader keeps clients waiting because a new cluster is about to upgrade itself. Once false, it stays false for the term.
+    /// Whether this leader keeps clients waiting because a new cluster is about to upgrade itself. Once false, it stays
+    /// false for the term.
     pub(crate) fn awaits_first_upgrade(&self) -> bool {
         self.may_upgrade_unasked() && self.controller.unblocked_term != self.node.term()
     }
 
     fn may_upgrade_unasked(&self) -> bool {
-        self.controller.levels.is_some() && self.node.is_leader() && self.level() < LEVEL_MAX && self.log.has_never_held_commands()
+        self.controller.levels.is_some()
+            && self.node.is_leader()
+            && self.level() < LEVEL_MAX
+            && self.log.has_never_held_commands()
     }
 
     /// Upgrades a new cluster as soon as all members allow it, or lets clients in without the upgrade.
@@ -54,14 +59,16 @@ impl<C: Clone> Replica<C> {
             self.controller.unblocked_term = self.node.term();
             log::warn!(
                 target: "feature_level",
-                "this new cluster serves clients at feature level {}, without leases and sessions: {}. Then run apexkv-client upgrade",
+                "this new cluster serves clients at feature level {}, without leases and sessions: {}. Then run \
+                 apexkv-client upgrade",
                 self.level(),
                 blockers.describe()
             );
         }
     }
 
-    /// Evaluates an operator's upgrade command, and starts to execute it. The error is the leader, if this node knows it.
+    /// Evaluates an operator's upgrade command, and starts to execute it. The error is the leader, if this node knows
+    /// it.
     pub(crate) fn execute_upgrade(&mut self) -> Result<CommandVerdict, Option<NodeId>> {
         if !self.node.is_leader() {
             return Err(self.node.leader());
@@ -86,7 +93,8 @@ impl<C: Clone> Replica<C> {
 
     fn upgrade_blockers(&self) -> UpgradeBlockers {
         // The link of a machine that has lost power stays open for some seconds.
-        let responds = |member| self.node.contact(member).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
+        let responds =
+            |member| self.node.contact(member).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
         UpgradeBlockers::find(self.membership(), |member| {
             if member == self.node.id() {
                 Some(LEVEL_MAX)

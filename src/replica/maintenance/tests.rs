@@ -1,5 +1,5 @@
-//! Tests of how much log a leader of three nodes keeps for a follower that needs snapshots, and of how a node handles its own corruption.
-//! The disk is simulated, and the test does the work of the disk threads.
+//! Tests of how much log a leader of three nodes keeps for a follower that needs snapshots, and of how a node handles
+//! its own corruption. The disk is simulated, and the test does the work of the disk threads.
 
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, Settings, TermRun};
 use crate::replica::actions::Outgoing;
@@ -37,7 +37,8 @@ impl LeaderFixture {
     pub(in crate::replica) fn with(settings: Settings) -> LeaderFixture {
         let limits = Limits { retain_log_bytes: RETAINED, ..Limits::default() };
         let node = Fixture::of_cluster(3, Vec::new(), settings, limits);
-        let mut leading = LeaderFixture { node, offered: Vec::new(), disk_full: false, hangs: false, successors: Vec::new() };
+        let mut leading =
+            LeaderFixture { node, offered: Vec::new(), disk_full: false, hangs: false, successors: Vec::new() };
         leading.pass(1_000);
         assert!(leading.node.replica.is_leader(), "{:?}", leading.node.replica.position());
         leading
@@ -64,7 +65,9 @@ impl LeaderFixture {
             self.successors.push(envelope.to);
         }
         let reply = match envelope.message {
-            Message::Append { prev, .. } if envelope.to == THIRD && self.node.replica.node().matched(THIRD) == Some(0) => {
+            Message::Append { prev, .. }
+                if envelope.to == THIRD && self.node.replica.node().matched(THIRD) == Some(0) =>
+            {
                 Message::AppendRejected { prev_index: prev.index, hint: EntryId::default(), round: 0 }
             }
             Message::Heartbeat { round, .. } if envelope.to == THIRD && self.hangs => {
@@ -73,7 +76,9 @@ impl LeaderFixture {
             _ if envelope.to != SECOND => return,
             Message::PreVote { proposed_term, .. } => Message::PreVoteReply { proposed_term, granted: true },
             Message::Vote { .. } => Message::VoteReply { granted: true },
-            Message::Append { prev, entries, .. } => Message::Appended { matched: prev.index + entries.count(), round: 0 },
+            Message::Append { prev, entries, .. } => {
+                Message::Appended { matched: prev.index + entries.count(), round: 0 }
+            }
             Message::Heartbeat { round, .. } => {
                 Message::HeartbeatReply { round, verified: 0, able: !self.disk_full, short: self.disk_full }
             }
@@ -120,7 +125,10 @@ impl LeaderFixture {
     fn remove(&mut self, count: u32) -> bool {
         let keys: Vec<String> = (0..count).map(|number| format!("{number:040}")).collect();
         let mut records = Vec::new();
-        encode_operations(&mut records, &keys.iter().map(|key| Operation::Delete { key: key.as_bytes() }).collect::<Vec<_>>());
+        encode_operations(
+            &mut records,
+            &keys.iter().map(|key| Operation::Delete { key: key.as_bytes() }).collect::<Vec<_>>(),
+        );
         let before = self.node.replica.node().last();
         self.node.request(vec![Request::Write { slot: 0 }], records);
         self.pass(100);
@@ -160,7 +168,11 @@ fn entries_written_during_a_snapshot_stay_until_the_follower_has_them() {
     let mut matched = last;
     while matched < leading.node.replica.position().last.index {
         leading.pass(2_000);
-        assert!(leading.first() <= matched + 1, "entries after {matched} have left the log: it begins with {}", leading.first());
+        assert!(
+            leading.first() <= matched + 1,
+            "entries after {matched} have left the log: it begins with {}",
+            leading.first()
+        );
         leading.write(1 << 20);
         matched = (matched + 150).min(leading.node.replica.position().last.index);
         leading.third_has(matched);
@@ -261,7 +273,11 @@ fn a_full_node_keeps_its_log_for_a_minute_for_a_stalled_voter() {
     }
     assert!((60..200).contains(&removed), "{removed} removals were taken, until no more spare segments may be used");
     leading.pass(30_000);
-    assert!(leading.first() <= matched + 1, "the log begins with {}, and the third node has {matched}", leading.first());
+    assert!(
+        leading.first() <= matched + 1,
+        "the log begins with {}, and the third node has {matched}",
+        leading.first()
+    );
     leading.pass(30_000);
     assert!(leading.first() > matched + 1, "the log is not kept for it any longer");
     assert!(leading.remove(400), "space is freed without waiting for it");
@@ -326,7 +342,8 @@ fn a_leader_with_corruption_transfers_leadership() {
 /// A follower of the second node.
 fn follower() -> LeaderFixture {
     let mut node = LeaderFixture::new();
-    let envelope = Envelope { from: SECOND, to: NodeId(1), term: 9, message: Message::Heartbeat { commit: 0, round: 0 } };
+    let envelope =
+        Envelope { from: SECOND, to: NodeId(1), term: 9, message: Message::Heartbeat { commit: 0, round: 0 } };
     node.node.replica.handle(Event::Peer(Incoming { envelope, records: Vec::new() }));
     node.turn();
     node
@@ -353,7 +370,8 @@ fn a_follower_with_corruption_restarts_when_other_nodes_can_repair_it() {
     let corrupt = DataStatus { whole: false, ..whole };
     let empty = DataStatus { whole: false, filled: false, ..whole };
     let repairing = DataStatus { last, ..DataStatus::default() };
-    // Each case has the others' replies, and whether the node restarts with corrupt entries and with any other corruption.
+    // Each case has the others' replies, and whether the node restarts with corrupt entries and with any other
+    // corruption.
     let cases: [(&[DataStatus], bool, bool); 9] = [
         (&[], false, false),
         (&[behind], false, false),
@@ -369,7 +387,9 @@ fn a_follower_with_corruption_restarts_when_other_nodes_can_repair_it() {
     for (statuses, entries, anything) in cases {
         for (at_start, expected) in [(false, entries), (true, anything)] {
             let mut node = corrupt_follower(at_start);
-            node.node.replica.handle(Event::Standings([SECOND, THIRD].into_iter().zip(statuses.iter().copied()).collect()));
+            node.node
+                .replica
+                .handle(Event::Standings([SECOND, THIRD].into_iter().zip(statuses.iter().copied()).collect()));
             assert_eq!(node.node.replica.flush().begin_anew, expected, "{statuses:?}, at the start: {at_start}");
         }
     }
@@ -380,7 +400,8 @@ fn a_follower_with_a_full_disk_restarts_only_to_repair_its_log() {
     let mut node = corrupt_follower(false);
     let last = node.node.replica.node().last();
     let whole = DataStatus { running: true, whole: true, filled: true, has_state: true, last };
-    for (event, expected) in [(Event::NotPrepared("full".to_owned()), false), (Event::NotHinted { retry: false }, true)] {
+    for (event, expected) in [(Event::NotPrepared("full".to_owned()), false), (Event::NotHinted { retry: false }, true)]
+    {
         node.node.replica.handle(event);
         node.node.replica.handle(Event::Standings(vec![(SECOND, whole), (THIRD, whole)]));
         assert_eq!(node.node.replica.flush().begin_anew, expected);
@@ -395,7 +416,10 @@ fn a_snapshot_that_a_node_without_its_state_cannot_use_is_not_sent_in_a_loop() {
     let (unwanted, waits) = bounded(1);
     node.node.replica.handle(Event::Received { received: Box::new(received), term: 9, unwanted });
     node.turn();
-    assert!(matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Empty)), "the sender may begin the next one");
+    assert!(
+        matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Empty)),
+        "the sender may begin the next one"
+    );
     drop(node);
     assert!(matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Disconnected)));
 }

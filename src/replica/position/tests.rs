@@ -5,8 +5,11 @@ use std::time::Duration;
 #[test]
 fn other_threads_answer_a_heartbeat_as_the_raft_thread_would_until_the_node_may_vote_for_another_leader() {
     let config = Config { voters: [1, 2, 3].map(NodeId).to_vec(), learners: vec![] };
-    let recovered =
-        Recovered { hard_state: HardState { term: 1, vote: None }, outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    let recovered = Recovered {
+        hard_state: HardState { term: 1, vote: None },
+        outline: LogTerms::new(EntryId::default(), config),
+        commit: 0,
+    };
     let mut node = Node::new(NodeId(2), Settings::default(), 7, recovered);
     let message = |from, term, message| Envelope { from: NodeId(from), to: NodeId(2), term, message };
     let heartbeat = |from, term, commit| message(from, term, Message::Heartbeat { commit, round: 5 });
@@ -18,8 +21,11 @@ fn other_threads_answer_a_heartbeat_as_the_raft_thread_would_until_the_node_may_
     node.step(heartbeat(1, 1, 0), true);
     let own = node.ready(&EqualSizes).send;
     assert_eq!(answer(&node, heartbeat(1, 1, 0)).as_slice(), own);
-    for (other, why) in [(heartbeat(1, 1, 1), "a new commit index"), (heartbeat(3, 1, 0), "no leader"), (heartbeat(1, 2, 0), "a new term")]
-    {
+    for (other, why) in [
+        (heartbeat(1, 1, 1), "a new commit index"),
+        (heartbeat(3, 1, 0), "no leader"),
+        (heartbeat(1, 2, 0), "a new term"),
+    ] {
         assert_eq!(answer(&node, other), None, "{why}");
     }
     node.step(heartbeat(3, 2, 0), true);
@@ -34,7 +40,8 @@ fn other_threads_answer_a_heartbeat_as_the_raft_thread_would_until_the_node_may_
 
 #[test]
 fn a_waiting_thread_learns_of_the_leader_immediately() {
-    // The thread first gets a spurious wake-up. Whether it is waiting again when the leader is published is a race, so repeat the test.
+    // The thread first gets a spurious wake-up. Whether it is waiting again when the leader is published is a race, so
+    // repeat the test.
     for _ in 0..crate::runtime::fixture::rounds(10, 100) {
         let began = Instant::now();
         let published = PublishedPosition::default();

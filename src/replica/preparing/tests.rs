@@ -44,7 +44,10 @@ fn a_shortage_lasts_until_there_is_space() {
     assert_eq!(preparing.next_request(0, 0, SPARES_READY), None);
     assert_eq!(preparing.next_request(0, 0, 1), Some(SPARE));
     preparing.succeeded();
-    assert!(preparing.is_disk_full() && preparing.refuse(LogSpace::NoSegment).contains("full"), "a spare segment is not for clients");
+    assert!(
+        preparing.is_disk_full() && preparing.refuse(LogSpace::NoSegment).contains("full"),
+        "a spare segment is not for clients"
+    );
     assert_eq!(preparing.next_request(RETRY, 0, SPARES_READY), Some(0));
     preparing.failed("full still".to_owned(), RETRY, RETRY);
     assert!(preparing.is_disk_full() && preparing.refuse(LogSpace::Yes).contains("full still"));

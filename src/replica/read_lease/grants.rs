@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 /// The leader asks this many times per promise time, so that the lease survives one lost ask.
 const ASKS_PER_PROMISE: u32 = 3;
-/// The share of the promise time for which a grant counts, in percent. The rest allows for clocks that run at different rates.
+/// The share of the promise time for which a grant counts, in percent. The rest allows for clocks that run at different
+/// rates.
 const COUNTED_PERCENT: u64 = 90;
 /// Allows for clocks that are rounded down to milliseconds.
 const ROUNDING_MS: u64 = 2;
@@ -42,6 +43,9 @@ impl Grants {
 
     /// Returns until when the grants of a majority of `voters` count, or 0. The leader's own grant has no end.
     pub(in crate::replica) fn end(&self, voters: &[NodeId], leader: NodeId) -> u64 {
-        quorum::agreed(voters, |voter| if voter == leader { u64::MAX } else { self.ends.get(&voter).copied().unwrap_or(0) })
+        quorum::agreed(
+            voters,
+            |voter| if voter == leader { u64::MAX } else { self.ends.get(&voter).copied().unwrap_or(0) },
+        )
     }
 }

@@ -1,7 +1,7 @@
 //! A voter's side of read leases: until when it has promised to elect no other leader.
 //!
-//! A promise must survive a restart, but a sync for each one would be too slow. So the node stores only the promise time, in the
-//! [note](crate::storage::log::promise_note), and is bound for that long after each start.
+//! A promise must survive a restart, but a sync for each one would be too slow. So the node stores only the promise
+//! time, in the [note](crate::storage::log::promise_note), and is bound for that long after each start.
 
 /// This node's promise. Times are milliseconds of the machine's clock.
 #[derive(Debug, Default)]
@@ -25,15 +25,16 @@ impl Promise {
 
     /// Promises `promise_ms` from `now` on. Returns false, and promises nothing, if a restart could cut that short.
     pub(in crate::replica) fn extend(&mut self, now: u64, promise_ms: u32) -> bool {
-        let is_noted = promise_ms <= self.stored_ms && self.storing_ms.is_none_or(|storing_ms| promise_ms <= storing_ms);
+        let is_noted =
+            promise_ms <= self.stored_ms && self.storing_ms.is_none_or(|storing_ms| promise_ms <= storing_ms);
         if is_noted {
             self.until = self.until.max(now + u64::from(promise_ms));
         }
         is_noted
     }
 
-    /// Whether the note is to be replaced by `promise_ms` now. If so, the caller must write it. A shorter note has to wait until it covers
-    /// the rest of the promise.
+    /// Whether the note is to be replaced by `promise_ms` now. If so, the caller must write it. A shorter note has to
+    /// wait until it covers the rest of the promise.
     pub(in crate::replica) fn begin_storing(&mut self, promise_ms: u32, now: u64) -> bool {
         let is_covered = promise_ms > self.stored_ms || self.until <= now + u64::from(promise_ms);
         let is_due = promise_ms != self.stored_ms && self.storing_ms.is_none() && is_covered;

@@ -1,5 +1,5 @@
-//! What the Raft thread shares with other threads about read leases: the lease that it publishes, and the inputs that it receives. They
-//! come this way because the public enum of events cannot get a variant.
+//! What the Raft thread shares with other threads about read leases: the lease that it publishes, and the inputs that
+//! it receives. They come this way because the public enum of events cannot get a variant.
 
 use crate::raft::NodeId;
 use crate::replica::controller::commands::CommandVerdict;
@@ -42,7 +42,8 @@ pub(crate) enum ReadLeaseInput {
     Message {
         from: NodeId,
         message: ReadLeaseMessage,
-        /// The machine's clock, read after the message had arrived. A promise that counted from an earlier time could end before the lease.
+        /// The machine's clock, read after the message had arrived. A promise that counted from an earlier time could
+        /// end before the lease.
         arrived: u64,
     },
     /// The channel receives the verdict or, if this node is not the leader, the leader that it knows.
@@ -69,8 +70,8 @@ impl SharedReadLease {
         std::mem::take(&mut self.inputs.lock())
     }
 
-    /// Publishes the end of the lease, before any message of the same flush is sent. Only the thread that calls `set_serving` on the
-    /// ReadIndex queue may call this, after that call.
+    /// Publishes the end of the lease, before any message of the same flush is sent. Only the thread that calls
+    /// `set_serving` on the ReadIndex queue may call this, after that call.
     pub(crate) fn set_end(&self, end: u64) {
         // Skip the store if nothing changed, so that readers keep the cache line.
         if self.end.load(SeqCst) != end {
@@ -78,7 +79,8 @@ impl SharedReadLease {
         }
     }
 
-    /// Whether the lease is valid now. `clock` must read the machine's clock: an earlier time would miss a pause of this process.
+    /// Whether the lease is valid now. `clock` must read the machine's clock: an earlier time would miss a pause of
+    /// this process.
     pub(crate) fn is_held(&self, clock: impl FnOnce() -> u64) -> bool {
         match self.end.load(SeqCst) {
             0 => false,

@@ -1,4 +1,5 @@
-//! Tests of a replica with admission control: the hold queue, the drain, expiry on access, and records bound to an index or a term.
+//! Tests of a replica with admission control: the hold queue, the drain, expiry on access, and records bound to an
+//! index or a term.
 
 use crate::raft::{Envelope, Message, NodeId, Settings};
 use crate::replica::Replica;
@@ -38,8 +39,14 @@ impl TestLeader {
 
     fn elect(mut node: Fixture) -> TestLeader {
         let oversized = node.replica.enable_admission_control();
-        let mut leader =
-            TestLeader { node, oversized, outcomes: BTreeMap::new(), followers_lag: false, followers_full: false, successors: Vec::new() };
+        let mut leader = TestLeader {
+            node,
+            oversized,
+            outcomes: BTreeMap::new(),
+            followers_lag: false,
+            followers_full: false,
+            successors: Vec::new(),
+        };
         leader.pass(1_500);
         assert!(leader.replica().serving() > 0);
         leader
@@ -75,9 +82,12 @@ impl TestLeader {
                 Message::Append { prev, entries, round, .. } if !self.followers_lag => {
                     Message::Appended { matched: prev.index + entries.count(), round }
                 }
-                Message::Heartbeat { round, .. } => {
-                    Message::HeartbeatReply { round, verified: 0, able: !self.followers_full, short: self.followers_full }
-                }
+                Message::Heartbeat { round, .. } => Message::HeartbeatReply {
+                    round,
+                    verified: 0,
+                    able: !self.followers_full,
+                    short: self.followers_full,
+                },
                 Message::TimeoutNow => {
                     self.successors.push(to);
                     continue;
@@ -261,7 +271,11 @@ fn each_held_batch_has_its_own_deadline_and_counts_once() {
     leader.pass(49);
     assert!(leader.outcomes.is_empty());
     leader.pass(1);
-    assert!(leader.is_busy(3, Cause::Load) && leader.is_busy(4, Cause::Load) && leader.outcomes.len() == 2, "{:?}", leader.outcomes);
+    assert!(
+        leader.is_busy(3, Cause::Load) && leader.is_busy(4, Cause::Load) && leader.outcomes.len() == 2,
+        "{:?}",
+        leader.outcomes
+    );
     leader.pass(950);
     assert!(leader.is_busy(2, Cause::Load));
     assert_eq!(leader.replica().admission(), AdmissionState::Open);
@@ -283,7 +297,11 @@ fn a_step_down_or_a_stop_returns_held_batches_not_executed() {
             leader.lose_election();
         }
         assert!(matches!(leader.outcomes[&1], Outcome::Unknown(_)));
-        assert!((2..=4).all(|slot| matches!(leader.outcomes[&slot], Outcome::NotLeader { .. })), "{:?}", leader.outcomes);
+        assert!(
+            (2..=4).all(|slot| matches!(leader.outcomes[&slot], Outcome::NotLeader { .. })),
+            "{:?}",
+            leader.outcomes
+        );
         assert_eq!(leader.replica().admission(), AdmissionState::Open);
     }
 }
@@ -344,7 +362,8 @@ fn expiry_and_held_batches_take_turns() {
     let mut leader = TestLeader::with_small_backlog();
     let first = leader.time() + 20;
     let keys: Vec<[u8; 1]> = (0..200).map(|number| [number]).collect();
-    let expiring = keys.iter().zip(first..).map(|(key, expires_at)| Operation::SetWithLife { key, value: b"", life: expires_at });
+    let expiring =
+        keys.iter().zip(first..).map(|(key, expires_at)| Operation::SetWithLife { key, value: b"", life: expires_at });
     leader.write(&expiring.collect::<Vec<_>>());
     // Each of these needs a log without any backlog.
     for slot in 0..150 {
@@ -550,7 +569,8 @@ fn a_bound_record_is_refused_if_a_key_that_it_expects_absent_was_removed_since()
         Operation::CompareAndSet { key: b"k", expected: 0, value: b"v" },
         Operation::End { key: b"k", version: 0 },
     ];
-    let set_and_delete = [record(&[Operation::Set { key: b"k", value: b"v" }]), record(&[Operation::Delete { key: b"k" }])];
+    let set_and_delete =
+        [record(&[Operation::Set { key: b"k", value: b"v" }]), record(&[Operation::Delete { key: b"k" }])];
     let created_and_removed = [record(&[Operation::End { key: b"k", version: 0 }])];
     let mut leader = TestLeader::new(1, Limits::default());
     for condition in conditions {
@@ -571,7 +591,10 @@ fn a_bound_record_is_refused_if_a_key_that_it_expects_absent_was_removed_since()
                 leader.send(writes(first, &records));
                 leader.pass(5);
                 let case = format!("{condition:?}, {stage}: {:?}", leader.outcomes);
-                assert!(matches!(leader.outcomes.remove(&10), Some(Outcome::Refused { operation: 1, current: 0 })), "{case}");
+                assert!(
+                    matches!(leader.outcomes.remove(&10), Some(Outcome::Refused { operation: 1, current: 0 })),
+                    "{case}"
+                );
                 assert_eq!(leader.version(11), before + removal.len() as u64 + 1, "{case}");
                 assert!(leader.outcomes.values().all(|outcome| matches!(outcome, Outcome::Written { .. })), "{case}");
                 leader.outcomes.clear();
@@ -583,13 +606,17 @@ fn a_bound_record_is_refused_if_a_key_that_it_expects_absent_was_removed_since()
 #[test]
 fn removals_are_known_back_to_the_last_hint_also_after_a_restart() {
     let mut leader = TestLeader::new(1, Limits::default());
-    let version = leader.write(&[Operation::Set { key: b"kept", value: b"v" }, Operation::Set { key: b"gone", value: b"v" }]);
+    let version =
+        leader.write(&[Operation::Set { key: b"kept", value: b"v" }, Operation::Set { key: b"gone", value: b"v" }]);
     let removed = leader.write(&[Operation::Delete { key: b"gone" }]);
     let store = leader.store();
     assert_eq!([0, version, removed].map(|index| store.removed_after(b"gone", index)), [true, true, false]);
     assert!(!store.removed_after(b"never", 0));
     let state: [(&[u8], u64); 2] = [(b"kept", version), (b"gone", 0)];
-    assert_eq!([None, Some(version), Some(removed)].map(|since| store.is_unchanged(&state, since)), [true, false, true]);
+    assert_eq!(
+        [None, Some(version), Some(removed)].map(|since| store.is_unchanged(&state, since)),
+        [true, false, true]
+    );
     assert!(!store.is_unchanged(&[(b"kept", 0)], None) && !store.is_unchanged(&[(b"gone", version)], None));
 
     for slot in 0..3 {
@@ -607,7 +634,9 @@ fn removals_are_known_back_to_the_last_hint_also_after_a_restart() {
         leader.send(writes(10, &[bound(hinted - 1, &[Operation::Check { key: b"never", version: 0 }])]));
         leader.send(writes(11, &[bound(hinted - 1, &[Operation::Check { key: b"kept", version }])]));
         leader.pass(5);
-        assert!(matches!(leader.outcomes[&10], Outcome::Refused { operation: 0, current: 0 }) && leader.version(11) > 0);
+        assert!(
+            matches!(leader.outcomes[&10], Outcome::Refused { operation: 0, current: 0 }) && leader.version(11) > 0
+        );
         let Fixture { disk, replica, .. } = leader.node;
         drop(replica);
         disk.kill();

@@ -62,7 +62,10 @@ fn an_idle_node_gives_up_its_segments_without_fill() {
     idle(&mut alone, 9_000);
     write(&mut alone, 1, 2 << 10);
     idle(&mut alone, 9_000);
-    assert!(alone.replica.log.is_without_fill() && !alone.replica.log.has_filled_ready(), "a pause does not end a bulk load");
+    assert!(
+        alone.replica.log.is_without_fill() && !alone.replica.log.has_filled_ready(),
+        "a pause does not end a bulk load"
+    );
     idle(&mut alone, 1_000);
     let log = &alone.replica.log;
     assert!(!log.is_without_fill());

@@ -21,14 +21,22 @@ fn record(ops: &[Op<'_>]) -> Vec<u8> {
 }
 
 fn head(key: &[u8], collection: u64, shrinks: bool) -> Op<'_> {
-    Op::Typed(TypedPut { key, value: b"", expires_at: 0, kind: ValueKind { value_type: ValueType::Set, collection }, shrinks })
+    Op::Typed(TypedPut {
+        key,
+        value: b"",
+        expires_at: 0,
+        kind: ValueKind { value_type: ValueType::Set, collection },
+        shrinks,
+    })
 }
 
 /// A record that stores a collection with `count` elements.
 fn collection(key: &[u8], id: u64, count: u32) -> Vec<u8> {
-    let keys: Vec<Vec<u8>> = (0..count).map(|number| [&element_prefix(id)[..], &number.to_le_bytes()].concat()).collect();
-    let elements =
-        keys.iter().map(|key| Op::Typed(TypedPut { key, value: b"", expires_at: 0, kind: ValueKind::default(), shrinks: false }));
+    let keys: Vec<Vec<u8>> =
+        (0..count).map(|number| [&element_prefix(id)[..], &number.to_le_bytes()].concat()).collect();
+    let elements = keys
+        .iter()
+        .map(|key| Op::Typed(TypedPut { key, value: b"", expires_at: 0, kind: ValueKind::default(), shrinks: false }));
     record(&elements.chain([head(key, id, false)]).collect::<Vec<_>>())
 }
 
@@ -127,9 +135,12 @@ fn the_largest_entry_waits_for_its_segment_and_is_applied_in_short_turns() {
     assert_eq!(turns_within, 2 * MAX_OPERATIONS_LEVEL_2 as u64 / Limits::default().apply_turn);
 }
 
-/// Proposes a large entry that removes the key `old` first. A lookup comes before it, and its reply has the key before and after.
+/// Proposes a large entry that removes the key `old` first. A lookup comes before it, and its reply has the key before
+/// and after.
 fn propose_large(alone: &mut Alone) -> u64 {
-    let Outcome::Written { version } = alone.execute(&Operation::Set { key: b"old", value: b"v" }) else { panic!("it is written") };
+    let Outcome::Written { version } = alone.execute(&Operation::Set { key: b"old", value: b"v" }) else {
+        panic!("it is written")
+    };
     let keys: Vec<[u8; 2]> = (0..5_000_u16).map(u16::to_le_bytes).collect();
     let sets = keys.iter().map(|key| Operation::Set { key, value: b"" });
     let ops: Vec<Op<'_>> = [Operation::Remove { key: b"old" }].into_iter().chain(sets).map(Op::from).collect();
@@ -144,7 +155,9 @@ fn the_raft_thread_keeps_working_within_an_entry() {
     let mut alone = upgraded(Limits { apply_turn: 100, ..Limits::default() });
     let term = alone.replica.node().term();
     let user = user_key(b"user");
-    let Outcome::Written { version: user_version } = alone.execute(&Operation::Set { key: &user, value: b"{}" }) else { panic!("written") };
+    let Outcome::Written { version: user_version } = alone.execute(&Operation::Set { key: &user, value: b"{}" }) else {
+        panic!("written")
+    };
     assert!(matches!(alone.set_with_ttl(b"expiring", 10, term), Outcome::Written { .. }));
     assert!(matches!(alone.write_record(collection(b"orphan", 1, 3_000)), Outcome::Written { .. }));
     assert!(matches!(alone.execute(&Operation::Remove { key: b"orphan" }), Outcome::Written { .. }));
@@ -152,7 +165,8 @@ fn the_raft_thread_keeps_working_within_an_entry() {
     let mut replies = alone.until_partial();
     assert!(alone.orphaned() > 0);
 
-    // Each of these makes the Raft thread look at the state: WATCH, permissions, expiry, garbage collection, maintenance.
+    // Each of these makes the Raft thread look at the state: WATCH, permissions, expiry, garbage collection,
+    // maintenance.
     let mut watching = record(&[Operation::Check { key: b"old", version: 0 }.into()]);
     bind_index(&mut watching, version);
     let rights = Permissions::User(Arc::new(UserRecord { key: user, version: user_version, users: 0, user: None }));
@@ -162,7 +176,8 @@ fn the_raft_thread_keeps_working_within_an_entry() {
         replies.extend(alone.turn().replies);
     }
     let outcomes: Vec<_> = replies.iter().map(|reply| (reply.slot, &reply.outcome)).collect();
-    let [(0, Outcome::Found(found)), (2, Outcome::Refused { .. }), (1, Outcome::Transacted(transacted))] = outcomes[..] else {
+    let [(0, Outcome::Found(found)), (2, Outcome::Refused { .. }), (1, Outcome::Transacted(transacted))] = outcomes[..]
+    else {
         panic!("{outcomes:?}");
     };
     let versions: Vec<_> = transacted.found.iter().map(|found| found.as_ref().map(|found| found.version)).collect();

@@ -25,10 +25,16 @@ struct Leader {
 /// The reply of a follower that agrees with everything.
 fn answer(sent: &Envelope) -> Option<Envelope> {
     let message = match &sent.message {
-        Message::PreVote { proposed_term, .. } => Message::PreVoteReply { proposed_term: *proposed_term, granted: true },
+        Message::PreVote { proposed_term, .. } => {
+            Message::PreVoteReply { proposed_term: *proposed_term, granted: true }
+        }
         Message::Vote { .. } => Message::VoteReply { granted: true },
-        Message::Append { prev, entries, round, .. } => Message::Appended { matched: prev.index + entries.count(), round: *round },
-        Message::Heartbeat { round, .. } => Message::HeartbeatReply { round: *round, verified: 0, able: true, short: false },
+        Message::Append { prev, entries, round, .. } => {
+            Message::Appended { matched: prev.index + entries.count(), round: *round }
+        }
+        Message::Heartbeat { round, .. } => {
+            Message::HeartbeatReply { round: *round, verified: 0, able: true, short: false }
+        }
         _ => return None,
     };
     Some(Envelope { from: sent.to, to: sent.from, term: sent.term, message })
@@ -45,7 +51,14 @@ impl Leader {
         let direct = Arc::default();
         node.replica.enable_direct_rounds(Arc::clone(&direct));
         node.replica.node.begin();
-        let mut leader = Leader { node, direct, term: 0, answering: (2..=voters).collect(), unanswered: Vec::new(), replies: Vec::new() };
+        let mut leader = Leader {
+            node,
+            direct,
+            term: 0,
+            answering: (2..=voters).collect(),
+            unanswered: Vec::new(),
+            replies: Vec::new(),
+        };
         leader.pass(1_000);
         leader.term = leader.node.replica.serving();
         assert!(leader.term > 0, "{:?}", leader.node.replica.position());
@@ -70,7 +83,8 @@ impl Leader {
         self.direct.enter(self.read(slot)).expect("there is a grant")
     }
 
-    /// Delivers a message as the thread of a link does. Returns the heartbeats and the confirmed reads of the direct rounds.
+    /// Delivers a message as the thread of a link does. Returns the heartbeats and the confirmed reads of the direct
+    /// rounds.
     fn receive(&mut self, envelope: Envelope) -> (Heartbeats, Vec<u64>) {
         let Some((heartbeats, replies)) = self.direct.on_message(&envelope) else {
             self.node.replica.handle(Event::Peer(Incoming { envelope, records: Vec::new() }));
@@ -89,7 +103,9 @@ impl Leader {
             self.replies.extend(actions.replies);
             for sent in actions.send.into_iter().map(|outgoing| outgoing.envelope) {
                 match answer(&sent) {
-                    Some(reply) if self.answering.contains(&sent.to.0) => assert_eq!(self.receive(reply), Default::default()),
+                    Some(reply) if self.answering.contains(&sent.to.0) => {
+                        assert_eq!(self.receive(reply), Default::default())
+                    }
                     _ => self.unanswered.push(sent),
                 }
             }
@@ -129,7 +145,8 @@ fn a_round_needs_a_majority_and_confirms_only_the_reads_before_it() {
 fn neither_kind_of_round_is_confirmed_by_an_earlier_heartbeat_of_the_other() {
     let mut leader = Leader::of(3);
     let asked = leader.enter(1).remove(0);
-    let periodic = Envelope { message: leader.node.replica.node().heartbeat_for(asked.to).expect("it leads"), ..asked.clone() };
+    let periodic =
+        Envelope { message: leader.node.replica.node().heartbeat_for(asked.to).expect("it leads"), ..asked.clone() };
     let mut last = asked;
     // Through all numbers of the grant.
     loop {

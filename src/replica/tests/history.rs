@@ -1,4 +1,5 @@
-//! Tests of what watches need from a replica: the announcement of the commit index, and a history that gives up the files of merges.
+//! Tests of what watches need from a replica: the announcement of the commit index, and a history that gives up the
+//! files of merges.
 
 use crate::raft::{Message, NodeId, Settings};
 use crate::replica::event::Request;
@@ -19,8 +20,13 @@ fn propose(node: &mut Fixture, operations: &[Operation<'_>]) -> u64 {
 /// Flushes, and returns the highest commit index in the messages to `peer`.
 fn announced(node: &mut Fixture, peer: NodeId) -> Option<u64> {
     let messages = node.turn().send.into_iter().filter(|outgoing| outgoing.envelope.to == peer);
-    let commit =
-        |message| if let Message::Append { commit, .. } | Message::Heartbeat { commit, .. } = message { Some(commit) } else { None };
+    let commit = |message| {
+        if let Message::Append { commit, .. } | Message::Heartbeat { commit, .. } = message {
+            Some(commit)
+        } else {
+            None
+        }
+    };
     messages.filter_map(|outgoing| commit(outgoing.envelope.message)).max()
 }
 
@@ -61,9 +67,15 @@ fn a_new_commit_index_is_announced_once_within_two_milliseconds() {
     }
 }
 
-/// A node whose last entries have deleted values that have left the log, and whose merges have dropped the files of these values.
+/// A node whose last entries have deleted values that have left the log, and whose merges have dropped the files of
+/// these values.
 fn node_with_merged_previous_values() -> Fixture {
-    let mut node = Fixture::of_cluster(1, Vec::new(), Settings::default(), Limits { retain_log_bytes: 1 << 20, ..Limits::default() });
+    let mut node = Fixture::of_cluster(
+        1,
+        Vec::new(),
+        Settings::default(),
+        Limits { retain_log_bytes: 1 << 20, ..Limits::default() },
+    );
     pass(&mut node, 1_000);
     for key in 0..200 {
         propose(&mut node, &[Operation::Set { key: &[key], value: &[7; 20_000] }]);
@@ -99,7 +111,10 @@ fn the_history_gives_up_merged_files_after_ten_minutes_or_when_the_disk_is_low()
         release(&mut node);
         pass(&mut node, 1_100);
         let after = node.disk.list().expect("the disk works");
-        assert!(before.iter().filter(|name| name.ends_with(".log") && !after.contains(name)).count() >= 2, "{before:?} became {after:?}");
+        assert!(
+            before.iter().filter(|name| name.ends_with(".log") && !after.contains(name)).count() >= 2,
+            "{before:?} became {after:?}"
+        );
         assert_eq!(node.replica.applier.store().history().oldest(), last + 1, "even the newest entry is compacted");
     }
 }

@@ -142,7 +142,10 @@ fn a_new_leader_knows_the_time_when_it_serves_and_returns_no_stamps_before() {
             }
         }
     }
-    assert!(broadcasts.len() > 2 && broadcasts[0] == (false, 0) && broadcasts[1..].iter().all(|told| *told == (true, 5)), "{broadcasts:?}");
+    assert!(
+        broadcasts.len() > 2 && broadcasts[0] == (false, 0) && broadcasts[1..].iter().all(|told| *told == (true, 5)),
+        "{broadcasts:?}"
+    );
 }
 
 #[test]
@@ -205,7 +208,10 @@ fn small_operations_count_with_the_memory_that_they_take() {
         alone.request(vec![Request::Write { slot }], record.clone());
     }
     let replies = alone.replica.flush().replies;
-    assert!(matches!(&replies[..], [Reply { slot: 1, outcome: Outcome::Busy(text), .. }] if text.contains("majority")), "{replies:?}");
+    assert!(
+        matches!(&replies[..], [Reply { slot: 1, outcome: Outcome::Busy(text), .. }] if text.contains("majority")),
+        "{replies:?}"
+    );
 }
 
 #[test]
@@ -310,7 +316,8 @@ fn a_full_index_refuses_writes_until_keys_are_deleted() {
             assert!(last < 5_000, "the index takes more than it may");
         }
         assert!(last > 100, "only {last} keys fit");
-        let refused = |outcome: Outcome| matches!(outcome, Outcome::Busy(reason) if reason.contains("--max-index-bytes"));
+        let refused =
+            |outcome: Outcome| matches!(outcome, Outcome::Busy(reason) if reason.contains("--max-index-bytes"));
         assert!(refused(ask(&Operation::CompareAndSet { key: &key(0), expected: 0, value: b"v" })));
         assert!(refused(ask(&Operation::Set { key: &key(0), value: b"another" })));
         // The last key may have made a table grow, by more memory than deleting one key frees.
@@ -428,7 +435,8 @@ fn a_full_disk_accepts_deletes_and_then_has_space_for_other_writes_again() {
             for number in 0..2_000 {
                 alone.execute(&Operation::Remove { key: &key_of(100, number) });
             }
-            let (gone, left): (Vec<_>, Vec<_>) = std::mem::take(&mut keys).into_iter().enumerate().partition(|(at, _)| at % 10 < removed);
+            let (gone, left): (Vec<_>, Vec<_>) =
+                std::mem::take(&mut keys).into_iter().enumerate().partition(|(at, _)| at % 10 < removed);
             for (_, key) in &gone {
                 let mut tries = 0;
                 while !matches!(alone.execute(&Operation::Remove { key }), Outcome::Written { .. }) {
@@ -452,11 +460,16 @@ fn a_value_that_needs_a_segment_of_its_own_is_refused_with_its_size() {
     alone.lead();
     alone.disk.set_free_bytes(Some(2 << 20));
     let value = vec![7; 3 << 20];
-    let set = |alone: &mut Alone, length: usize| alone.execute(&Operation::Set { key: b"key", value: &value[..length] });
+    let set =
+        |alone: &mut Alone, length: usize| alone.execute(&Operation::Set { key: b"key", value: &value[..length] });
     assert!(matches!(set(&mut alone, 3 << 20), Outcome::Busy(text) if text.contains("is being prepared")));
     alone.turn();
     let missing = |text: &str| text.contains("needs 31") && text.contains("has 2097152 left");
-    assert!(matches!(set(&mut alone, 3 << 20), Outcome::Busy(text) if missing(&text)), "{:?}", alone.replica.position());
+    assert!(
+        matches!(set(&mut alone, 3 << 20), Outcome::Busy(text) if missing(&text)),
+        "{:?}",
+        alone.replica.position()
+    );
     // There is still space for small values.
     assert!(matches!(set(&mut alone, 1000), Outcome::Written { .. }));
     alone.disk.set_free_bytes(None);
@@ -482,7 +495,11 @@ fn a_leader_notifies_only_the_nodes_that_differ_from_a_majority() {
     let other = Checkpoint { hash: StateHash::START, ..own };
     for (peer, reported, expected) in [
         (2, own, vec![]),
-        (2, other, vec![(NodeId(2), ReplicaMessage::Diverged { index: own.index, expected: own.hash, found: other.hash })]),
+        (
+            2,
+            other,
+            vec![(NodeId(2), ReplicaMessage::Diverged { index: own.index, expected: own.hash, found: other.hash })],
+        ),
         // Node 2 has been notified already, and is not notified again.
         (3, own, vec![]),
         // This node has no hash for that entry.
@@ -510,7 +527,9 @@ fn a_node_exits_only_if_the_diverged_hash_is_that_of_its_current_state() {
         alone.replica.handle(Event::Note(NodeId(2), note));
         let fatal = alone.turn().fatal.map(|error| (error.exit_code(), error.to_string()));
         assert_eq!(fatal.is_some(), exits, "{note:?}: {fatal:?}");
-        assert!(fatal.is_none_or(|(code, text)| code == 7 && text.contains(&hash.to_string()) && text.contains(&other.to_string())));
+        assert!(fatal.is_none_or(|(code, text)| code == 7
+            && text.contains(&hash.to_string())
+            && text.contains(&other.to_string())));
     }
 }
 
@@ -523,11 +542,20 @@ fn an_early_read_counts_only_in_the_term_of_its_lookup() {
         if alone.replica.is_leader() && alone.replica.serving() == 0 {
             led_without_serving = true;
         }
-        assert!(alone.replica.serving() == 0 || alone.replica.position().applied > 0, "nothing of this term is applied");
+        assert!(
+            alone.replica.serving() == 0 || alone.replica.position().applied > 0,
+            "nothing of this term is applied"
+        );
         alone.turn();
-        assert!(alone.replica.position().applied > 0 || alone.replica.serving() == 0, "nothing of this term is applied");
+        assert!(
+            alone.replica.position().applied > 0 || alone.replica.serving() == 0,
+            "nothing of this term is applied"
+        );
     }
-    assert!(led_without_serving, "a leader whose first entry is not applied may know less than was acknowledged before it");
+    assert!(
+        led_without_serving,
+        "a leader whose first entry is not applied may know less than was acknowledged before it"
+    );
     let term = alone.replica.serving();
     assert_eq!(term, alone.replica.node().term());
     let queue = Arc::new(ReadIndexQueue::new());

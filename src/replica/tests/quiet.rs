@@ -66,7 +66,10 @@ impl Single {
     fn set_with_ttl(&mut self, key: &[u8], value: &[u8], ttl: u64) {
         let (term, time) = self.node.replica.leader_time().expect("it leads");
         let mut records = Vec::new();
-        encode_operation(&mut records, &Operation::SetWithLife { key, value, life: LeaderTimeSample { term, time, age: 0 }.deadline(ttl) });
+        encode_operation(
+            &mut records,
+            &Operation::SetWithLife { key, value, life: LeaderTimeSample { term, time, age: 0 }.deadline(ttl) },
+        );
         self.commit(ClientBatch { timed: term, ..batch(vec![Request::Write { slot: 0 }], records) });
     }
 
@@ -181,7 +184,8 @@ fn deleted_values_leave_the_disk_of_a_node_that_restarts_every_few_seconds() {
 #[test]
 fn tombstones_stay_while_they_are_needed_and_leave_the_disk_afterwards() {
     let mut single = Single::with(Limits { retain_log_bytes: 0, ..Limits::default() });
-    // A quarter of each file is deleted first, too little for a merge. These tombstones leave the log, and must be kept.
+    // A quarter of each file is deleted first, too little for a merge. These tombstones leave the log, and must be
+    // kept.
     let long_keys: Vec<Vec<u8>> = (0..200).map(|number| vec![number; 5_000]).collect();
     for (number, key) in (0..).zip(&long_keys) {
         single.write(&[Operation::Set { key, value: b"" }, Operation::Set { key: &[number], value: &VALUE[..15_000] }]);
@@ -195,7 +199,11 @@ fn tombstones_stay_while_they_are_needed_and_leave_the_disk_afterwards() {
     single.pass(30_000);
     let before = single.node.disk.list().expect("the disk works");
     single.pass(30_000);
-    assert_eq!(single.node.disk.list().expect("the disk works"), before, "needed tombstones are not copied again and again");
+    assert_eq!(
+        single.node.disk.list().expect("the disk works"),
+        before,
+        "needed tombstones are not copied again and again"
+    );
     let mut single = Single::elect(single.restart());
     assert_eq!(single.keys(), 201);
     for key in 0..200 {

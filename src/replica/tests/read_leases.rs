@@ -38,7 +38,8 @@ impl TestNode {
 
     /// A leader at feature level 1.
     fn elected(voters: u32) -> TestNode {
-        let mut leader = TestNode::start(Fixture::of_cluster(voters, Vec::new(), Settings::default(), Limits::default()), 5_000);
+        let mut leader =
+            TestNode::start(Fixture::of_cluster(voters, Vec::new(), Settings::default(), Limits::default()), 5_000);
         leader.is_followed = true;
         leader.pass(400);
         assert!(leader.replica().serving() > 0);
@@ -106,8 +107,12 @@ impl TestNode {
                 _ if !self.is_followed => None,
                 &Message::PreVote { proposed_term, .. } => Some(Message::PreVoteReply { proposed_term, granted: true }),
                 Message::Vote { .. } => Some(Message::VoteReply { granted: true }),
-                Message::Append { prev, entries, .. } => Some(Message::Appended { matched: prev.index + entries.count(), round: 0 }),
-                Message::Heartbeat { .. } => Some(Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false }),
+                Message::Append { prev, entries, .. } => {
+                    Some(Message::Appended { matched: prev.index + entries.count(), round: 0 })
+                }
+                Message::Heartbeat { .. } => {
+                    Some(Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false })
+                }
                 _ => None,
             };
             self.sent.push(message);
@@ -115,7 +120,8 @@ impl TestNode {
                 self.receive(to, self.term(), reply);
             }
         }
-        self.lease_messages.extend(self.node.replica.take_read_lease_messages().into_iter().map(|(_, message)| message));
+        self.lease_messages
+            .extend(self.node.replica.take_read_lease_messages().into_iter().map(|(_, message)| message));
     }
 
     fn pass(&mut self, ms: u64) {
@@ -180,7 +186,9 @@ impl TestNode {
         for _ in 0..2 {
             self.turn();
         }
-        self.sent.iter().any(|sent| matches!(sent, Message::PreVoteReply { granted: true, .. } | Message::VoteReply { granted: true }))
+        self.sent.iter().any(|sent| {
+            matches!(sent, Message::PreVoteReply { granted: true, .. } | Message::VoteReply { granted: true })
+        })
     }
 
     fn has_campaigned(&self) -> bool {
@@ -276,7 +284,11 @@ fn a_lease_counts_from_the_ask_however_late_the_grant_is() {
     leader.deliver(SECOND, ReadLeaseMessage::Grant(late));
     assert_eq!(leader.lease_end(), asked_at + LEASE);
     let newer = leader.get_grant(SECOND);
-    for invalid in [late, Ask { term: newer.term - 1, promise_ms: 2 * PROMISE_MS, ..newer }, Ask { stamp: leader.clock + 1, ..newer }] {
+    for invalid in [
+        late,
+        Ask { term: newer.term - 1, promise_ms: 2 * PROMISE_MS, ..newer },
+        Ask { stamp: leader.clock + 1, ..newer },
+    ] {
         leader.deliver(SECOND, ReadLeaseMessage::Grant(invalid));
         assert_eq!(leader.lease_end(), leader.clock + LEASE, "{invalid:?}");
     }
@@ -314,7 +326,8 @@ fn add_voter(membership: &mut Membership) {
 
 #[test]
 fn a_lease_needs_a_majority_of_the_voters_of_the_newest_entry() {
-    let changes: [fn(&mut Membership); 2] = [add_voter, |membership| membership.members.retain(|member| member.number != THIRD)];
+    let changes: [fn(&mut Membership); 2] =
+        [add_voter, |membership| membership.members.retain(|member| member.number != THIRD)];
     for change in changes {
         let mut leader = TestNode::leader();
         let ask = leader.get_grant(THIRD);
@@ -352,7 +365,9 @@ fn the_setting_never_expires_and_turning_it_off_ends_the_lease_and_erases_the_no
 #[test]
 fn the_command_names_the_remedy_for_level_1_and_for_a_promise_time_out_of_range() {
     let mut leader = TestNode::elected(3);
-    for (promise_ms, remedy) in [(None, "apexkv-client upgrade"), (Some(29), "30 to 10000 ms"), (Some(10_001), "30 to 10000 ms")] {
+    for (promise_ms, remedy) in
+        [(None, "apexkv-client upgrade"), (Some(29), "30 to 10000 ms"), (Some(10_001), "30 to 10000 ms")]
+    {
         let verdict = leader.command(ReadLeaseCommand::On(promise_ms));
         assert!(matches!(&verdict, CommandVerdict::Refused(text) if text.contains(remedy)), "{verdict:?}");
     }

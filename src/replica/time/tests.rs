@@ -1,5 +1,6 @@
-//! Tests leader time in a simple model of Raft: five nodes, elections, restarts, late and lost messages, and times that arrive without
-//! entries. No key expires before its TTL has passed in real time, and no restart delays an expiry by more than the age of a clock record.
+//! Tests leader time in a simple model of Raft: five nodes, elections, restarts, late and lost messages, and times that
+//! arrive without entries. No key expires before its TTL has passed in real time, and no restart delays an expiry by
+//! more than the age of a clock record.
 
 use super::*;
 use rand::{RngExt, SeedableRng};
@@ -66,7 +67,8 @@ impl World {
         let term = self.members[candidate].term + 1;
         let last = (self.members[candidate].last_term(), self.members[candidate].log.len());
         let grants = |member: &Member| member.term < term && (member.last_term(), member.log.len()) <= last;
-        let voters: Vec<usize> = (0..5).filter(|voter| grants(&self.members[*voter]) && self.random.random_bool(0.8)).collect();
+        let voters: Vec<usize> =
+            (0..5).filter(|voter| grants(&self.members[*voter]) && self.random.random_bool(0.8)).collect();
         if voters.len() < 3 || !voters.contains(&candidate) {
             return;
         }
@@ -86,21 +88,28 @@ impl World {
         let Some((noop, mut committed)) = self.members[at].leads else { return };
         let term = self.members[at].term;
         let log = self.members[at].log.clone();
-        let holds = |member: &Member, length: usize| member.term == term && member.log.get(..length) == Some(&log[..length]);
+        let holds =
+            |member: &Member, length: usize| member.term == term && member.log.get(..length) == Some(&log[..length]);
         let agreed = |length: &usize| self.members.iter().filter(|member| holds(member, *length)).count() >= 3;
         committed = (noop + 1..=log.len()).rev().find(agreed).unwrap_or(committed);
         self.members[at].leads = Some((noop, committed));
         if committed > noop {
             let knew = self.members[at].time.now();
-            let record =
-                log[..committed].iter().rev().find_map(|(_, kind)| if let EntryKind::Record(time) = kind { Some(*time) } else { None });
+            let record = log[..committed]
+                .iter()
+                .rev()
+                .find_map(|(_, kind)| if let EntryKind::Record(time) = kind { Some(*time) } else { None });
             if knew == 0 {
                 self.members[at].time.learn(record.unwrap_or(0));
             }
             let now = self.members[at].time.now();
             for (_, kind) in &log[..committed] {
                 let EntryKind::Value { expires_at, written, ttl } = *kind else { continue };
-                assert!(now < expires_at || self.real >= written + ttl, "a TTL of {ttl} ms expires after {} ms", self.real - written);
+                assert!(
+                    now < expires_at || self.real >= written + ttl,
+                    "a TTL of {ttl} ms expires after {} ms",
+                    self.real - written
+                );
                 let late = knew == 0 && now + ttl + 2 * RECORD_EVERY < expires_at;
                 assert!(!late, "a leader starts at {now}, and a TTL of {ttl} ms expires at {expires_at}");
             }
@@ -130,7 +139,8 @@ impl World {
         if leader.leads.is_some() && to != at {
             let whole = self.random.random_bool(0.6);
             let entries = if whole { leader.log.clone() } else { leader.log[..keep].to_vec() };
-            let message = if self.random.random_bool(0.5) { Message::Time(leader.time.now()) } else { Message::Append(entries) };
+            let message =
+                if self.random.random_bool(0.5) { Message::Time(leader.time.now()) } else { Message::Append(entries) };
             self.sent.push((to, leader.term, message));
         }
     }
@@ -139,7 +149,11 @@ impl World {
         if self.sent.is_empty() {
             return;
         }
-        let next = if self.random.random_bool(0.7) { self.sent.len() - 1 } else { self.random.random_range(0..self.sent.len()) };
+        let next = if self.random.random_bool(0.7) {
+            self.sent.len() - 1
+        } else {
+            self.random.random_range(0..self.sent.len())
+        };
         let (to, term, message) = self.sent.swap_remove(next);
         let member = &mut self.members[to];
         if term > member.term && matches!(message, Message::Append(_)) {

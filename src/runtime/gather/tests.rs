@@ -57,7 +57,12 @@ fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
             commit = Some((now + commit_time, taken.len()));
             totals.commits += 1;
         }
-        let turn = Turn { taken: count, queued: inbox.len(), submitted: totals.requests + taken.len() as u64, answered: totals.requests };
+        let turn = Turn {
+            taken: count,
+            queued: inbox.len(),
+            submitted: totals.requests + taken.len() as u64,
+            answered: totals.requests,
+        };
         if gathers {
             gather = gatherer.after(turn, time);
         }
@@ -68,7 +73,8 @@ fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
 #[test]
 fn few_clients_and_low_rates_are_never_delayed() {
     for commit_time in [200, 1_200, 10_000] {
-        for load in [Load::Closed(1), Load::Closed(CROWD - 1), Load::Open(commit_time / 2), Load::Open(3 * commit_time)] {
+        for load in [Load::Closed(1), Load::Closed(CROWD - 1), Load::Open(commit_time / 2), Load::Open(3 * commit_time)]
+        {
             assert_eq!(run(load, commit_time, true), run(load, commit_time, false));
         }
     }
@@ -78,7 +84,10 @@ fn few_clients_and_low_rates_are_never_delayed() {
 fn many_waiting_clients_share_fewer_commits() {
     for (clients, commit_time) in [(32, 300), (64, 600), (64, 1_500)] {
         let [with, without] = [true, false].map(|gathers| run(Load::Closed(clients), commit_time, gathers));
-        assert!(3 * with.commits * without.requests < 2 * without.commits * with.requests, "{clients}: {with:?} and {without:?}");
+        assert!(
+            3 * with.commits * without.requests < 2 * without.commits * with.requests,
+            "{clients}: {with:?} and {without:?}"
+        );
     }
 }
 

@@ -18,9 +18,11 @@ fn a_message_with_control_characters_makes_one_clean_line() {
 
 #[test]
 fn a_json_line_names_its_event() {
-    let line: serde_json::Value = serde_json::from_str(&json_line(log::Level::Info, "leads", "it\n\"leads\"")).expect("JSON");
+    let line: serde_json::Value =
+        serde_json::from_str(&json_line(log::Level::Info, "leads", "it\n\"leads\"")).expect("JSON");
     let expected = ["info", "leads", "it\\n\"leads\""];
     assert_eq!(["level", "event", "message"].map(|name| &line[name]), expected, "{line}");
-    let line: serde_json::Value = serde_json::from_str(&json_line(log::Level::Debug, "apexkv::peers", "")).expect("JSON");
+    let line: serde_json::Value =
+        serde_json::from_str(&json_line(log::Level::Debug, "apexkv::peers", "")).expect("JSON");
     assert_eq!(line["event"], serde_json::Value::Null);
 }

@@ -20,8 +20,8 @@ fn send_all<T>(sender: &Sender<T>, messages: impl IntoIterator<Item = T>) {
     }
 }
 
-/// Sends one message at a time, so that the receiver parks and wakes thousands of times. It has no timeout that could hide a lost
-/// wake-up.
+/// Sends one message at a time, so that the receiver parks and wakes thousands of times. It has no timeout that could
+/// hide a lost wake-up.
 fn send_one_by_one(senders: [Sender<usize>; 2], receiver: Receiver<usize>) {
     let (answers, answered) = unbounded();
     let echo = thread::spawn(move || send_all(&answers, receiver.iter()));

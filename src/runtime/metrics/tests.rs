@@ -20,7 +20,8 @@ fn a_time_falls_into_the_first_bucket_that_is_not_below_it() {
         histogram.get().cumulative().find(|(_, count)| *count > 0).expect("it was counted").0
     };
     let cases = [(0, 1e-6), (1_000, 1e-6), (1_001, 2e-6), (2_000, 2e-6), (2_001, 4e-6), (1_000_000, 1.024e-3)];
-    for (nanoseconds, expected) in cases.into_iter().chain([(8_388_608_000, 8.388608), (8_388_608_001, f64::INFINITY)]) {
+    for (nanoseconds, expected) in cases.into_iter().chain([(8_388_608_000, 8.388608), (8_388_608_001, f64::INFINITY)])
+    {
         assert_eq!(bound(nanoseconds), expected, "{nanoseconds}");
     }
 }

@@ -23,18 +23,26 @@ fn a_slow_write_tells_where_its_time_went() {
     // The write waited in the inbox while the previous iteration was appended.
     log.add(WriteTimings { last: 5, count: 5, logged: after(1), ..round(&after) });
     log.add(round(&after));
-    let write =
-        SlowRequest { kind: SlowRequestKind::Write { bytes: 300 }, key: KeyPrefix::of(b"app/x"), arrived, failure: None, version: Some(7) };
+    let write = SlowRequest {
+        kind: SlowRequestKind::Write { bytes: 300 },
+        key: KeyPrefix::of(b"app/x"),
+        arrived,
+        failure: None,
+        version: Some(7),
+    };
     log.note(write, Duration::from_millis(1250));
-    log.note(SlowRequest { kind: SlowRequestKind::Reads { count: 3 }, version: None, ..write }, Duration::from_millis(1100));
+    log.note(
+        SlowRequest { kind: SlowRequestKind::Reads { count: 3 }, version: None, ..write },
+        Duration::from_millis(1100),
+    );
     log.note(SlowRequest { failure: Some("no majority"), version: None, ..write }, Duration::from_millis(5000));
     let lines: Vec<String> = log.recent.lock().requests.iter().map(SlowEntry::to_string).collect();
     assert_eq!(
         lines,
         [
             "slow write of 300 bytes to app/…: 1250 ms: inbox 2, own disk 1208, majority 20, apply 5, answer 15",
-            "slow read of 3 keys, the first one app/…: 1100 ms, waiting for the values, for earlier writes of the same connection, \
-             or for a majority",
+            "slow read of 3 keys, the first one app/…: 1100 ms, waiting for the values, for earlier writes of the same \
+             connection, or for a majority",
             "slow write of 300 bytes to app/…: 5000 ms; the reply was: no majority",
         ]
     );
@@ -43,5 +51,12 @@ fn a_slow_write_tells_where_its_time_went() {
 }
 
 fn round(after: &impl Fn(u64) -> Instant) -> WriteTimings {
-    WriteTimings { last: 8, count: 3, logged: after(2), durable: after(1210), committed: after(1230), applied: after(1235) }
+    WriteTimings {
+        last: 8,
+        count: 3,
+        logged: after(2),
+        durable: after(1210),
+        committed: after(1230),
+        applied: after(1235),
+    }
 }

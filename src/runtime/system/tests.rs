@@ -24,13 +24,28 @@ fn memory_is_the_smallest_limit_of_all_groups() {
     const GROUP: &str = "0::/apps.slice/kv.service\n";
     let cases: [(&str, &Files, u64); 6] = [
         ("no groups", &[], 8 << 30),
-        ("no limit", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "max\n")], 8 << 30),
-        ("own limit", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "268435456\n")], 256 << 20),
-        ("limit of the group around it", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/memory.max", "1048576\n")], 1 << 20),
+        (
+            "no limit",
+            &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "max\n")],
+            8 << 30,
+        ),
+        (
+            "own limit",
+            &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "268435456\n")],
+            256 << 20,
+        ),
+        (
+            "limit of the group around it",
+            &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/memory.max", "1048576\n")],
+            1 << 20,
+        ),
         ("a container", &[("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "1048576\n")], 1 << 20),
         (
             "a container of version 1",
-            &[("proc/self/cgroup", "5:pids:/docker/1\n4:memory:/docker/1\n"), ("sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576\n")],
+            &[
+                ("proc/self/cgroup", "5:pids:/docker/1\n4:memory:/docker/1\n"),
+                ("sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576\n"),
+            ],
             1 << 20,
         ),
     ];
@@ -73,7 +88,11 @@ fn clients_leave_a_node_the_threads_that_it_needs() {
 
 #[test]
 fn threads_are_those_that_the_tightest_limit_leaves() {
-    let group = [("proc/self/cgroup", "0::/kv\n"), ("sys/fs/cgroup/kv/pids.max", "400"), ("sys/fs/cgroup/kv/pids.current", "3")];
+    let group = [
+        ("proc/self/cgroup", "0::/kv\n"),
+        ("sys/fs/cgroup/kv/pids.max", "400"),
+        ("sys/fs/cgroup/kv/pids.current", "3"),
+    ];
     let processes = [("proc/17/task/17/comm", "a"), ("proc/17/task/18/comm", "b"), ("proc/20/task/20/comm", "c")];
     assert_eq!(free_threads(machine(&[]).path(), None), (4100, "kernel.threads-max"));
     assert_eq!(free_threads(machine(&group).path(), None).0, 397);

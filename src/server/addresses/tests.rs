@@ -10,7 +10,8 @@ use std::time::Instant;
 fn members_that_only_the_log_names_are_known_soon_after_the_start() {
     let flags = Flags::try_parse_from(["apexkv", "--id", "127.0.0.1:8001"]).expect("valid");
     let position = Arc::<PublishedPosition>::default();
-    let addresses = track_member_addresses(&Config::new(flags).expect("valid"), &[], &position).expect("a thread is left");
+    let addresses =
+        track_member_addresses(&Config::new(flags).expect("valid"), &[], &position).expect("a thread is left");
     let members = vec![InitialMember { id: "127.0.0.7:8001".to_owned(), uuid: 7 }];
     let members = Some(MembershipEntry::founded(&BootstrapRecord { cluster: 1, members }));
     position.publish(Arc::new(Position { members, ..Position::default() }));

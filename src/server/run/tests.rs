@@ -18,13 +18,21 @@ fn a_restart_is_postponed_until_the_settings_are_valid() {
             await_settings(&settings, "localhost:1", &stopped);
             drop(ready);
         });
-        assert_eq!(begins.recv_timeout(Duration::from_millis(100)), Err(RecvTimeoutError::Timeout), "the restart would fail");
+        assert_eq!(
+            begins.recv_timeout(Duration::from_millis(100)),
+            Err(RecvTimeoutError::Timeout),
+            "the restart would fail"
+        );
         if is_fixed {
             write("id = \"localhost:1\"\nslow = \"1s\"\n")
         } else {
             stop.store(true, Ordering::SeqCst)
         }
-        assert_eq!(begins.recv_timeout(Duration::from_secs(60)), Err(RecvTimeoutError::Disconnected), "fixed: {is_fixed}");
+        assert_eq!(
+            begins.recv_timeout(Duration::from_secs(60)),
+            Err(RecvTimeoutError::Disconnected),
+            "fixed: {is_fixed}"
+        );
         waiting.join().expect("no panic");
     }
 }

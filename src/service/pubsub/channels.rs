@@ -109,7 +109,9 @@ impl Channels {
             matches.push((None, topic));
         }
         for (name, topic) in patterns.iter() {
-            if channel.starts_with(literal_prefix(name)) && topic.pattern.as_ref().is_some_and(|glob| glob.matches(channel)) {
+            if channel.starts_with(literal_prefix(name))
+                && topic.pattern.as_ref().is_some_and(|glob| glob.matches(channel))
+            {
                 matches.push((Some(name.clone()), Arc::clone(topic)));
             }
         }
@@ -121,7 +123,8 @@ impl Channels {
         self.matching(channel).iter().map(|(_, topic)| topic.count()).sum()
     }
 
-    /// Sends a message to the subscribers on all nodes, and returns their number. This node must be the leader of `term`.
+    /// Sends a message to the subscribers on all nodes, and returns their number. This node must be the leader of
+    /// `term`.
     pub(crate) fn publish(&self, term: u64, message: ChannelMessage<'_>) -> usize {
         let topics = self.matching(message.channel);
         let nodes: BTreeMap<_, _> = topics.iter().flat_map(|(_, topic)| &topic.remote).collect();
@@ -141,7 +144,8 @@ impl Channels {
         }
     }
 
-    /// Closes the subscribers that may have missed a message in a leader change. Called periodically while there are subscribers.
+    /// Closes the subscribers that may have missed a message in a leader change. Called periodically while there are
+    /// subscribers.
     pub(crate) fn follow(&self, leader: Option<Leader>) {
         match leader {
             Some(leader) => {
@@ -161,7 +165,8 @@ impl Channels {
         self.feed.has_subscribers()
     }
 
-    /// Reports that messages from `node` may have been lost. If it is the current leader, all local subscribers are closed.
+    /// Reports that messages from `node` may have been lost. If it is the current leader, all local subscribers are
+    /// closed.
     pub(crate) fn interrupt(&self, node: NodeId) {
         self.feed.interrupt(node);
     }
@@ -274,7 +279,9 @@ fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage
         // The message may be large: it is encoded once for each protocol version.
         let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for (id, (subscriber, format)) in &topic.local {
-            if closed.contains(id) || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(need)) {
+            if closed.contains(id)
+                || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(need))
+            {
                 continue;
             }
             let bytes = encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message));

@@ -1,11 +1,12 @@
-//! Tracks which leader this node receives messages from. A subscriber survives a leader change only if it provably missed nothing:
+//! Tracks which leader this node receives messages from. A subscriber survives a leader change only if it provably
+//! missed nothing:
 //!
 //! * the old leader drained, and sent its *end marker* after its last message;
 //! * there was no other leader in between;
 //! * the new leader knew the subscription before it began to serve.
 //!
-//! After any other change the subscriber is closed. A transaction can commit while its message is lost with the leader, and clients check
-//! their state again only when they reconnect.
+//! After any other change the subscriber is closed. A transaction can commit while its message is lost with the leader,
+//! and clients check their state again only when they reconnect.
 
 use crate::raft::NodeId;
 use crate::service::reply_queue::ReplyQueue;
@@ -70,7 +71,8 @@ impl FeedState {
         }
     }
 
-    /// Closes the subscribers whose sequence number is above `keep`. This runs under the lock, so before any later message is delivered.
+    /// Closes the subscribers whose sequence number is above `keep`. This runs under the lock, so before any later
+    /// message is delivered.
     fn close_after(&mut self, keep: u64) {
         self.subscribers.retain(|_, (subscriber, sequence)| {
             if *sequence > keep {
@@ -83,13 +85,15 @@ impl FeedState {
 }
 
 impl Feed {
-    /// Switches to `leader` if it is new. Called before each of its messages, and periodically. Returns false if a later leader is known.
+    /// Switches to `leader` if it is new. Called before each of its messages, and periodically. Returns false if a
+    /// later leader is known.
     pub(super) fn follow(&self, leader: Leader) -> bool {
         let mut state = self.state.lock();
         if leader.term > state.term {
             let deadline = Instant::now() + MARKER_TIMEOUT;
-            let may_survive =
-                |state: &FeedState| leader.term == state.term + 1 && leader.known_sequence > 0 && !state.subscribers.is_empty();
+            let may_survive = |state: &FeedState| {
+                leader.term == state.term + 1 && leader.known_sequence > 0 && !state.subscribers.is_empty()
+            };
             while may_survive(&state) && !state.has_ended {
                 let wait = self.changed.wait_until(&mut state, deadline);
                 if wait.timed_out() {
@@ -135,7 +139,8 @@ impl Feed {
         }
     }
 
-    /// Registers a subscriber whose subscriptions up to `sequence` are known to the leader of `term`. Returns false if that term is over.
+    /// Registers a subscriber whose subscriptions up to `sequence` are known to the leader of `term`. Returns false if
+    /// that term is over.
     pub(super) fn confirm(&self, subscriber: &Arc<Subscriber>, sequence: u64, term: u64) -> bool {
         let mut state = self.state.lock();
         let is_current = state.term == term && !state.has_ended;

@@ -1,5 +1,6 @@
-//! The channels of keyspace notifications: `__keyspace@DB__:KEY`, whose message is the event, and `__keyevent@DB__:EVENT`, whose message is
-//! the key. Any other message needs permission to read its channel; these need permission to read the key.
+//! The channels of keyspace notifications: `__keyspace@DB__:KEY`, whose message is the event, and
+//! `__keyevent@DB__:EVENT`, whose message is the key. Any other message needs permission to read its channel; these
+//! need permission to read the key.
 
 use crate::service::glob::literal_prefix;
 use apexkv_client::user::Need;

@@ -1,5 +1,6 @@
-//! Pub/sub. Messages are not in the log. A subscription stays on its client's node, and the leader knows how many subscribers each node
-//! has. **A subscriber never misses a message silently**: if one may have been lost, its connection is closed.
+//! Pub/sub. Messages are not in the log. A subscription stays on its client's node, and the leader knows how many
+//! subscribers each node has. **A subscriber never misses a message silently**: if one may have been lost, its
+//! connection is closed.
 //!
 //! | file | contents |
 //! |---|---|

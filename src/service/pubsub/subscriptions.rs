@@ -3,8 +3,8 @@
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::{
-    CHANNEL_BYTES_MAX, CHANNEL_PATTERN_BYTES_MAX, CHANNEL_PATTERNS_MAX, SENTINEL_SUBSCRIPTIONS_MAX, SUBSCRIPTION_OVERHEAD,
-    SUBSCRIPTIONS_BYTES_MAX,
+    CHANNEL_BYTES_MAX, CHANNEL_PATTERN_BYTES_MAX, CHANNEL_PATTERNS_MAX, SENTINEL_SUBSCRIPTIONS_MAX,
+    SUBSCRIPTION_OVERHEAD, SUBSCRIPTIONS_BYTES_MAX,
 };
 use crate::service::memory::Reservation;
 use crate::service::pubsub::channels::{Channels, TopicKind};
@@ -40,16 +40,25 @@ impl Subscriptions {
         self.names[kind as usize].iter().cloned().collect()
     }
 
-    /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. Messages are queued from now on.
-    pub(crate) fn add(&mut self, kind: TopicKind, names: &[Box<[u8]>], format: ReplyFormat) -> Result<Vec<usize>, Fault> {
+    /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. Messages are queued from
+    /// now on.
+    pub(crate) fn add(
+        &mut self,
+        kind: TopicKind,
+        names: &[Box<[u8]>],
+        format: ReplyFormat,
+    ) -> Result<Vec<usize>, Fault> {
         let longest = if kind == TopicKind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
         if let Some(name) = names.iter().find(|name| name.len() > longest) {
             return Err(format!("the name has {} bytes; the limit is {longest}", name.len()).into());
         }
-        let new: BTreeSet<&[u8]> = names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
+        let new: BTreeSet<&[u8]> =
+            names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
         let bytes = new.iter().map(|name| SUBSCRIPTION_OVERHEAD + name.len()).sum();
-        let too_many_patterns = kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX;
-        let too_many_for_sentinel = self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX;
+        let too_many_patterns =
+            kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX;
+        let too_many_for_sentinel =
+            self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX;
         let too_many_bytes = self.memory.bytes() + bytes > SUBSCRIPTIONS_BYTES_MAX;
         if too_many_patterns || too_many_for_sentinel || too_many_bytes {
             return Err(TOO_MANY.into());
@@ -68,8 +77,8 @@ impl Subscriptions {
         Ok(counts)
     }
 
-    /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed silently. Returns
-    /// false if the leader has changed.
+    /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed
+    /// silently. Returns false if the leader has changed.
     pub(crate) fn confirm(&self, sequence: u64, leader: Leader) -> bool {
         if !self.channels.feed.follow(leader) {
             return false;

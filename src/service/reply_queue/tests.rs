@@ -8,8 +8,14 @@ use crate::service::slots::PendingRequest;
 
 fn write(queue: &ReplyQueue) -> ReplySlot {
     queue.outlet.memory.in_flight.try_enter(1, true).expect("nothing else is in flight");
-    let reply = |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
-    ReplySlot::Write(PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key") }, FORMAT, reply, Default::default())
+    let reply =
+        |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
+    ReplySlot::Write(
+        PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key") },
+        FORMAT,
+        reply,
+        Default::default(),
+    )
 }
 
 #[test]

@@ -1,5 +1,6 @@
-//! The identity and login state of a connection. Each login creates a new [`Principal`]; a pending command keeps the principal under which
-//! it arrived. Permissions always come from the user's current record, so revoking them also affects open connections immediately.
+//! The identity and login state of a connection. Each login creates a new [`Principal`]; a pending command keeps the
+//! principal under which it arrived. Permissions always come from the user's current record, so revoking them also
+//! affects open connections immediately.
 
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
@@ -31,7 +32,12 @@ impl Principal {
 
     /// Creates the principal of the node's own requests, which may do everything. They must not be forwarded.
     pub(crate) fn system(users: &Arc<Users>) -> Arc<Principal> {
-        Arc::new(Principal { users: Arc::clone(users), identity: ClientIdentity::Anonymous, cached: Mutex::default(), is_system: true })
+        Arc::new(Principal {
+            users: Arc::clone(users),
+            identity: ClientIdentity::Anonymous,
+            cached: Mutex::default(),
+            is_system: true,
+        })
     }
 
     /// Returns the permissions according to the applied state.
@@ -110,7 +116,13 @@ impl Caller {
     /// Creates a caller whose identity is already known.
     pub(crate) fn of(principal: Arc<Principal>, is_exposed: bool) -> Caller {
         let users = Arc::clone(&principal.users);
-        let state = LoginState { principal: Arc::clone(&principal), certified: principal, is_exposed, is_node: false, failures: 0 };
+        let state = LoginState {
+            principal: Arc::clone(&principal),
+            certified: principal,
+            is_exposed,
+            is_node: false,
+            failures: 0,
+        };
         Caller { users, state: Mutex::new(state) }
     }
 
@@ -152,13 +164,18 @@ impl Caller {
         self.state.lock().is_exposed = true;
     }
 
-    /// Returns the principal that a login with this name and secret would give. Fails if the secret was exposed on the network.
+    /// Returns the principal that a login with this name and secret would give. Fails if the secret was exposed on the
+    /// network.
     pub(crate) fn candidate(&self, name: &str, secret: &[u8]) -> Result<Arc<Principal>, &'static str> {
-        if self.is_exposed() { Err(EXPOSED) } else { Ok(Principal::new(&self.users, ClientIdentity::logged_in(name, secret))) }
+        if self.is_exposed() {
+            Err(EXPOSED)
+        } else {
+            Ok(Principal::new(&self.users, ClientIdentity::logged_in(name, secret)))
+        }
     }
 
-    /// Logs in if the secret is correct according to this node's own state. While there are no users, every secret is accepted, so that the
-    /// client keeps its permissions if it becomes one of the first users.
+    /// Logs in if the secret is correct according to this node's own state. While there are no users, every secret is
+    /// accepted, so that the client keeps its permissions if it becomes one of the first users.
     pub(crate) fn try_log_in(&self, candidate: &Arc<Principal>) -> bool {
         let is_right = candidate.permissions().include(Need::User);
         if is_right {
@@ -187,8 +204,8 @@ impl Caller {
         state.principal = Arc::clone(&state.certified);
     }
 
-    /// Lets a relaying node act for a client that presented the certificate of user `name`. Returns false if the connection is not from a
-    /// node, or if no certificate may name this user.
+    /// Lets a relaying node act for a client that presented the certificate of user `name`. Returns false if the
+    /// connection is not from a node, or if no certificate may name this user.
     pub(crate) fn act_for(&self, name: &str) -> bool {
         let mut state = self.state.lock();
         let may = state.is_node && is_certifiable(name);

@@ -2,7 +2,8 @@
 
 use apexkv_client::user::{Hash, SECRET_BYTES_MAX};
 
-/// The user of clients that have not logged in, provided that it has no secret. As in Redis, any secret is then accepted for it.
+/// The user of clients that have not logged in, provided that it has no secret. As in Redis, any secret is then
+/// accepted for it.
 pub(crate) const DEFAULT: &str = "default";
 
 /// A client's identity.
@@ -37,7 +38,9 @@ impl ClientIdentity {
             ClientIdentity::Anonymous => secrets.is_empty(),
             ClientIdentity::Certified(_) => true,
             ClientIdentity::LoggedIn { name, .. } if secrets.is_empty() => name == DEFAULT,
-            ClientIdentity::LoggedIn { hash, .. } => secrets.iter().fold(false, |found, secret| found | (secret == hash)),
+            ClientIdentity::LoggedIn { hash, .. } => {
+                secrets.iter().fold(false, |found, secret| found | (secret == hash))
+            }
         }
     }
 }

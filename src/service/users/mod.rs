@@ -1,11 +1,12 @@
-//! Authentication and permissions. User records are in the store; the root secret is a file on each node. `caller` has the login state of a
-//! connection, and `identity` its credentials.
+//! Authentication and permissions. User records are in the store; the root secret is a file on each node. `caller` has
+//! the login state of a connection, and `identity` its credentials.
 //!
-//! A client that has not logged in acts as the user `default`, if that user exists and has no secret. This lets an open cluster introduce
-//! users without downtime: `default` keeps all permissions until the last application logs in.
+//! A client that has not logged in acts as the user `default`, if that user exists and has no secret. This lets an open
+//! cluster introduce users without downtime: `default` keeps all permissions until the last application logs in.
 //!
-//! Authentication is required on a node that has a root secret, and on every node whose state contains a user. There is no switch to
-//! forget. A cluster that has ever had a user never becomes open again, because a removed user leaves an empty record.
+//! Authentication is required on a node that has a root secret, and on every node whose state contains a user. There is
+//! no switch to forget. A cluster that has ever had a user never becomes open again, because a removed user leaves an
+//! empty record.
 
 pub(crate) mod caller;
 pub(crate) mod identity;
@@ -23,7 +24,8 @@ use std::sync::{Arc, OnceLock};
 /// The users of a node.
 #[derive(Default)]
 pub struct Users {
-    /// The hashes of the root secret, if this node has one: exactly as in its file, and without what an editor may have added.
+    /// The hashes of the root secret, if this node has one: exactly as in its file, and without what an editor may have
+    /// added.
     root: Option<Mutex<[Hash; 2]>>,
     /// `--insecure`: secrets may cross the network unencrypted.
     insecure: bool,
@@ -32,7 +34,8 @@ pub struct Users {
 }
 
 impl Users {
-    /// Creates the users of a node from the hash of its root secret. If `insecure`, secrets may cross the network unencrypted.
+    /// Creates the users of a node from the hash of its root secret. If `insecure`, secrets may cross the network
+    /// unencrypted.
     pub fn new(root: Option<Hash>, insecure: bool) -> Users {
         Users { root: root.map(|hash| Mutex::new([hash; 2])), insecure, store: OnceLock::new() }
     }
@@ -66,19 +69,21 @@ impl Users {
         self.root.is_some() || self.last_change() > 0
     }
 
-    /// Whether a secret may be sent over a connection with this address: it is encrypted or local, or `--insecure` is set.
+    /// Whether a secret may be sent over a connection with this address: it is encrypted or local, or `--insecure` is
+    /// set.
     fn trusts(&self, address: IpAddr, is_encrypted: bool) -> bool {
         is_encrypted || self.insecure || address.to_canonical().is_loopback()
     }
 
-    /// Whether `user` may be stored. Without a root secret, the first user must be an admin who can log in, or nobody could create the
-    /// next.
+    /// Whether `user` may be stored. Without a root secret, the first user must be an admin who can log in, or nobody
+    /// could create the next.
     pub(crate) fn may_store(&self, name: &str, user: &User) -> bool {
         let can_log_in = !user.disabled && (!user.secrets.is_empty() || name == DEFAULT);
         (user.admin && can_log_in) || self.require_login()
     }
 
-    /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the lookup.
+    /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the
+    /// lookup.
     fn permissions_of(&self, identity: &ClientIdentity, last_change: u64) -> Permissions {
         let name = identity.name().unwrap_or(DEFAULT);
         if name == ROOT {
@@ -94,7 +99,9 @@ impl Users {
             let mut record = Vec::new();
             match store.read(&key, &found, &mut record) {
                 Ok(()) => user = User::decode(&record),
-                Err(error) => log::error!(target: "read_refused", "the record of the user {name} cannot be read: {error}"),
+                Err(error) => {
+                    log::error!(target: "read_refused", "the record of the user {name} cannot be read: {error}")
+                }
             }
             version = found.version;
         }

@@ -1,7 +1,8 @@
 //! The source of a backup: the state after one applied entry, pinned.
 //!
-//! It consists of the snapshot at the end of the hinted log, plus the later entries that took effect. The Raft thread pins it without I/O.
-//! Any thread can then read it (with file reads, not through memory maps) and gets the same result however the log and the files change.
+//! It consists of the snapshot at the end of the hinted log, plus the later entries that took effect. The Raft thread
+//! pins it without I/O. Any thread can then read it (with file reads, not through memory maps) and gets the same result
+//! however the log and the files change.
 
 use crate::error::Result;
 use crate::raft::EntryId;
@@ -63,7 +64,12 @@ impl SnapshotMaker {
     /// Returns a reader for a pinned state of this node.
     pub fn read_state(&self, state: StateAt) -> StateReader {
         let snapshot = state.snapshot.map(|snapshot| self.read(snapshot, SnapshotPosition::default()));
-        StateReader { snapshot, slices: state.slices.into_iter(), effects: state.effects.into_iter(), entries: Vec::new() }
+        StateReader {
+            snapshot,
+            slices: state.slices.into_iter(),
+            effects: state.effects.into_iter(),
+            entries: Vec::new(),
+        }
     }
 }
 
@@ -80,9 +86,10 @@ pub struct StateReader {
 impl StateReader {
     /// Appends records to `out` and returns their number, or 0 at the end.
     ///
-    /// The records take about `budget` bytes. A single record can be larger, and log entries come in slices of a megabyte. Each record
-    /// holds one operation that took effect, with the index and term of its entry. A key can occur several times: the highest index wins,
-    /// and within one index the last record. A corruption error names the file and offset.
+    /// The records take about `budget` bytes. A single record can be larger, and log entries come in slices of a
+    /// megabyte. Each record holds one operation that took effect, with the index and term of its entry. A key can
+    /// occur several times: the highest index wins, and within one index the last record. A corruption error names the
+    /// file and offset.
     pub fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
         let start = out.len();
         let mut count = 0;
@@ -110,7 +117,8 @@ impl StateReader {
         while !rest.is_empty() {
             let (entry, bytes) = record::view(rest);
             rest = &rest[bytes..];
-            let took_effect = self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
+            let took_effect =
+                self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
             if !took_effect {
                 continue;
             }

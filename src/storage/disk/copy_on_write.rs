@@ -1,7 +1,8 @@
 //! Detects copy-on-write file systems and turns copy-on-write off where possible.
 //!
-//! Such a file system writes an overwritten block to a new location, so on a full disk a node cannot even persist its vote. On btrfs the
-//! NOCOW attribute disables this. Files inherit the attribute from their directory and cannot get it once they hold data.
+//! Such a file system writes an overwritten block to a new location, so on a full disk a node cannot even persist its
+//! vote. On btrfs the NOCOW attribute disables this. Files inherit the attribute from their directory and cannot get it
+//! once they hold data.
 
 use crate::storage::disk::mapping::shares_blocks;
 use rustix::fs::{FsWord, IFlags, fstatfs, ioctl_getflags, ioctl_setflags};
@@ -26,8 +27,8 @@ fn has_nocow(file: impl AsFd) -> bool {
     ioctl_getflags(file).is_ok_and(|flags| flags.contains(IFlags::NOCOW))
 }
 
-/// Turns copy-on-write off for an empty file, or for the future files of a directory. On failure, returns a warning about the data
-/// directory `path` that includes a remedy.
+/// Turns copy-on-write off for an empty file, or for the future files of a directory. On failure, returns a warning
+/// about the data directory `path` that includes a remedy.
 pub(crate) fn turn_off(file: impl AsFd, path: &Path) -> Result<(), String> {
     let Ok(system) = fstatfs(&file) else { return Ok(()) };
     let set_nocow = || {
@@ -40,16 +41,22 @@ pub(crate) fn turn_off(file: impl AsFd, path: &Path) -> Result<(), String> {
     turn_off_or_warn(system.f_type, path, set_nocow)
 }
 
-fn turn_off_or_warn(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Result<()>) -> Result<(), String> {
+fn turn_off_or_warn(
+    file_system: FsWord,
+    path: &Path,
+    set_nocow: impl FnOnce() -> io::Result<()>,
+) -> Result<(), String> {
     let path = path.display();
     let warning = |name: &str, remedy: &str| {
         format!(
-            "data directory {path} is on {name}, which copies on write: if the disk fills up, this node exits and cannot start until there \
-             is free space; {remedy}, or use ext4 or XFS"
+            "data directory {path} is on {name}, which copies on write: if the disk fills up, this node exits and \
+             cannot start until there is free space; {remedy}, or use ext4 or XFS"
         )
     };
     if file_system == BTRFS {
-        let remedy = |error| format!("NOCOW cannot be set ({error}): turn compression off and NOCOW on with `chattr -c +C {path}`");
+        let remedy = |error| {
+            format!("NOCOW cannot be set ({error}): turn compression off and NOCOW on with `chattr -c +C {path}`")
+        };
         return set_nocow().map_err(|error| warning("btrfs", &remedy(error)));
     }
     match ALWAYS_COPY_ON_WRITE.iter().find(|(number, ..)| *number == file_system) {
@@ -58,8 +65,9 @@ fn turn_off_or_warn(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -
     }
 }
 
-/// Whether overwriting `file` needs new space, while overwriting a fresh copy in `directory` would not. That is the case if the file
-/// predates the directory's NOCOW attribute, or shares blocks with a snapshot or a reflink copy (also possible on XFS).
+/// Whether overwriting `file` needs new space, while overwriting a fresh copy in `directory` would not. That is the
+/// case if the file predates the directory's NOCOW attribute, or shares blocks with a snapshot or a reflink copy (also
+/// possible on XFS).
 pub(super) fn needs_copy(file: impl AsFd, directory: impl AsFd) -> bool {
     match fstatfs(&directory).map(|system| system.f_type) {
         Ok(BTRFS) => has_nocow(directory) && (!has_nocow(&file) || shares_blocks(file.as_fd())),

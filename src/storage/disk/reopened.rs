@@ -1,5 +1,5 @@
-//! Files that hold no descriptor between reads. A node can have thousands of immutable files, while its limit on open files may be only
-//! about a thousand.
+//! Files that hold no descriptor between reads. A node can have thousands of immutable files, while its limit on open
+//! files may be only about a thousand.
 
 use crate::storage::disk::{Disk, DiskFile, Mapping};
 use std::io::{self, ErrorKind};

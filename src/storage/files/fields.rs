@@ -1,7 +1,8 @@
 //! Reads and writes little-endian fields, for the files of a data directory and for frames between nodes.
 //!
-//! The input may come from a corrupt disk or an unknown peer, so reading never panics, never runs past the end, and never allocates for a
-//! length that the input does not contain. Records and fixed-size headers instead read their fields by offset, with `byteorder`.
+//! The input may come from a corrupt disk or an unknown peer, so reading never panics, never runs past the end, and
+//! never allocates for a length that the input does not contain. Records and fixed-size headers instead read their
+//! fields by offset, with `byteorder`.
 
 use crate::error::Error;
 use crate::raft::EntryId;
@@ -10,7 +11,8 @@ use byteorder::{ByteOrder, LE, WriteBytesExt};
 /// The largest accepted term, index, boot counter or generation. No node reaches it, and adding to it cannot overflow.
 pub const NUMBER_MAX: u64 = 1 << 62;
 
-/// Describes a format violation. In a file it is corruption, and the caller adds the location; from a peer it is a protocol error.
+/// Describes a format violation. In a file it is corruption, and the caller adds the location; from a peer it is a
+/// protocol error.
 #[derive(Debug)]
 pub struct Malformed(pub String);
 
@@ -134,7 +136,8 @@ pub trait Put {
     fn put_u128(&mut self, number: u128);
     /// Appends the term, then the index.
     fn put_entry_id(&mut self, id: EntryId);
-    /// Appends `bytes`, prefixed with their length as a `u16`. Panics above 65,535 bytes; callers enforce their own, lower limits.
+    /// Appends `bytes`, prefixed with their length as a `u16`. Panics above 65,535 bytes; callers enforce their own,
+    /// lower limits.
     fn put_blob(&mut self, bytes: &[u8]);
 }
 

@@ -7,7 +7,8 @@ pub struct Location {
     pub segment: u32,
     /// Where in the segment the record's header starts.
     pub offset: u32,
-    /// Length of the whole record, header included. For the value of a typed put, the index holds the operation's offset in the record.
+    /// Length of the whole record, header included. For the value of a typed put, the index holds the operation's
+    /// offset in the record.
     pub bytes: u32,
 }
 

@@ -1,11 +1,11 @@
 //! The marker of a segment without fill: the note of how far its batches are durable.
 //!
-//! Without fill, nothing in a bad batch tells a torn write from corruption, because values and lost sectors can be zeros too. So the log
-//! writer syncs a batch, then writes and syncs the marker, and only then reports the batch as durable. Bad bytes before the marker's end
-//! are corruption, and nothing after it was acknowledged.
+//! Without fill, nothing in a bad batch tells a torn write from corruption, because values and lost sectors can be
+//! zeros too. So the log writer syncs a batch, then writes and syncs the marker, and only then reports the batch as
+//! durable. Bad bytes before the marker's end are corruption, and nothing after it was acknowledged.
 //!
-//! Each of the segment's last two blocks begins with a copy. A copy lies within one sector, so a crash leaves it old or new, and an
-//! acknowledgement waits for both. Either copy alone therefore covers everything that was acknowledged.
+//! Each of the segment's last two blocks begins with a copy. A copy lies within one sector, so a crash leaves it old or
+//! new, and an acknowledgement waits for both. Either copy alone therefore covers everything that was acknowledged.
 
 use crate::error::Result;
 use crate::raft::EntryId;
@@ -73,7 +73,8 @@ impl MarkerCopies {
         let mut copies = [None; 2];
         for (copy, offset) in copies.iter_mut().zip(offsets(segment)) {
             let mut bytes = [0; BYTES];
-            file.read_at(&mut bytes, offset).map_err(|source| crate::storage::read_error(&segment.name(), offset, source))?;
+            file.read_at(&mut bytes, offset)
+                .map_err(|source| crate::storage::read_error(&segment.name(), offset, source))?;
             *copy = Marker::decode(&bytes, segment);
         }
         Ok(MarkerCopies(copies))

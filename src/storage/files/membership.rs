@@ -1,5 +1,5 @@
-//! The membership record: who belongs to the cluster, and whether each learner is to be promoted. It is the payload of a
-//! [`Kind::Config`](crate::storage::files::record::Kind::Config) record. Encoding only, no I/O.
+//! The membership record: who belongs to the cluster, and whether each learner is to be promoted. It is the payload of
+//! a [`Kind::Config`](crate::storage::files::record::Kind::Config) record. Encoding only, no I/O.
 //!
 //! ```text
 //!  size field
@@ -15,8 +15,8 @@
 //!     … id, address    strings, each prefixed with its length as u16
 //! ```
 //!
-//! A member number identifies one admission of one data directory and is never reused. A replacement is therefore never held to the votes
-//! or acknowledgements of a lost disk.
+//! A member number identifies one admission of one data directory and is never reused. A replacement is therefore never
+//! held to the votes or acknowledgements of a lost disk.
 
 use crate::raft::{Config, EntryId, NodeId};
 use crate::storage::files::fields::{Fields, Malformed, Put};
@@ -27,7 +27,8 @@ use std::sync::Arc;
 pub const MEMBERS_MAX: usize = 16;
 /// Maximum number of voters.
 pub const VOTERS_MAX: usize = 9;
-/// The feature level of an initial membership, and the only one that release 0.1.0 supports. Only a log entry raises a cluster's level.
+/// The feature level of an initial membership, and the only one that release 0.1.0 supports. Only a log entry raises a
+/// cluster's level.
 pub const LEVEL: u32 = 1;
 /// The highest feature level that this release supports. Level 2 adds leases and sessions.
 pub(crate) const LEVEL_MAX: u32 = 2;
@@ -104,15 +105,16 @@ impl Membership {
         Membership { level: LEVEL, last_number: members.len() as u32, members }
     }
 
-    /// Whether the two memberships differ at most in their feature level. Numbers are never reused, so no other member has been in the
-    /// cluster between them.
+    /// Whether the two memberships differ at most in their feature level. Numbers are never reused, so no other member
+    /// has been in the cluster between them.
     pub(crate) fn has_members_of(&self, other: &Membership) -> bool {
         self.last_number == other.last_number && self.members == other.members
     }
 
     /// What the Raft core needs to know: the numbers of voters and learners.
     pub fn config(&self) -> Config {
-        let numbers = |role| self.members.iter().filter(|member| member.role == role).map(|member| member.number).collect();
+        let numbers =
+            |role| self.members.iter().filter(|member| member.role == role).map(|member| member.number).collect();
         Config { voters: numbers(Role::Voter), learners: numbers(Role::Learner) }
     }
 
@@ -131,7 +133,8 @@ impl Membership {
         self.members.iter().find(|member| member.uuid == uuid)
     }
 
-    /// Encodes the record. Panics if the membership is invalid; the caller must check it with [`Membership::fault`] first.
+    /// Encodes the record. Panics if the membership is invalid; the caller must check it with [`Membership::fault`]
+    /// first.
     pub fn encode(&self) -> Vec<u8> {
         assert_eq!(self.fault(), None, "{self:?}");
         let mut out = Vec::new();
@@ -188,10 +191,16 @@ impl Membership {
             (voters == 0 || voters > VOTERS_MAX, "a membership with no voters or too many"),
             (!self.members.is_sorted_by(|a, b| a.number < b.number), "a membership whose numbers are not ascending"),
             (self.members.first().is_some_and(|member| member.number.0 == 0), "a member with the number 0"),
-            (self.members.last().is_some_and(|member| member.number.0 > self.last_number), "a member whose number was not assigned yet"),
+            (
+                self.members.last().is_some_and(|member| member.number.0 > self.last_number),
+                "a member whose number was not assigned yet",
+            ),
             (self.members.iter().any(is_long), "a member with an id or an address of more than 300 bytes"),
             (self.members.iter().any(repeated), "a membership in which a uuid occurs twice"),
-            (self.members.iter().any(|member| member.role == Role::Voter && member.plan != Plan::Stay), "a voter with a plan"),
+            (
+                self.members.iter().any(|member| member.role == Role::Voter && member.plan != Plan::Stay),
+                "a voter with a plan",
+            ),
         ];
         faults.into_iter().find_map(|(broken, text)| broken.then_some(text))
     }
@@ -200,7 +209,8 @@ impl Membership {
 /// A membership, and the log entry that introduced it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipEntry {
-    /// Zero for the initial membership, which has no entry. Of two memberships of a cluster, the one with the greater id is newer.
+    /// Zero for the initial membership, which has no entry. Of two memberships of a cluster, the one with the greater
+    /// id is newer.
     pub id: EntryId,
     /// The members.
     pub membership: Arc<Membership>,

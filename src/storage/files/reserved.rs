@@ -1,8 +1,9 @@
-//! Reserved keys: internal replicated state, stored among the clients' keys. Clients cannot access these keys, and SCAN skips their range.
-//! The log, hints, merges, snapshots, backups and the state hash treat them like any other key.
+//! Reserved keys: internal replicated state, stored among the clients' keys. Clients cannot access these keys, and SCAN
+//! skips their range. The log, hints, merges, snapshots, backups and the state hash treat them like any other key.
 //!
-//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the clock, 4 for users, 5
-//! for the elements of collections, 6 for the keys of Redis databases other than 0, 7 for pop receipts and 9 for cluster settings.
+//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the
+//! clock, 4 for users, 5 for the elements of collections, 6 for the keys of Redis databases other than 0, 7 for pop
+//! receipts and 9 for cluster settings.
 
 use std::borrow::Cow;
 
@@ -10,7 +11,8 @@ use std::borrow::Cow;
 pub const PREFIX: &[u8] = b"\xffapexkv\0";
 /// An upper bound for all reserved keys.
 pub const LAST: &[u8] = b"\xffapexkv\0\xff";
-/// The key of the clock record. Its expiry field holds the leader time at which a leader wrote it, but it never expires.
+/// The key of the clock record. Its expiry field holds the leader time at which a leader wrote it, but it never
+/// expires.
 pub const CLOCK: &[u8] = b"\xffapexkv\0\x03\0\0\0\0\0\0\0\0";
 
 /// The prefix of the keys of user records; the user's name follows. These records are updated but never removed.
@@ -19,7 +21,8 @@ pub const USERS: &[u8] = b"\xffapexkv\0\x04";
 /// The prefixes of the keys of leases and of sessions; the id follows as 8 bytes.
 pub(crate) const LEASES: &[u8] = b"\xffapexkv\0\x01";
 pub(crate) const SESSIONS: &[u8] = b"\xffapexkv\0\x02";
-/// The expiry field of a leased key is this plus the id of its lease. It is not a time, so resolve it before any arithmetic.
+/// The expiry field of a leased key is this plus the id of its lease. It is not a time, so resolve it before any
+/// arithmetic.
 pub(crate) const LEASED: u64 = 1 << 63;
 
 /// The prefix of the keys of elements. The id of the collection follows as 8 bytes, then the element's key within it.
@@ -33,8 +36,8 @@ pub(crate) const RECEIPTS: &[u8] = b"\xffapexkv\0\x07";
 /// The prefix of the keys of cluster settings; the name follows.
 pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
 
-/// The key of the setting for read leases, present while they are on. The Raft thread reads no values, so the expiry field holds the
-/// promise time in milliseconds. It never expires.
+/// The key of the setting for read leases, present while they are on. The Raft thread reads no values, so the expiry
+/// field holds the promise time in milliseconds. It never expires.
 pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 
 /// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
@@ -102,8 +105,8 @@ pub fn user_key(name: &[u8]) -> Box<[u8]> {
     [USERS, name].concat().into()
 }
 
-/// A key that never exists. The entry of a procedure that uses no keys has the absence of this key as its only condition. Committing that
-/// entry proves that this node is still the leader.
+/// A key that never exists. The entry of a procedure that uses no keys has the absence of this key as its only
+/// condition. Committing that entry proves that this node is still the leader.
 pub const NEVER: &[u8] = b"\xffapexkv\0\0";
 
 /// Whether a key is reserved.
@@ -114,8 +117,8 @@ pub fn is_reserved(key: &[u8]) -> bool {
 /// The prefix that [`rename_legacy`] adds to a key.
 pub(crate) const RENAMED: &str = "migrated:";
 
-/// Returns the new name for a key written by the legacy release (commit 5e1ee27), which had no reserved keys, or `None` if it keeps its
-/// name. A key that already looks renamed is renamed again, so that no two keys collide.
+/// Returns the new name for a key written by the legacy release (commit 5e1ee27), which had no reserved keys, or `None`
+/// if it keeps its name. A key that already looks renamed is renamed again, so that no two keys collide.
 pub(crate) fn rename_legacy(key: &[u8]) -> Option<Vec<u8>> {
     let mut rest = key;
     while let Some(shorter) = rest.strip_prefix(RENAMED.as_bytes()) {

@@ -1,5 +1,5 @@
-//! The type of a value. A collection is stored as a *head* under its name. A small one has its elements inline, in the head's value; a
-//! large one has an id, and a reserved key for each element.
+//! The type of a value. A collection is stored as a *head* under its name. A small one has its elements inline, in the
+//! head's value; a large one has an id, and a reserved key for each element.
 
 /// What a key holds. The numbers are part of the file formats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -70,7 +70,8 @@ impl ValueKind {
     }
 }
 
-/// What etcd reports about the past of a key. Only an etcd put over an existing key stores them; any other write starts them anew.
+/// What etcd reports about the past of a key. Only an etcd put over an existing key stores them; any other write starts
+/// them anew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Counters {
     /// The revision that created the key: etcd's `create_revision`.

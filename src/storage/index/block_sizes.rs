@@ -1,7 +1,8 @@
 //! The sizes of the blocks of an ordered list, for finding a position's block and a block's position.
 //!
-//! The sizes are summed in groups of a fixed number of blocks. Unlike a Fenwick tree, this changes two numbers per key, and one per group
-//! when a block is split or joined. A query adds up the groups and a part of one group: some 400 adjacent numbers for 10 million keys.
+//! The sizes are summed in groups of a fixed number of blocks. Unlike a Fenwick tree, this changes two numbers per key,
+//! and one per group when a block is split or joined. A query adds up the groups and a part of one group: some 400
+//! adjacent numbers for 10 million keys.
 
 /// The size of each block.
 #[derive(Debug, Default)]

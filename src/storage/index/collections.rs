@@ -1,8 +1,8 @@
-//! Which collection each head names, and how many heads and elements each collection has. Plain data, derived from the keys, so every node
-//! has it and a new leader can finish what the previous one began.
+//! Which collection each head names, and how many heads and elements each collection has. Plain data, derived from the
+//! keys, so every node has it and a new leader can finish what the previous one began.
 //!
-//! A collection with elements but no head is an *orphan*, whose elements the leader removes. Within an entry a collection may be an orphan
-//! for a moment, as in a rename, so only the state after a whole entry counts.
+//! A collection with elements but no head is an *orphan*, whose elements the leader removes. Within an entry a
+//! collection may be an orphan for a moment, as in a rename, so only the state after a whole entry counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,9 @@
-//! The expiry fields of values, by keydir slot, in order of expiry, and by lease. Plain data that decides nothing: a value expires only
-//! when a log entry removes it.
+//! The expiry fields of values, by keydir slot, in order of expiry, and by lease. Plain data that decides nothing: a
+//! value expires only when a log entry removes it.
 
-use crate::storage::files::reserved::{CLOCK, DATABASE_COUNT, READ_LEASES, SESSIONS, is_reserved, lease_in, lease_of_key, split_database};
+use crate::storage::files::reserved::{
+    CLOCK, DATABASE_COUNT, READ_LEASES, SESSIONS, is_reserved, lease_in, lease_of_key, split_database,
+};
 use crate::storage::index::leases::Leases;
 use std::collections::{BTreeMap, BTreeSet};
 

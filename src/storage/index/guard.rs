@@ -6,8 +6,9 @@ use crate::storage::index::subsets::Subset;
 use parking_lot::RwLockReadGuard;
 use std::ops::Range;
 
-/// The read lock on the applied state, which shows only whole entries. The Raft thread waits for it, so hold it only briefly. Its holder
-/// must not call a method of the store that takes the lock again: that deadlocks if the Raft thread has begun to wait meanwhile.
+/// The read lock on the applied state, which shows only whole entries. The Raft thread waits for it, so hold it only
+/// briefly. Its holder must not call a method of the store that takes the lock again: that deadlocks if the Raft thread
+/// has begun to wait meanwhile.
 #[derive(Debug)]
 pub(crate) struct IndexGuard<'a>(pub(super) RwLockReadGuard<'a, AppliedState>);
 

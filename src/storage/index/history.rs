@@ -1,8 +1,9 @@
-//! The history: the recent changes of clients' keys in all databases, in memory, for watches and for reads at an earlier revision. A
-//! *revision* is a log index. A change holds its key and the locations of the values before and after it, not the values.
+//! The history: the recent changes of clients' keys in all databases, in memory, for watches and for reads at an
+//! earlier revision. A *revision* is a log index. A change holds its key and the locations of the values before and
+//! after it, not the values.
 //!
-//! Each apply slice publishes one immutable chunk, which pins the files that it points into. So readers must not keep a [`Change`], or a
-//! [`Located`] from one, while they wait for a client: a full disk could not reclaim that space.
+//! Each apply slice publishes one immutable chunk, which pins the files that it points into. So readers must not keep a
+//! [`Change`], or a [`Located`] from one, while they wait for a client: a full disk could not reclaim that space.
 //!
 //! All changes from the revision [`History::oldest`] on are present. Earlier revisions are *compacted*.
 
@@ -113,8 +114,9 @@ impl<'a> Change<'a> {
     fn pin(&self, state: KeyState) -> Option<Located> {
         let (value, expires_at) = state?;
         let files = &self.chunk.files;
-        let position =
-            files.binary_search_by_key(&value.location.segment, |file| file.id()).expect("a chunk pins the files of its changes");
+        let position = files
+            .binary_search_by_key(&value.location.segment, |file| file.id())
+            .expect("a chunk pins the files of its changes");
         Some(Located::new(&value, expires_at, Arc::clone(&files[position])))
     }
 }
@@ -153,7 +155,8 @@ impl Recorder {
         encode(&mut self.changes, first, revision, key, [before, after]);
     }
 
-    /// Adds the recorded changes to `history`. `state` must have been locked since the first of them, so that their files are still there.
+    /// Adds the recorded changes to `history`. `state` must have been locked since the first of them, so that their
+    /// files are still there.
     pub(super) fn publish(&mut self, state: &mut AppliedState, history: &History) {
         let Some((first, last)) = self.revisions.take() else { return };
         if self.expired > 0 {
@@ -236,11 +239,17 @@ impl History {
         self.limit.store(bytes, Relaxed);
     }
 
-    /// Visits the changes of the revisions `first ..= last` in order, until `visit` breaks. `last` must be applied. May fail after some
-    /// visits, but never in the middle of a revision.
-    pub(crate) fn read(&self, mut first: u64, last: u64, mut visit: impl FnMut(Change<'_>) -> ControlFlow<()>) -> Result<(), Compacted> {
+    /// Visits the changes of the revisions `first ..= last` in order, until `visit` breaks. `last` must be applied. May
+    /// fail after some visits, but never in the middle of a revision.
+    pub(crate) fn read(
+        &self,
+        mut first: u64,
+        last: u64,
+        mut visit: impl FnMut(Change<'_>) -> ControlFlow<()>,
+    ) -> Result<(), Compacted> {
         while first <= last {
-            let chunks: SmallVec<[_; CHUNKS_PER_LOCK]> = self.chunks.read().since(first)?.take(CHUNKS_PER_LOCK).cloned().collect();
+            let chunks: SmallVec<[_; CHUNKS_PER_LOCK]> =
+                self.chunks.read().since(first)?.take(CHUNKS_PER_LOCK).cloned().collect();
             for (end, chunk) in &chunks {
                 for change in chunk.changes_from(0).skip_while(|change| change.revision() < first) {
                     if change.revision() > last || visit(change).is_break() {
@@ -256,7 +265,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns the bytes that a [`History::read`] from `first` on passes over. It stops counting once they exceed `enough`.
+    /// Returns the bytes that a [`History::read`] from `first` on passes over. It stops counting once they exceed
+    /// `enough`.
     pub(crate) fn bytes_from(&self, first: u64, enough: usize) -> usize {
         let chunks = self.chunks.read();
         let Ok(later) = chunks.since(first) else { return 0 };
@@ -277,7 +287,8 @@ impl History {
         Ok(chunk.changes_from(id.position).next().and_then(|change| change.before()))
     }
 
-    /// Compacts the revisions up to `last`, which must be applied. Their memory and files are released by [`History::trim`].
+    /// Compacts the revisions up to `last`, which must be applied. Their memory and files are released by
+    /// [`History::trim`].
     pub(crate) fn compact(&self, last: u64) {
         let mut chunks = self.chunks.write();
         chunks.oldest = chunks.oldest.max(last + 1);
@@ -310,7 +321,8 @@ impl History {
         self.pins_dropped.fetch_max(last, Relaxed);
     }
 
-    /// The revision up to which the history must be compacted, so that it pins none of the files that were dropped so far.
+    /// The revision up to which the history must be compacted, so that it pins none of the files that were dropped so
+    /// far.
     pub(crate) fn pins_dropped(&self) -> u64 {
         self.pins_dropped.load(Relaxed)
     }

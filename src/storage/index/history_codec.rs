@@ -1,5 +1,5 @@
-//! The encoding of a change in the [`history`](super::history). It exists only in memory. It is compact because memory that is touched for
-//! the first time costs more than encoding does.
+//! The encoding of a change in the [`history`](super::history). It exists only in memory. It is compact because memory
+//! that is touched for the first time costs more than encoding does.
 //!
 //! ```text
 //! revision - base, key length, length of the two states, key, state before, state after
@@ -28,7 +28,8 @@ pub(super) fn encode(out: &mut Vec<u8>, base: u64, revision: u64, key: &[u8], st
     out.extend_from_slice(key);
     let states_at = out.len();
     for state in states {
-        let Some((ValueEntry { version, location: Location { segment, offset, bytes }, packed }, expires_at)) = state else {
+        let Some((ValueEntry { version, location: Location { segment, offset, bytes }, packed }, expires_at)) = state
+        else {
             out.push(0);
             continue;
         };

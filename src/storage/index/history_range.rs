@@ -1,5 +1,5 @@
-//! Reads a range of keys as it was at one revision, page by page, while writes go on. Each page is taken from the current state, and the
-//! changes since that revision are undone with the [`history`](super::history).
+//! Reads a range of keys as it was at one revision, page by page, while writes go on. Each page is taken from the
+//! current state, and the changes since that revision are undone with the [`history`](super::history).
 
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history::{ChangeId, Compacted};
@@ -80,7 +80,8 @@ pub(crate) struct RangeAt {
     wanted: usize,
     /// The keys up to this one have been returned. Empty before the first page.
     cursor: Box<[u8]>,
-    /// For the keys after the cursor that existed at `revision`: their first change after it, if that is not after `undone`.
+    /// For the keys after the cursor that existed at `revision`: their first change after it, if that is not after
+    /// `undone`.
     undo: BTreeMap<Box<[u8]>, ChangeId>,
     undo_bytes: usize,
     undone: u64,
@@ -100,7 +101,8 @@ impl RangeAt {
         }
     }
 
-    /// Reads the keys in `ahead` at the next revision, which must be applied. That shows the state in the middle of a transaction.
+    /// Reads the keys in `ahead` at the next revision, which must be applied. That shows the state in the middle of a
+    /// transaction.
     pub(crate) fn with_ahead(self, ahead: Vec<KeyRange>) -> RangeAt {
         RangeAt { ahead, ..self }
     }
@@ -112,10 +114,12 @@ impl RangeAt {
 
     /// Whether the read shows what the entry `revision` did to a key.
     fn shows(&self, key: &[u8], revision: u64) -> bool {
-        revision <= self.revision || (revision == self.revision + 1 && self.ahead.iter().any(|range| range.contains(key)))
+        revision <= self.revision
+            || (revision == self.revision + 1 && self.ahead.iter().any(|range| range.contains(key)))
     }
 
-    /// Returns the number of clients' keys from `start` up to `end`. It comes from ranks, so it costs nothing for unchanged keys.
+    /// Returns the number of clients' keys from `start` up to `end`. It comes from ranks, so it costs nothing for
+    /// unchanged keys.
     pub(crate) fn count(&self, store: &Store, start: &[u8], end: Option<&[u8]>) -> Result<u64, Compacted> {
         let (applied, count) = store.count_between(start, end);
         let mut added = 0;
@@ -138,8 +142,8 @@ impl RangeAt {
         self.cursor.len() + self.undo_bytes
     }
 
-    /// Returns the next page, and its end for [`RangeAt::advance`]. The limits are those of [`Store::scan`]. A page may be empty although
-    /// more follow.
+    /// Returns the next page, and its end for [`RangeAt::advance`]. The limits are those of [`Store::scan`]. A page may
+    /// be empty although more follow.
     pub(crate) fn peek(
         &mut self,
         store: &Store,
@@ -154,15 +158,21 @@ impl RangeAt {
                 None => Page::default(),
             },
             KeyRange::Prefix(prefix) => store.scan(prefix, &self.cursor, max_keys, max_bytes, keys_only),
-            KeyRange::Span { start, end } => {
-                store.scan_while(start, |key| is_before(key, end.as_deref()), &self.cursor, max_keys, max_bytes, keys_only)
-            }
+            KeyRange::Span { start, end } => store.scan_while(
+                start,
+                |key| is_before(key, end.as_deref()),
+                &self.cursor,
+                max_keys,
+                max_bytes,
+                keys_only,
+            ),
         };
         // After the scan, so that every change that it has seen is undone.
         self.extend_undo(store, range)?;
         // The scan says nothing about the keys after this one.
         let end = if current.more { current.entries.last().map(|(key, _)| key.clone()) } else { None };
-        let mut unchanged = current.entries.into_iter().filter(|(key, found)| self.shows(key, found.version)).peekable();
+        let mut unchanged =
+            current.entries.into_iter().filter(|(key, found)| self.shows(key, found.version)).peekable();
         let mut changed = self.undo.iter().take_while(|(key, _)| end.as_ref().is_none_or(|end| *key <= end)).peekable();
         let mut page = Page { entries: Vec::new(), more: current.more };
         let mut bytes = 0;
@@ -206,13 +216,21 @@ impl RangeAt {
 
     /// Returns the next page, and moves past it.
     #[cfg(test)]
-    pub(crate) fn page(&mut self, store: &Store, range: &KeyRange, keys: usize, bytes: usize, keys_only: bool) -> Result<Page, Compacted> {
+    pub(crate) fn page(
+        &mut self,
+        store: &Store,
+        range: &KeyRange,
+        keys: usize,
+        bytes: usize,
+        keys_only: bool,
+    ) -> Result<Page, Compacted> {
         let (page, end) = self.peek(store, range, keys, bytes, keys_only)?;
         self.advance(end);
         Ok(page)
     }
 
-    /// Adds the changes that were applied since the last page. Keys that were created since `revision` need no entry: their versions tell.
+    /// Adds the changes that were applied since the last page. Keys that were created since `revision` need no entry:
+    /// their versions tell.
     fn extend_undo(&mut self, store: &Store, range: &KeyRange) -> Result<(), Compacted> {
         let applied = store.applied();
         store.history().read(self.undone + 1, applied, |change| {

@@ -1,5 +1,5 @@
-//! Which keys belong to which lease. Plain data, derived from the expiry fields of the keys, so every node has it and a new leader can
-//! finish what the previous one began.
+//! Which keys belong to which lease. Plain data, derived from the expiry fields of the keys, so every node has it and a
+//! new leader can finish what the previous one began.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ const LEASE_BYTES: usize = 14;
 const KEY_BYTES: usize = 26;
 /// Keys in one entry for a lease that is split.
 const SPLIT_KEYS_MAX: usize = 64;
-/// The search for leases that fit ends after it has passed over this many rounds' worth of keys. It runs on the Raft thread.
+/// The search for leases that fit ends after it has passed over this many rounds' worth of keys. It runs on the Raft
+/// thread.
 const SKIPPED_ROUNDS_MAX: usize = 8;
 
 /// The leases and their keys.
@@ -89,11 +90,11 @@ impl Orphans {
     }
 }
 
-/// Chooses the orphans of one round of deletions: at most `keys_max` keys of `bytes_max` bytes in total. Each result becomes one entry. A
-/// key that is longer than `bytes_max` is skipped.
+/// Chooses the orphans of one round of deletions: at most `keys_max` keys of `bytes_max` bytes in total. Each result
+/// becomes one entry. A key that is longer than `bytes_max` is skipped.
 ///
-/// A lease is split only if it does not fit into a round of its own. It then gets what the others leave of the round, so that it delays no
-/// lock, and small entries, because one overwritten key makes a whole entry fail.
+/// A lease is split only if it does not fit into a round of its own. It then gets what the others leave of the round,
+/// so that it delays no lock, and small entries, because one overwritten key makes a whole entry fail.
 pub(super) fn choose_orphans<'a>(
     leases: impl Iterator<Item = (u64, impl Iterator<Item = (&'a [u8], u64)>)>,
     keys_max: usize,

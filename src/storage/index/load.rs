@@ -8,8 +8,8 @@ use crate::storage::index::keydir::{IndexedValue, ValueEntry};
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
-/// Hints are buffered until they exceed this size or one `HINT_MEMORY_DIVISOR`th of the memory; then their keys are loaded. The limit is
-/// small in tests, which have small files.
+/// Hints are buffered until they exceed this size or one `HINT_MEMORY_DIVISOR`th of the memory; then their keys are
+/// loaded. The limit is small in tests, which have small files.
 const HINT_BUFFER_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
 const HINT_MEMORY_DIVISOR: u64 = 16;
 
@@ -38,8 +38,8 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Loads the remaining hints. About `more` further keys, which are in no hint, are expected. Returns whether the tombstones must be
-    /// applied again, because a later round may have resurrected older values of their keys.
+    /// Loads the remaining hints. About `more` further keys, which are in no hint, are expected. Returns whether the
+    /// tombstones must be applied again, because a later round may have resurrected older values of their keys.
     pub(in crate::storage) fn finish(mut self, more: usize) -> bool {
         self.load(more);
         self.rounds > 1
@@ -63,7 +63,8 @@ pub(in crate::storage) fn apply_tombstones(store: &Store, hint: &Hint) {
 fn index_entry(segment: u32, key: HintKey<'_>) -> (&[u8], u64, Option<IndexedValue>) {
     let HintKey { key, version, offset, record_bytes, value_bytes, expires_at, typed } = key;
     let value = value_bytes.map(|value_bytes| {
-        let entry = ValueEntry::new(version, Location { segment, offset, bytes: record_bytes }, value_bytes, expires_at > 0);
+        let entry =
+            ValueEntry::new(version, Location { segment, offset, bytes: record_bytes }, value_bytes, expires_at > 0);
         let collection = typed.map_or(0, |kind| kind.collection);
         IndexedValue { entry: entry.with_type(typed.map(|kind| kind.value_type)), expires_at, collection }
     });

@@ -1,8 +1,8 @@
 //! The index as it was after one entry, for a reader that takes long: an export.
 //!
-//! Nothing is copied when it is pinned. A key whose version is not above that entry is unchanged, and is read from the keydir. Before apply
-//! changes such a key for the first time, it saves the key's location in an *undo map*. So the memory that a pin takes depends on the
-//! writes made meanwhile, not on the amount of data.
+//! Nothing is copied when it is pinned. A key whose version is not above that entry is unchanged, and is read from the
+//! keydir. Before apply changes such a key for the first time, it saves the key's location in an *undo map*. So the
+//! memory that a pin takes depends on the writes made meanwhile, not on the amount of data.
 
 use crate::storage::index::state::{AppliedState, Located};
 use crate::storage::index::store::{Store, prefix_end};
@@ -31,7 +31,8 @@ pub(crate) struct PinnedIndex {
 }
 
 impl PinnedIndex {
-    /// Pins the applied state, with an undo map of up to `bytes_max`. Returns `None` if the store has `pins_max` pins already.
+    /// Pins the applied state, with an undo map of up to `bytes_max`. Returns `None` if the store has `pins_max` pins
+    /// already.
     pub(crate) fn new(store: &Arc<Store>, prefix: &[u8], bytes_max: u64, pins_max: usize) -> Option<PinnedIndex> {
         loop {
             let mut state = store.write();
@@ -61,7 +62,8 @@ impl PinnedIndex {
         Ok(state.lookup(key).filter(|located| located.version <= self.index))
     }
 
-    /// Promises to read no key of an earlier database, and none of this one below `name`. Their changes then cost no memory.
+    /// Promises to read no key of an earlier database, and none of this one below `name`. Their changes then cost no
+    /// memory.
     pub(crate) fn release_below(&self, database: u8, name: &[u8]) {
         if let Some(undo) = self.store.write().undos.iter_mut().find(|undo| undo.id == self.id) {
             undo.first_database = database;

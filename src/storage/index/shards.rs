@@ -1,5 +1,6 @@
-//! A large hash table split into many small ones. A growing table rehashes all its entries while the Raft thread waits. With one large
-//! table, or with small ones that all grow at the same time, a leader with millions of keys would stall for too long.
+//! A large hash table split into many small ones. A growing table rehashes all its entries while the Raft thread waits.
+//! With one large table, or with small ones that all grow at the same time, a leader with millions of keys would stall
+//! for too long.
 
 use hashbrown::HashTable;
 
@@ -17,8 +18,9 @@ impl<T> Default for Shards<T> {
     }
 }
 
-/// The number of the table for a hash. Uses hash bits that the tables themselves use last. The first table gets twice as many entries as
-/// the last, with a smooth gradient between them, so as the number of entries doubles the tables grow one after the other.
+/// The number of the table for a hash. Uses hash bits that the tables themselves use last. The first table gets twice
+/// as many entries as the last, with a smooth gradient between them, so as the number of entries doubles the tables
+/// grow one after the other.
 fn table_of(hash: u64) -> usize {
     let part = hash >> 40 & 0xffff;
     (part * (FIRST + (65_536 - FIRST) * part / 65_536) / (1 << 20)) as usize

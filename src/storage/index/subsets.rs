@@ -1,5 +1,5 @@
-//! Ordered views of the keys of queues and of locks, so that the data browser finds them among millions of others. Plain data, derived from
-//! the keys. A string without a lease is in neither.
+//! Ordered views of the keys of queues and of locks, so that the data browser finds them among millions of others.
+//! Plain data, derived from the keys. A string without a lease is in neither.
 
 use crate::storage::files::reserved::lease_in;
 use crate::storage::files::value_type::ValueType;
@@ -24,7 +24,8 @@ impl Subset {
     }
 }
 
-/// Returns `NAME/` if `key` is `NAME/` and the id of its own lease in hexadecimal. The lock recipes of ApexKV and etcd make such keys.
+/// Returns `NAME/` if `key` is `NAME/` and the id of its own lease in hexadecimal. The lock recipes of ApexKV and etcd
+/// make such keys.
 pub(crate) fn lock_prefix(key: &[u8], lease: u64) -> Option<&[u8]> {
     let digits = lease.checked_ilog(16)? as usize + 1;
     let (prefix, id) = key.split_at(key.len().checked_sub(digits)?);
@@ -45,7 +46,13 @@ impl Subsets {
     }
 
     /// Moves the key in `slot` from one subset to another.
-    pub(super) fn change<'a>(&mut self, slot: u32, from: Option<Subset>, to: Option<Subset>, key_of: &impl Fn(u32) -> &'a [u8]) {
+    pub(super) fn change<'a>(
+        &mut self,
+        slot: u32,
+        from: Option<Subset>,
+        to: Option<Subset>,
+        key_of: &impl Fn(u32) -> &'a [u8],
+    ) {
         if from == to {
             return;
         }

@@ -37,7 +37,9 @@ impl<L> Undo<L> {
     /// Whether [`Undo::save`] must be called before a key with this version changes.
     pub(super) fn needs(&self, key: &[u8], version: u64) -> bool {
         let is_wanted = || match split_database(key) {
-            Some((database, name)) => name.starts_with(&self.prefix) && (database, name) >= (self.first_database, &*self.first_name),
+            Some((database, name)) => {
+                name.starts_with(&self.prefix) && (database, name) >= (self.first_database, &*self.first_name)
+            }
             None => key.starts_with(ELEMENTS) || key.starts_with(LEASES),
         };
         version <= self.index && self.bytes_left.is_some() && is_wanted()

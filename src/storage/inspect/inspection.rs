@@ -26,7 +26,8 @@ impl Inspection<'_> {
     /// Reports an error as corruption in the file that it names, or else in `file`. Each offset is reported only once.
     pub(super) fn corruption(&mut self, file: &str, error: Error) {
         let finding = finding(file, error);
-        let known = |other: &Finding| other.file == finding.file && other.offset == finding.offset && finding.offset.is_some();
+        let known =
+            |other: &Finding| other.file == finding.file && other.offset == finding.offset && finding.offset.is_some();
         if !self.report.damage.iter().any(known) {
             self.report.damage.push(finding);
         }

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The bytes that the log can still take before it needs the next segment. The Raft thread sets it, and the preparer reads it.
+/// The bytes that the log can still take before it needs the next segment. The Raft thread sets it, and the preparer
+/// reads it.
 #[derive(Debug, Default)]
 pub(crate) struct SegmentDemand(AtomicU64);
 
@@ -27,8 +28,8 @@ impl SegmentDemand {
         self.set_headroom(0);
     }
 
-    /// The urgency of a fill that has `remaining` of `length` bytes to go. A fill begins with a whole segment of headroom. It may use up an
-    /// eighth of that at once, and aims to be done while another eighth is left.
+    /// The urgency of a fill that has `remaining` of `length` bytes to go. A fill begins with a whole segment of
+    /// headroom. It may use up an eighth of that at once, and aims to be done while another eighth is left.
     pub(super) fn urgency(&self, remaining: u64, length: u64) -> Urgency {
         match self.0.load(Ordering::Relaxed) {
             0 => Urgency::Awaited,

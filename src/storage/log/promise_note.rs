@@ -1,8 +1,8 @@
-//! The promise note: the longest time for which this node may have promised a leader to elect no other one. It is stored with term and
-//! vote, so that a restart cannot end a promise early.
+//! The promise note: the longest time for which this node may have promised a leader to elect no other one. It is
+//! stored with term and vote, so that a restart cannot end a promise early.
 //!
-//! The public [`Job`] cannot get a variant, so a hard state job carries the note in its ticket. The core's tickets count up from 1, and
-//! never reach these.
+//! The public [`Job`] cannot get a variant, so a hard state job carries the note in its ticket. The core's tickets
+//! count up from 1, and never reach these.
 
 use crate::raft::HardState;
 use crate::storage::log::jobs::Job;

@@ -57,8 +57,8 @@ impl LogSegment {
         Extent { first: self.first, last: self.next() - 1, end: self.end }
     }
 
-    /// The offset at which to seal in order to drop the entry at `index`: the start of its record, or of its batch if it is the first entry
-    /// there.
+    /// The offset at which to seal in order to drop the entry at `index`: the start of its record, or of its batch if
+    /// it is the first entry there.
     pub(in crate::storage) fn end_before(&self, index: u64) -> u64 {
         let offset = self.offsets[(index - self.first) as usize];
         let base = offset - batch::HEADER_BYTES as u32;

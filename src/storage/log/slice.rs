@@ -1,7 +1,8 @@
 //! [`LogSlice`]: the bytes of consecutive entries, pinned for sending.
 //!
-//! The Raft thread creates a slice, and a peer's sending thread copies the bytes out. The Raft thread does that itself if the slice is
-//! small and in memory. A slice holds a reference to its chunk or file, so later changes to the log never affect what is sent.
+//! The Raft thread creates a slice, and a peer's sending thread copies the bytes out. The Raft thread does that itself
+//! if the slice is small and in memory. A slice holds a reference to its chunk or file, so later changes to the log
+//! never affect what is sent.
 
 use crate::error::Result;
 use crate::storage::files::record;
@@ -41,13 +42,16 @@ impl LogSlice {
         let held = offsets.partition_point(|offset| u64::from(*offset) < chunk.end()) as u64;
         let after = (from + held).min(end);
         let position = |offset: u64| (offset - chunk.offset()) as usize;
-        // Records of a chunk are contiguous, so one ends where the next begins. The chunk may hold superseded records after the last one.
+        // Records of a chunk are contiguous, so one ends where the next begins. The chunk may hold superseded records
+        // after the last one.
         let next = offsets.get((after - from) as usize).map_or(holder.end, |offset| u64::from(*offset));
-        let slice = LogSlice::Staged { start: position(u64::from(offsets[0])), end: position(next.min(chunk.end())), chunk };
+        let slice =
+            LogSlice::Staged { start: position(u64::from(offsets[0])), end: position(next.min(chunk.end())), chunk };
         (slice, after)
     }
 
-    /// Returns the entries of `from .. end` that are in the file and no longer staged, and the first index after the slice.
+    /// Returns the entries of `from .. end` that are in the file and no longer staged, and the first index after the
+    /// slice.
     pub(in crate::storage) fn stored(holder: &LogSegment, from: u64, end: u64) -> (LogSlice, u64) {
         let offsets = &holder.offsets[(from - holder.first) as usize..];
         let staged = holder.segment.first_staged();
@@ -56,8 +60,12 @@ impl LogSlice {
         assert!(after > from, "entry {from} is neither staged nor written in {:?}", holder.segment);
         let count = (after - from) as usize;
         let stop = offsets.get(count).map_or(holder.end, |offset| u64::from(*offset)).min(holder.segment.written());
-        let slice =
-            LogSlice::Stored { segment: Arc::clone(&holder.segment), first: from, offsets: Arc::from(&offsets[..count]), end: stop };
+        let slice = LogSlice::Stored {
+            segment: Arc::clone(&holder.segment),
+            first: from,
+            offsets: Arc::from(&offsets[..count]),
+            end: stop,
+        };
         (slice, after)
     }
 

@@ -1,9 +1,10 @@
-//! Spare segments: small segments that keep a node working on a full disk. A new leader needs them for its no-op, and clients need them to
-//! delete keys until there is free space again. They may use the space of the reserve, so their number is limited.
+//! Spare segments: small segments that keep a node working on a full disk. A new leader needs them for its no-op, and
+//! clients need them to delete keys until there is free space again. They may use the space of the reserve, so their
+//! number is limited.
 //!
-//! The space of a deleted value is reclaimed when a merge drops the value. A merge may do so only once a hint covers the deletion, and only
-//! sealed segments have hints. So on a full disk the last segment is sealed early, and the log continues in a spare one. That one is in
-//! turn sealed early, hinted, retired and merged away.
+//! The space of a deleted value is reclaimed when a merge drops the value. A merge may do so only once a hint covers
+//! the deletion, and only sealed segments have hints. So on a full disk the last segment is sealed early, and the log
+//! continues in a spare one. That one is in turn sealed early, hinted, retired and merged away.
 
 use crate::storage::files::batch;
 use crate::storage::files::record::{are_leaders_own, may_add_values};
@@ -13,12 +14,14 @@ use crate::storage::log::jobs::Edit;
 
 /// Number of spare segments kept ready on a full disk. Deletes may fill one only if another is left for a new leader.
 pub const SPARES_READY: usize = 2;
-/// Deletes get no further spare segment once there are this many, including ready ones. The rest of the reserve is for merges.
+/// Deletes get no further spare segment once there are this many, including ready ones. The rest of the reserve is for
+/// merges.
 const SPARES_MAX: usize = 8;
 /// When space is reclaimed on a full disk, the log retains at least the length of this many spare segments.
 const SPARES_RETAINED: u64 = 4;
 
-/// Maximum size of a record that deletes keys while too few nodes have free space. It fits an empty spare segment on any disk.
+/// Maximum size of a record that deletes keys while too few nodes have free space. It fits an empty spare segment on
+/// any disk.
 pub const REMOVAL_MAX: usize = 24 << 10;
 
 /// What records are for, which decides how much of the remaining space on a full disk they may use.
@@ -46,11 +49,11 @@ impl Purpose {
 }
 
 impl Log {
-    /// Whether records of `bytes` in total can be appended when only spare segments are left. `after_truncation` means that a
-    /// [`Log::truncate`] comes first, so the active segment cannot be used.
+    /// Whether records of `bytes` in total can be appended when only spare segments are left. `after_truncation` means
+    /// that a [`Log::truncate`] comes first, so the active segment cannot be used.
     ///
-    /// Half of the last spare segment is kept for new leaders. Records that add values never continue from one spare segment into the next,
-    /// or a leader with free space would use them all up.
+    /// Half of the last spare segment is kept for new leaders. Records that add values never continue from one spare
+    /// segment into the next, or a leader with free space would use them all up.
     pub fn spare_takes(&self, bytes: usize, purpose: Purpose, after_truncation: bool) -> bool {
         let whole = bytes as u64 + batch::overhead(bytes as u64);
         let need = if purpose == Purpose::Lead { whole } else { whole + self.half_spare() };
@@ -61,14 +64,16 @@ impl Log {
         match purpose {
             Purpose::Lead => fits_active || next_takes(need),
             // Deletes may fill the next spare segment if another one is left for a new leader.
-            Purpose::Remove => fits_active || (self.may_start_spare() && next_takes(whole)) || (active.is_none() && next_takes(need)),
+            Purpose::Remove => {
+                fits_active || (self.may_start_spare() && next_takes(whole)) || (active.is_none() && next_takes(need))
+            }
             Purpose::Add if is_spare => fits_active,
             Purpose::Add => next_takes(need),
         }
     }
 
-    /// Whether this segment is treated as a spare one. A spare from before a restart with larger segments is too short for that, so the log
-    /// uses it up like a regular one.
+    /// Whether this segment is treated as a spare one. A spare from before a restart with larger segments is too short
+    /// for that, so the log uses it up like a regular one.
     pub(super) fn is_usable_spare(&self, segment: &Segment) -> bool {
         segment.length() == self.spare_length
     }
@@ -85,7 +90,8 @@ impl Log {
 
     /// Whether the number of spare segments has reached the limit for deletes.
     pub fn has_many_spares(&self) -> bool {
-        let used = self.segments.iter().map(|holder| &holder.segment).chain(self.files.values().map(|file| &file.segment));
+        let used =
+            self.segments.iter().map(|holder| &holder.segment).chain(self.files.values().map(|file| &file.segment));
         used.chain(&self.spares).filter(|segment| segment.is_spare()).count() >= SPARES_MAX
     }
 
@@ -94,8 +100,8 @@ impl Log {
         SPARES_RETAINED * self.spare_length
     }
 
-    /// Seals the last segment before it is full, so that a hint can cover its deletions. Returns whether that was possible: there must be a
-    /// segment to continue in, and all earlier segments must have hints.
+    /// Seals the last segment before it is full, so that a hint can cover its deletions. Returns whether that was
+    /// possible: there must be a segment to continue in, and all earlier segments must have hints.
     pub fn end_early(&mut self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
         let holds_entries = self.active_segment().is_some_and(|active| !active.offsets.is_empty());

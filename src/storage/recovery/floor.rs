@@ -14,8 +14,8 @@ use crate::storage::recovery::tail;
 
 /// Returns an upper bound for the last entry that the log held.
 ///
-/// Batch headers and markers give the exact entry. Where they are unreadable, the bound is the node's current term with the last index in
-/// the manifest, or with as many entries as would fit in the file.
+/// Batch headers and markers give the exact entry. Where they are unreadable, the bound is the node's current term with
+/// the last index in the manifest, or with as many entries as would fit in the file.
 ///
 /// Fails if the hard state is older than the log, because the node then cannot know what it has promised.
 pub(in crate::storage) fn last_held(
@@ -68,7 +68,8 @@ fn last_index(manifest: &Manifest) -> u64 {
 
 /// Returns the last entry of a segment according to its batch headers, or `None` if it has no batch.
 ///
-/// Fails if another batch may have followed the last valid one, unless the manifest or a marker says where the segment ends.
+/// Fails if another batch may have followed the last valid one, unless the manifest or a marker says where the segment
+/// ends.
 fn end_of(segment: &Segment, sealed: bool) -> Result<Option<EntryId>> {
     let mut at = HEADER_BLOCK;
     let mut last = None;

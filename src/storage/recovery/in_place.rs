@@ -1,7 +1,7 @@
 //! Replaces the copy-on-write files among those that a node overwrites in place: slot files and open segments.
 //!
-//! A node survives a full disk only if these writes need no new space. At startup, each such file is therefore replaced by a copy that is
-//! not copy-on-write.
+//! A node survives a full disk only if these writes need no new space. At startup, each such file is therefore replaced
+//! by a copy that is not copy-on-write.
 
 use crate::error::{Error, Result};
 use crate::storage::disk::{Disk, DiskFile};
@@ -11,16 +11,21 @@ use crate::storage::files::segment::{READ_AHEAD, file_name};
 use crate::storage::files::slots;
 use std::io;
 
-/// Returns those `slot_files` and open segments that are copy-on-write, provided that a copy would not be. Changes nothing.
+/// Returns those `slot_files` and open segments that are copy-on-write, provided that a copy would not be. Changes
+/// nothing.
 pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) -> Vec<String> {
     // Ignore errors: an empty node has no manifest, and recovery reports a corrupt one.
-    let manifest = slots::read_contents(disk, manifest::NAME).and_then(|found| Manifest::decode(&found.payload)).unwrap_or_default();
-    let open = manifest.segments.iter().filter(|listed| listed.state == FileState::Open).map(|listed| file_name(listed.id));
+    let manifest = slots::read_contents(disk, manifest::NAME)
+        .and_then(|found| Manifest::decode(&found.payload))
+        .unwrap_or_default();
+    let open =
+        manifest.segments.iter().filter(|listed| listed.state == FileState::Open).map(|listed| file_name(listed.id));
     let overwritten = slot_files.iter().map(|name| (*name).to_owned()).chain(open);
     overwritten.filter(|name| disk.needs_copy(name)).collect()
 }
 
-/// Replaces these files by copies. A power cut leaves either the file or its identical copy. A file that cannot be copied is left as it is.
+/// Replaces these files by copies. A power cut leaves either the file or its identical copy. A file that cannot be
+/// copied is left as it is.
 pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<()> {
     let path = disk.path();
     let mut failure = None;
@@ -39,7 +44,8 @@ pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<(
         }
     }
     if let Some(error) = failure {
-        let effect = "the file stays copy-on-write, so this node exits if the disk fills up. The next start tries again";
+        let effect =
+            "the file stays copy-on-write, so this node exits if the disk fills up. The next start tries again";
         log::warn!(target: "copy_on_write", "{error}; {effect}");
     }
     Ok(())

@@ -1,12 +1,13 @@
-//! Migrates a data directory of commit 5e1ee27 (the *legacy* format: identity 1, hint 2, manifest 3) to the format of 0.1.0.
+//! Migrates a data directory of commit 5e1ee27 (the *legacy* format: identity 1, hint 2, manifest 3) to the format of
+//! 0.1.0.
 //!
-//! The decoders read both formats, so any mix of migrated and legacy files is a valid directory, and a power cut is safe at any point. All
-//! writes are in place and need no free space. The steps are:
+//! The decoders read both formats, so any mix of migrated and legacy files is a valid directory, and a power cut is
+//! safe at any point. All writes are in place and need no free space. The steps are:
 //!
 //! 1. [`reserved_key`] looks for a key that cannot be migrated. Nothing has changed yet.
 //! 2. The node writes its identity, as on every start. From then on the legacy binary refuses the directory.
-//! 3. [`finish`] rewrites the first sector of each hint, and then the manifest. Every start repeats this step until the manifest is
-//!    migrated.
+//! 3. [`finish`] rewrites the first sector of each hint, and then the manifest. Every start repeats this step until the
+//!    manifest is migrated.
 
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -27,13 +28,15 @@ const KEY_SHOWN: usize = 64;
 
 /// Returns an error message if a legacy directory holds a record of a reserved key, and so cannot be migrated.
 ///
-/// Legacy clients could write such keys. Clients can no longer read them, and the server would mistake some for its own: a user record
-/// turns authentication on, even if a later entry deletes it.
+/// Legacy clients could write such keys. Clients can no longer read them, and the server would mistake some for its
+/// own: a user record turns authentication on, even if a later entry deletes it.
 ///
 /// Reads the hints, and the segments that have none. Corrupt parts are skipped, because recovery reports them.
 pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest: &Manifest) -> Result<Option<String>> {
     let mut search = ReservedKeySearch::default();
-    for listed in manifest.segments.iter().filter(|listed| !matches!(listed.state, FileState::Dropped | FileState::Quarantined)) {
+    for listed in
+        manifest.segments.iter().filter(|listed| !matches!(listed.state, FileState::Dropped | FileState::Quarantined))
+    {
         match search.file(disk, cluster, listed) {
             Ok(()) | Err(Error::Corrupt { .. }) => {}
             Err(error) => return Err(error),
@@ -42,9 +45,10 @@ pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest:
             let path = disk.path();
             let key = escape(&key[..key.len().min(KEY_SHOWN)]);
             return Ok(Some(format!(
-                "data directory {path} was written by commit 5e1ee27 and cannot be migrated: a client has written the key {key}, whose \
-                 prefix is now reserved for the system. Nothing was changed. Run `apexkv backup {path} FILE` and make a new cluster with \
-                 `apexkv restore FILE`: it keeps all keys, and puts `{RENAMED}` before such keys"
+                "data directory {path} was written by commit 5e1ee27 and cannot be migrated: a client has written the \
+                 key {key}, whose prefix is now reserved for the system. Nothing was changed. Run `apexkv backup \
+                 {path} FILE` and make a new cluster with `apexkv restore FILE`: it keeps all keys, and puts \
+                 `{RENAMED}` before such keys"
             )));
         }
     }
@@ -122,8 +126,12 @@ fn is_intact(disk: &dyn Disk, cluster: u128, listed: &ManifestEntry) -> Result<b
 
 /// Whether recovery can replay every entry since the start of the state hash.
 fn can_recompute_hash(disk: &dyn Disk, cluster: u128, manifest: &Manifest) -> Result<bool> {
-    let needs_hint =
-        |listed: &ManifestEntry| matches!(listed.state, FileState::Hinted(extent) if extent.first <= manifest.hints_required_through);
+    let needs_hint = |listed: &ManifestEntry| {
+        matches!(
+            listed.state,
+            FileState::Hinted(extent) if extent.first <= manifest.hints_required_through
+        )
+    };
     if !manifest.base_hash.is_known() || manifest.segments.iter().any(needs_hint) {
         return Ok(false);
     }
@@ -151,16 +159,21 @@ pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
             }
         }
     } else {
-        // With a known base hash, recovery would scan the hinted segments and stop at corruption that their hints avoid.
+        // With a known base hash, recovery would scan the hinted segments and stop at corruption that their hints
+        // avoid.
         manifest.base_hash = StateHash::UNKNOWN;
     }
     writer.write_manifest()?;
-    log::info!(target: "migrated", "data directory {path} was migrated from the format of commit 5e1ee27, which cannot open it any more");
+    log::info!(
+        target: "migrated",
+        "data directory {path} was migrated from the format of commit 5e1ee27, which cannot open it any more"
+    );
     if !has_hash {
         log::warn!(
             target: "migrated",
-            "the state hash cannot be computed again, because the log is compacted or corrupt: this node will not compare its data with \
-             that of the others. Checksums still protect all files. A cluster that is restored from a backup compares again"
+            "the state hash cannot be computed again, because the log is compacted or corrupt: this node will not \
+             compare its data with that of the others. Checksums still protect all files. A cluster that is restored \
+             from a backup compares again"
         );
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! The list of quarantined files, and taking them back out of quarantine.
 //!
-//! The old manifest is kept as `manifest.aside`. If an operator repairs the files, stops the node and renames that list to `manifest.back`,
-//! the next start reinstates the files in it. The log that was fetched meanwhile is then quarantined in turn, and its last entry becomes
-//! the vote floor, because the node has acknowledged that log too.
+//! The old manifest is kept as `manifest.aside`. If an operator repairs the files, stops the node and renames that list
+//! to `manifest.back`, the next start reinstates the files in it. The log that was fetched meanwhile is then
+//! quarantined in turn, and its last entry becomes the vote floor, because the node has acknowledged that log too.
 //!
 //! This module never removes a quarantined file, and refuses to reinstate a list that names a missing file.
 
@@ -21,7 +21,8 @@ fn is_quarantined(listed: &ManifestEntry) -> bool {
     listed.state == FileState::Quarantined
 }
 
-/// Saves a copy of `manifest`, unless an earlier copy still lists quarantined files. Uses the reserve if the disk is full.
+/// Saves a copy of `manifest`, unless an earlier copy still lists quarantined files. Uses the reserve if the disk is
+/// full.
 pub(in crate::storage) fn save(disk: &dyn Disk, manifest: &Manifest) -> Result<()> {
     let names = disk.list().map_err(Error::io(format!("list {}", disk.path())))?;
     let has = |name: &str| names.iter().any(|other| other == name);
@@ -37,8 +38,8 @@ pub(in crate::storage) fn save(disk: &dyn Disk, manifest: &Manifest) -> Result<(
     })
 }
 
-/// Reinstates the quarantined files if `manifest.back` exists. That list is removed last, so that the next start can finish the work after
-/// a crash.
+/// Reinstates the quarantined files if `manifest.back` exists. That list is removed last, so that the next start can
+/// finish the work after a crash.
 pub(in crate::storage) fn reinstate(writer: &mut LogWriter, node: u128, hard_state: &HardState) -> Result<()> {
     let path = writer.disk.path();
     let names = writer.disk.list().map_err(Error::io(format!("list {path}")))?;
@@ -46,8 +47,11 @@ pub(in crate::storage) fn reinstate(writer: &mut LogWriter, node: u128, hard_sta
         return Ok(());
     }
     let before = read(&*writer.disk)?;
-    let state_of = |id| writer.manifest.segments.iter().find(|listed| listed.id == id).map_or(FileState::Dropped, |listed| listed.state);
-    let is_missing = |listed: &&ManifestEntry| listed.state != FileState::Dropped && state_of(listed.id) == FileState::Dropped;
+    let state_of = |id| {
+        writer.manifest.segments.iter().find(|listed| listed.id == id).map_or(FileState::Dropped, |listed| listed.state)
+    };
+    let is_missing =
+        |listed: &&ManifestEntry| listed.state != FileState::Dropped && state_of(listed.id) == FileState::Dropped;
     if let Some(listed) = before.segments.iter().find(is_missing) {
         let gone = format!("it lists file number {:x}, which the node has removed", listed.id);
         return Err(Error::Directory(format!(
@@ -55,21 +59,31 @@ pub(in crate::storage) fn reinstate(writer: &mut LogWriter, node: u128, hard_sta
         )));
     }
     // If none of the files is still quarantined, an earlier start crashed just before it removed the list.
-    if before.segments.iter().any(|listed| state_of(listed.id) == FileState::Quarantined && listed.state != FileState::Quarantined) {
+    if before
+        .segments
+        .iter()
+        .any(|listed| state_of(listed.id) == FileState::Quarantined && listed.state != FileState::Quarantined)
+    {
         writer.manifest = swapped_manifest(writer, before, node, hard_state)?;
         writer.write_manifest()?;
         log::warn!(
             target: "files_back",
-            "the files in {REINSTATE_NAME}, which were quarantined because of corruption, are in use again; the vote floor is {}",
+            "the files in {REINSTATE_NAME}, which were quarantined because of corruption, are in use again; the vote \
+             floor is {}",
             writer.manifest.floor
         );
     }
     remove_all(&*writer.disk, &[REINSTATE_NAME])
 }
 
-/// Returns a manifest that lists the old files as live and the current ones as quarantined. Its vote floor covers both logs, because the
-/// node has acknowledged entries of both.
-fn swapped_manifest(writer: &LogWriter, mut manifest: Manifest, node: u128, hard_state: &HardState) -> Result<Manifest> {
+/// Returns a manifest that lists the old files as live and the current ones as quarantined. Its vote floor covers both
+/// logs, because the node has acknowledged entries of both.
+fn swapped_manifest(
+    writer: &LogWriter,
+    mut manifest: Manifest,
+    node: u128,
+    hard_state: &HardState,
+) -> Result<Manifest> {
     let current = &writer.manifest;
     let position = floor::last_held(&*writer.disk, current, writer.cluster, node, hard_state)?;
     let is_reinstated = |listed: &ManifestEntry| manifest.segments.iter().any(|back| back.id == listed.id);
@@ -78,7 +92,8 @@ fn swapped_manifest(writer: &LogWriter, mut manifest: Manifest, node: u128, hard
     let floor = position.max(if more { current.floor } else { manifest.floor });
     // A log without any acknowledged entry can be dropped.
     let new_state = if floor == EntryId::default() { FileState::Dropped } else { FileState::Quarantined };
-    let mut others: Vec<ManifestEntry> = current.segments.iter().filter(|listed| !is_reinstated(listed)).copied().collect();
+    let mut others: Vec<ManifestEntry> =
+        current.segments.iter().filter(|listed| !is_reinstated(listed)).copied().collect();
     for listed in &mut others {
         if listed.state != FileState::Dropped {
             listed.state = new_state;

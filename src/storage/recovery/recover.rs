@@ -122,7 +122,8 @@ impl UnopenedLog {
         if !self.writer.manifest.distrusted || self.is_sole_voter() {
             return self.recover_by(UnopenedLog::read);
         }
-        // Recovery trusts hints instead of reading their segments, so it could miss the corruption that was found at run time.
+        // Recovery trusts hints instead of reading their segments, so it could miss the corruption that was found at
+        // run time.
         let reason = "corruption was found while this node was running".to_owned();
         self.recover_by(|_| Err(Error::Corrupt { file: "the log".to_owned(), offset: 0, reason }))
     }
@@ -132,14 +133,15 @@ impl UnopenedLog {
         self.recover_by(UnopenedLog::read)
     }
 
-    /// Recovers only the log, for when corrupt hints or files outside the log have lost part of the state. The store then holds only the
-    /// effects of the log, and clients must not read it.
+    /// Recovers only the log, for when corrupt hints or files outside the log have lost part of the state. The store
+    /// then holds only the effects of the log, and clients must not read it.
     pub(in crate::storage) fn recover_log(self) -> Result<Recovery> {
         self.recover_by(UnopenedLog::read_log)
     }
 
     fn recover_by(mut self, read: impl FnOnce(&mut UnopenedLog) -> Result<ScanResult>) -> Result<Recovery> {
-        // Quarantine cannot resolve an unlisted segment with a batch: the file would remain, and may hold acknowledged entries.
+        // Quarantine cannot resolve an unlisted segment with a batch: the file would remain, and may hold acknowledged
+        // entries.
         let unlisted = find_unlisted(&self.writer)?;
         let manifest = self.writer.manifest.clone();
         match read(&mut self) {
@@ -259,14 +261,23 @@ impl UnopenedLog {
         let node = identity.uuid;
         let segment_bytes = options.segment_bytes;
         let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers) };
-        let snapshots = SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: segment_bytes };
+        let snapshots =
+            SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: segment_bytes };
         let floor = writer.manifest.floor;
         let seen = writer.manifest.seen(&bootstrap);
         let workers = Workers {
             hinter: Hinter { disk: Arc::clone(&disk), reserve: Arc::clone(&reserve) },
             merger: Merger { owner, store: Arc::clone(&store), reserve: Arc::clone(&reserve) },
             scrubber: Scrubber { disk: Arc::clone(&disk) },
-            preparer: Preparer { disk: Arc::clone(&disk), cluster, node, segment_bytes, numbers, reserve, demand: Arc::clone(&log.demand) },
+            preparer: Preparer {
+                disk: Arc::clone(&disk),
+                cluster,
+                node,
+                segment_bytes,
+                numbers,
+                reserve,
+                demand: Arc::clone(&log.demand),
+            },
             writer,
         };
         Ok(OpenedStorage {
@@ -290,21 +301,29 @@ impl UnopenedLog {
     }
 }
 
-/// Returns the newest membership that this node has seen. Entries fetched for a repair may contain a newer one than the manifest.
+/// Returns the newest membership that this node has seen. Entries fetched for a repair may contain a newer one than the
+/// manifest.
 ///
-/// The manifest's membership is discarded if the log lacks its entry and it can never have been committed: either another entry is
-/// committed at its index, or it makes this node (`own`) the only voter, so that only this node could have committed it.
-fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64, own: NodeId) -> Option<MembershipEntry> {
+/// The manifest's membership is discarded if the log lacks its entry and it can never have been committed: either
+/// another entry is committed at its index, or it makes this node (`own`) the only voter, so that only this node could
+/// have committed it.
+fn newest_seen(
+    manifest: &Manifest,
+    memberships: &[MembershipEntry],
+    commit: u64,
+    own: NodeId,
+) -> Option<MembershipEntry> {
     let is_lost = |seen: &MembershipEntry| memberships.iter().all(|entry| entry.id != seen.id);
-    let is_obsolete = |seen: &MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
+    let is_obsolete =
+        |seen: &MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
     let seen = manifest.seen.iter().filter(|seen| !is_obsolete(seen));
     // The initial membership follows from the bootstrap record, unless a restore has given it a higher level.
     let candidates = seen.chain(memberships).filter(|entry| !entry.is_first() || entry.membership.level > LEVEL);
     candidates.max_by_key(|entry| entry.id).cloned()
 }
 
-/// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns the number of hints
-/// used.
+/// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns
+/// the number of hints used.
 pub(in crate::storage) fn scan_sealed(
     disk: &dyn Disk,
     cluster: u128,
@@ -335,12 +354,17 @@ struct LoadedHints {
     last_batch: u64,
 }
 
-/// Loads the keys of the files outside the log and of the hinted segments at the front of the log. Together they are the state at the end
-/// of those segments.
+/// Loads the keys of the files outside the log and of the hinted segments at the front of the log. Together they are
+/// the state at the end of those segments.
 ///
-/// If a hint in the log is unusable, its segment and all later ones are scanned and get new hints. That is impossible once a merge has
-/// removed the records that their conditional writes were evaluated against.
-fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState, store: &Store) -> Result<LoadedHints> {
+/// If a hint in the log is unusable, its segment and all later ones are scanned and get new hints. That is impossible
+/// once a merge has removed the records that their conditional writes were evaluated against.
+fn load_hints(
+    disk: &dyn Disk,
+    manifest: &Manifest,
+    sorted: &mut SegmentsByState,
+    store: &Store,
+) -> Result<LoadedHints> {
     let mut loader = Loader::new(store);
     let mut loaded = LoadedHints { logs: Vec::new(), last_batch: 0 };
     let mut with_tombstones = Vec::new();
@@ -361,7 +385,9 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState
         let needed = extent.first <= manifest.hints_required_through;
         let reason = match hint::read_sealed(disk, segment.header(), extent, needed)? {
             // A scan of the segment computes the missing state hash.
-            Ok(hint) if hash_known && !hint.log.hash.is_known() && !needed => "its hint does not know the state hash".to_owned(),
+            Ok(hint) if hash_known && !hint.log.hash.is_known() && !needed => {
+                "its hint does not know the state hash".to_owned()
+            }
             Ok(mut hint) => {
                 hash_known = hint.log.hash.is_known();
                 loaded.logs.push(std::mem::take(&mut hint.log));
@@ -377,8 +403,8 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState
     let unread = rest.map(|segment| segment.length()).sum();
     let needs_tombstones_again = loader.finish(entries_in(unread, &loaded.logs));
     if needs_tombstones_again {
-        // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second pass, because all older
-        // values are loaded before them.
+        // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second
+        // pass, because all older values are loaded before them.
         for file in with_tombstones {
             load::apply_tombstones(store, &file.hint(disk)?);
         }
@@ -393,7 +419,8 @@ fn entries_in(bytes: u64, logs: &[HintLog]) -> usize {
     (bytes.saturating_mul(entries) / taken.max(1)) as usize
 }
 
-/// Returns the manifest edit for a segment with a torn write: a seal after its last valid batch, or a drop if it has none.
+/// Returns the manifest edit for a segment with a torn write: a seal after its last valid batch, or a drop if it has
+/// none.
 pub(in crate::storage) fn torn_write_edit(scanned: Option<&LogSegment>, segment: &Segment) -> Edit {
     match scanned.filter(|scanned| scanned.segment.id() == segment.id()) {
         Some(scanned) => Edit::Seal { id: segment.id(), extent: scanned.extent() },
@@ -401,7 +428,8 @@ pub(in crate::storage) fn torn_write_edit(scanned: Option<&LogSegment>, segment:
     }
 }
 
-/// Opens all listed segments, syncs the open ones, and groups them by state. Includes the files outside the log only if `files` is set.
+/// Opens all listed segments, syncs the open ones, and groups them by state. Includes the files outside the log only if
+/// `files` is set.
 fn open_segments(writer: &LogWriter, node: u128, files: bool) -> Result<SegmentsByState> {
     let mut sorted = SegmentsByState::default();
     let open = |listed: &ManifestEntry| -> Result<Arc<Segment>> {
@@ -432,8 +460,8 @@ fn open_segments(writer: &LogWriter, node: u128, files: bool) -> Result<Segments
             sorted.sealed.push((segment, *listed));
             continue;
         }
-        // A process that was killed before its fsync, or whose fsync failed, leaves bytes in the page cache that are not on disk. Recovery
-        // must not rely on them.
+        // A process that was killed before its fsync, or whose fsync failed, leaves bytes in the page cache that are
+        // not on disk. Recovery must not rely on them.
         let doing = |what: &str| format!("{what} {}/{}", writer.disk.path(), segment.name());
         segment.file().sync().map_err(Error::io(doing("sync")))?;
         segment.file().drop_cache(0).map_err(Error::io(doing("drop the cache of")))?;
@@ -471,8 +499,8 @@ struct UnlistedFiles {
     highest: u32,
 }
 
-/// Finds segments and data files that the manifest does not list, because the process died before it listed them. A segment is always
-/// listed before its first batch, so an unlisted segment with a batch is corruption.
+/// Finds segments and data files that the manifest does not list, because the process died before it listed them. A
+/// segment is always listed before its first batch, so an unlisted segment with a batch is corruption.
 fn find_unlisted(writer: &LogWriter) -> Result<UnlistedFiles> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
     let listed = |id| writer.manifest.segments.iter().any(|listed| listed.id == id);
@@ -499,9 +527,13 @@ pub(in crate::storage) const NEVER_WRITTEN: &str = "this node has never listed i
 
 /// Checks that an unlisted segment holds no batch, so that it can be removed.
 ///
-/// The inner error says why the segment cannot be opened. Such a file is kept, and no data is lost with it: a segment with a batch leaves
-/// the manifest only after its file is gone, so this node has never written to an unlisted one.
-pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128) -> Result<std::result::Result<(), String>> {
+/// The inner error says why the segment cannot be opened. Such a file is kept, and no data is lost with it: a segment
+/// with a batch leaves the manifest only after its file is gone, so this node has never written to an unlisted one.
+pub(in crate::storage) fn may_be_removed(
+    disk: &dyn Disk,
+    id: u32,
+    cluster: u128,
+) -> Result<std::result::Result<(), String>> {
     let name = file_name(id);
     if id > manifest::ID_MAX {
         return Err(storage::corrupt(&name, 0, format!("no segment has a number above {}", manifest::ID_MAX)));
@@ -511,7 +543,9 @@ pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128
         opened => opened?,
     };
     match tail::find_batch(&segment, HEADER_BLOCK)? {
-        Some(at) => Err(storage::corrupt(&name, at, format!("it holds a batch, but {} does not list it", manifest::NAME))),
+        Some(at) => {
+            Err(storage::corrupt(&name, at, format!("it holds a batch, but {} does not list it", manifest::NAME)))
+        }
         None => Ok(Ok(())),
     }
 }
@@ -525,8 +559,8 @@ pub(in crate::storage) fn check_commit(scan: &LogScan, manifest: &Manifest) -> R
     Ok(())
 }
 
-/// Removes unused files: dropped segments (and then their manifest entries), unlisted segments, unlisted hints, and an outdated list of
-/// quarantined files.
+/// Removes unused files: dropped segments (and then their manifest entries), unlisted segments, unlisted hints, and an
+/// outdated list of quarantined files.
 fn remove_unused_files(writer: &mut LogWriter, unlisted: &[String]) -> Result<()> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
     let dropped = writer.manifest.segments.iter().filter(|listed| listed.state == FileState::Dropped);

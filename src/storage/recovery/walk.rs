@@ -1,11 +1,11 @@
 //! Walks the batches of a segment, checks every byte, and reports records and corruption to a [`Visitor`].
 //!
-//! Recovery ([`super::scan`]), the survey of a corrupt log (`repair`) and `apexkv check` (`inspect`) share this walk, so they all find the
-//! same corruption. Recovery stops at the first one; the others continue.
+//! Recovery ([`super::scan`]), the survey of a corrupt log (`repair`) and `apexkv check` (`inspect`) share this walk,
+//! so they all find the same corruption. Recovery stops at the first one; the others continue.
 //!
-//! After corruption, the walk looks for records only at offsets that follow from verified bytes: after an intact batch header, or after an
-//! intact record of the same batch. A value can contain bytes that look like a record, but clients cannot forge a batch header, because
-//! they do not know the segment's seed.
+//! After corruption, the walk looks for records only at offsets that follow from verified bytes: after an intact batch
+//! header, or after an intact record of the same batch. A value can contain bytes that look like a record, but clients
+//! cannot forge a batch header, because they do not know the segment's seed.
 
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -22,7 +22,8 @@ pub(in crate::storage) trait Visitor {
     /// Reports the next entry, whose record is at offset `at`. `record` is `None` if its payload is corrupt.
     fn entry(&mut self, id: EntryId, at: u64, record: Option<&[u8]>) -> Result<()>;
 
-    /// Reports that the entries before `next` that were not yet visited are lost. The first of them was at offset `at` or later.
+    /// Reports that the entries before `next` that were not yet visited are lost. The first of them was at offset `at`
+    /// or later.
     fn lost(&mut self, next: u64, at: u64) -> Result<()>;
 
     /// Reports the end of a batch with a valid header, whose CRC is `crc`. Its last records may lie past the seal.
@@ -58,9 +59,11 @@ pub(in crate::storage) struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// Reads the whole segment. Returns what follows the last batch, or `None` if that is corruption that may hide more entries.
+    /// Reads the whole segment. Returns what follows the last batch, or `None` if that is corruption that may hide more
+    /// entries.
     ///
-    /// Fails on errors of the visitor or the disk, and with [`Error::Corrupt`] if intact batches contradict each other or the seal.
+    /// Fails on errors of the visitor or the disk, and with [`Error::Corrupt`] if intact batches contradict each other
+    /// or the seal.
     pub(in crate::storage) fn run(mut self, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let segment = self.segment;
         let limit = self.seal.map_or(segment.length(), |seal| seal.end);
@@ -78,9 +81,8 @@ impl Walk<'_> {
             }
         }
         match self.seal {
-            Some(Extent { last, .. }) if self.last.index != last => {
-                Err(self.corrupt(at, format!("the segment ends with {}, the manifest seals it after entry {last}", self.last)))
-            }
+            Some(Extent { last, .. }) if self.last.index != last => Err(self
+                .corrupt(at, format!("the segment ends with {}, the manifest seals it after entry {last}", self.last))),
             _ => Ok(Some(Tail::Untouched)),
         }
     }
@@ -92,11 +94,14 @@ impl Walk<'_> {
     /// Whether a header with a valid CRC was written for this segment and offset, and is consistent in itself.
     fn belongs(&self, at: u64, header: &BatchHeader) -> bool {
         let BatchHeader { sequence, body, first_index, last_index, commit, .. } = *header;
-        let numbers = (1..=NUMBER_MAX).contains(&sequence) && (1..=NUMBER_MAX).contains(&first_index) && last_index <= NUMBER_MAX;
+        let numbers =
+            (1..=NUMBER_MAX).contains(&sequence) && (1..=NUMBER_MAX).contains(&first_index) && last_index <= NUMBER_MAX;
         let entries = last_index.checked_add(1).and_then(|next| next.checked_sub(first_index));
-        let fits = entries.is_some_and(|count| (count == 0) == (body == 0) && count <= u64::from(body) / record::HEADER_BYTES as u64);
+        let fits = entries
+            .is_some_and(|count| (count == 0) == (body == 0) && count <= u64::from(body) / record::HEADER_BYTES as u64);
         let inside = at + HEADER_BYTES + u64::from(body) <= self.segment.length();
-        let is_here = header.cluster == self.cluster && header.segment == self.segment.id() && u64::from(header.offset) == at;
+        let is_here =
+            header.cluster == self.cluster && header.segment == self.segment.id() && u64::from(header.offset) == at;
         is_here && numbers && fits && inside && commit <= last_index
     }
 
@@ -112,7 +117,8 @@ impl Walk<'_> {
         self.check_chain(at, header, visitor)?;
         let start = at + HEADER_BYTES;
         let end = start + u64::from(header.body);
-        // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
+        // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by
+        // itself.
         let inner_seal = self.seal.filter(|seal| seal.end < end);
         let next = batch::align(end).min(self.seal.map_or(u64::MAX, |seal| seal.end));
         let (body, padding) = window.get(start, next.max(end) - start)?.split_at(header.body as usize);
@@ -130,9 +136,11 @@ impl Walk<'_> {
         let last = inner_seal.map_or(header.last_index, |seal| seal.last);
         let stop = inner_seal.map_or(end, |seal| seal.end);
         let reached = self.records(window, start, stop, last, true, visitor)?;
-        let ends_well = reached == stop && self.last.index == last && (inner_seal.is_some() || self.last.term == header.last_term);
+        let ends_well =
+            reached == stop && self.last.index == last && (inner_seal.is_some() || self.last.term == header.last_term);
         if !ends_well {
-            let corruption = self.corrupt(at, format!("its records end with {}, but entry {last} should be the last", self.last));
+            let corruption =
+                self.corrupt(at, format!("its records end with {}, but entry {last} should be the last", self.last));
             if matches {
                 return Err(corruption);
             }
@@ -154,7 +162,8 @@ impl Walk<'_> {
     /// Checks that a batch follows the one before it.
     fn check_chain(&mut self, at: u64, header: &BatchHeader, visitor: &mut impl Visitor) -> Result<()> {
         if header.first_index != self.last.index + 1 {
-            return Err(self.corrupt(at, format!("it begins with entry {}, the one before is {}", header.first_index, self.last)));
+            return Err(self
+                .corrupt(at, format!("it begins with entry {}, the one before is {}", header.first_index, self.last)));
         }
         let Some(previous) = self.previous else {
             // A closing batch repeats the term of the last entry, which is lost.
@@ -166,15 +175,21 @@ impl Walk<'_> {
         let first = at == HEADER_BLOCK;
         let in_sequence = if first { header.sequence > self.sequence } else { header.sequence == self.sequence + 1 };
         if header.previous != previous || !in_sequence || (first && header.body == 0) {
-            visitor.corruption(self.corrupt(at, format!("batch {} does not follow batch {}", header.sequence, self.sequence)))?;
+            visitor.corruption(
+                self.corrupt(at, format!("batch {} does not follow batch {}", header.sequence, self.sequence)),
+            )?;
         }
         Ok(())
     }
 
-    /// Classifies bytes that are not an intact batch. Returns what follows the last batch of an open segment, or `None` after corruption.
-    /// Everything before a seal was durable, so bad bytes there are always corruption.
+    /// Classifies bytes that are not an intact batch. Returns what follows the last batch of an open segment, or `None`
+    /// after corruption. Everything before a seal was durable, so bad bytes there are always corruption.
     fn classify(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
-        let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "no valid batch header begins here" };
+        let what = if header.is_some() {
+            "the records of this batch do not match their CRC"
+        } else {
+            "no valid batch header begins here"
+        };
         let classified = match self.seal {
             Some(Extent { end, .. }) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {end}"))),
             None => tail::classify(self.segment, at, header),
@@ -189,8 +204,9 @@ impl Walk<'_> {
         }
     }
 
-    /// Reads the records between `at` and `stop`, up to the entry `last`, as long as each record leads to the next. Returns the end offset
-    /// of the last one read. Unless `header_intact` is set, the batch header is corrupt and any bytes may follow it.
+    /// Reads the records between `at` and `stop`, up to the entry `last`, as long as each record leads to the next.
+    /// Returns the end offset of the last one read. Unless `header_intact` is set, the batch header is corrupt and any
+    /// bytes may follow it.
     fn records(
         &mut self,
         window: &mut ReadWindow<'_>,
@@ -248,7 +264,8 @@ impl Walk<'_> {
                 Some(marker) if marker.end > at => (marker.end, marker.last.index),
                 _ => return Ok(Break(None)),
             },
-            // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty closing batch.
+            // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty
+            // closing batch.
             (None, None) => {
                 let only_fill_follows = self.segment.is_blank_from(at + HEADER_BYTES)?;
                 return Ok(Break(only_fill_follows.then_some(Tail::Untouched)));

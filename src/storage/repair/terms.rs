@@ -1,8 +1,8 @@
 //! The known terms of a corrupt log: which term wrote which entries. No I/O.
 //!
-//! This is Raft's log matching property. A term has one leader, which only appends, so all logs with an entry of that term agree up to the
-//! last such entry that they share. A hole before an entry of term t can therefore be filled from any log that has an entry of term t at
-//! the hole's index or later, committed or not.
+//! This is Raft's log matching property. A term has one leader, which only appends, so all logs with an entry of that
+//! term agree up to the last such entry that they share. A hole before an entry of term t can therefore be filled from
+//! any log that has an entry of term t at the hole's index or later, committed or not.
 
 use crate::raft::EntryId;
 
@@ -45,14 +45,14 @@ impl KnownTerms {
         true
     }
 
-    /// Returns the term of the first known entry at or after `index`. Any log with an entry of that term at or after `index` has the right
-    /// entry at `index`.
+    /// Returns the term of the first known entry at or after `index`. Any log with an entry of that term at or after
+    /// `index` has the right entry at `index`.
     pub(super) fn next_term(&self, index: u64) -> Option<u64> {
         self.runs.get(self.runs.partition_point(|run| run.last < index)).map(|run| run.term)
     }
 
-    /// Returns up to `max` terms of known entries at or after `index`, in ascending order: the nearest ones and the newest. Any of them
-    /// identifies the entry at `index`, so more terms make it likelier that another log matches.
+    /// Returns up to `max` terms of known entries at or after `index`, in ascending order: the nearest ones and the
+    /// newest. Any of them identifies the entry at `index`, so more terms make it likelier that another log matches.
     pub(super) fn proofs(&self, index: u64, max: usize) -> Vec<u64> {
         let later = &self.runs[self.runs.partition_point(|run| run.last < index)..];
         let mut terms: Vec<u64> = later.iter().map(|run| run.term).take(max).collect();
@@ -81,7 +81,8 @@ impl KnownTerms {
         self.runs.iter().find(|run| run.term == term).map_or(0, |run| run.last)
     }
 
-    /// Returns the highest possible index of an entry of this term in a log that ends at `end`, or 0 if it can have no such entry.
+    /// Returns the highest possible index of an entry of this term in a log that ends at `end`, or 0 if it can have no
+    /// such entry.
     pub(super) fn bound_of(&self, term: u64, end: u64) -> u64 {
         let after = self.runs.partition_point(|run| run.term <= term);
         let bound = self.runs.get(after).map_or(end, |next| next.first - 1);

@@ -30,7 +30,8 @@ fn apply_op(model: &mut Model, version: u64, op: &Op<'_>) {
     match op.untyped().change() {
         Some(Change::Stored { value, life }) => {
             let value = if let Op::Typed(put) = op { put.value } else { value };
-            let stored = Stored { version, value: value.to_vec(), expires_at: life, kind: op.typed().unwrap_or_default() };
+            let stored =
+                Stored { version, value: value.to_vec(), expires_at: life, kind: op.typed().unwrap_or_default() };
             model.insert(op.key().to_vec(), stored);
         }
         Some(Change::Removed) => {
@@ -126,10 +127,15 @@ impl Engine {
         drop(index);
         assert_eq!(self.store.live_of(0..self.snapshots.owner.numbers.next()).iter().sum::<u64>(), live);
         for (database, stats) in (0..).zip(self.store.keyspace()) {
-            let keys = || model.iter().filter(|(key, _)| split_database(key).is_some_and(|(found, _)| found == database));
-            let deadlines: Vec<u64> = keys().map(|(_, stored)| stored.expires_at).filter(|deadline| *deadline > 0).collect();
+            let keys =
+                || model.iter().filter(|(key, _)| split_database(key).is_some_and(|(found, _)| found == database));
+            let deadlines: Vec<u64> =
+                keys().map(|(_, stored)| stored.expires_at).filter(|deadline| *deadline > 0).collect();
             let mean = deadlines.iter().sum::<u64>().checked_div(deadlines.len() as u64);
-            assert_eq!((stats.keys, stats.expiring, stats.mean_deadline), (keys().count() as u64, deadlines.len() as u64, mean));
+            assert_eq!(
+                (stats.keys, stats.expiring, stats.mean_deadline),
+                (keys().count() as u64, deadlines.len() as u64, mean)
+            );
         }
         let named: BTreeSet<u64> = model.values().map(|stored| stored.kind.collection).collect();
         let orphaned = model.keys().filter(|key| split_element(key).is_some_and(|(id, _)| !named.contains(&id)));
@@ -171,9 +177,11 @@ impl Engine {
     }
 }
 
-/// Writes heads, elements and strings in one entry. Ids move between heads, lose their head, and get elements without one.
+/// Writes heads, elements and strings in one entry. Ids move between heads, lose their head, and get elements without
+/// one.
 fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng) {
-    const TYPES: [ValueType; 5] = [ValueType::Hash, ValueType::List, ValueType::Set, ValueType::SortedSet, ValueType::Stream];
+    const TYPES: [ValueType; 5] =
+        [ValueType::Hash, ValueType::List, ValueType::Set, ValueType::SortedSet, ValueType::Stream];
     let mut changes = Vec::<(Vec<u8>, Vec<u8>)>::new();
     for _ in 0..random.random_range(1..6) {
         let key = match random.random_range(0..5) {
@@ -188,8 +196,9 @@ fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng)
     for (key, value) in &changes {
         let expires_at = random.random_range(0..3) * 100;
         let shrinks = random.random();
-        let typed =
-            |value_type, collection| Op::Typed(TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks });
+        let typed = |value_type, collection| {
+            Op::Typed(TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks })
+        };
         ops.push(match random.random_range(0..8) {
             0 | 1 => Operation::Remove { key }.into(),
             2 => Operation::SetWithLife { key, value, life: expires_at }.into(),
@@ -260,13 +269,19 @@ fn a_read_of_a_typed_put_verifies_the_header_and_that_operation_only() {
         let is_corrupt = |key: &[u8]| {
             let located = engine.store.lookup(key).expect("just written");
             let mut out = Vec::new();
-            let errors =
-                [engine.store.read_head(key, &located, &mut out).err(), Store::read_from_file(key, &located, &mut Vec::new()).err()];
+            let errors = [
+                engine.store.read_head(key, &located, &mut out).err(),
+                Store::read_from_file(key, &located, &mut Vec::new()).err(),
+            ];
             assert!(errors.iter().flatten().all(|error| corrupt_offset(error, &file) == start), "byte {at}");
             assert!(errors.iter().all(|error| error.is_some() == out.is_empty()), "byte {at}");
             out.is_empty()
         };
-        assert_eq!((is_corrupt(b"a"), is_corrupt(b"b")), (at < second, at < record::HEADER_BYTES || at >= second), "byte {at}");
+        assert_eq!(
+            (is_corrupt(b"a"), is_corrupt(b"b")),
+            (at < second, at < record::HEADER_BYTES || at >= second),
+            "byte {at}"
+        );
         device.rot(&file, start + at as u64, 1).expect("repaired");
     }
 }
@@ -332,12 +347,15 @@ fn the_history_has_the_keys_of_other_databases_but_no_prefix_covers_them() {
     engine.store.history().read(revision, revision + 1, visit).expect("not compacted");
     assert_eq!(changes, [(elsewhere.to_vec(), Some(ValueType::Set)), (elsewhere.to_vec(), None)]);
     for prefix in [&b""[..], b"\xff"] {
-        let page = RangeAt::new(revision).page(&engine.store, &KeyRange::Prefix(prefix.into()), 10, 1_000, false).expect("not compacted");
+        let page = RangeAt::new(revision)
+            .page(&engine.store, &KeyRange::Prefix(prefix.into()), 10, 1_000, false)
+            .expect("not compacted");
         assert!(page.entries.is_empty(), "{page:?}");
     }
 }
 
-/// Returns a node with the key `old` in a retired segment. Its next entry is large: it removes `old`, sets many keys, and ends with `last`.
+/// Returns a node with the key `old` in a retired segment. Its next entry is large: it removes `old`, sets many keys,
+/// and ends with `last`.
 fn with_large_entry(device: &SimulatedDisk, last: Operation<'_>) -> (Engine, u64) {
     let mut engine = open(device);
     engine.write(&[Operation::Set { key: b"old", value: b"value" }.into()]);
@@ -436,9 +454,10 @@ fn versions_that_are_checked_in_parts_hold_for_one_state() {
     let set = |key: &'static [u8]| Op::from(Operation::Set { key, value: b"" });
     let remove = |key: &'static [u8]| Op::from(Operation::Remove { key });
     // The second case moves a value, so that each key is absent when it is checked, but never both.
-    for (before, between, is_unchanged) in
-        [(set(b"other"), [set(b"first"), remove(b"other")], true), (set(b"second"), [set(b"first"), remove(b"second")], false)]
-    {
+    for (before, between, is_unchanged) in [
+        (set(b"other"), [set(b"first"), remove(b"other")], true),
+        (set(b"second"), [set(b"first"), remove(b"second")], false),
+    ] {
         let mut engine = open(&SimulatedDisk::new(1));
         engine.write(&[before]);
         let store = Arc::clone(&engine.store);
@@ -462,11 +481,15 @@ fn a_range_count_counts_the_keys_of_clients_and_is_evaluated_again_after_a_resta
     engine.write(&all.map(|key| put(key, b"", ValueType::String, 0)).collect::<Vec<_>>());
     let bounds = [&keys[..], &[b"\0", b"b\0", b"\xffapexkv\0", &reserved[1], b"\xff\xff", b""]].concat();
     let mut last_written = 0;
-    for (start, end) in bounds.iter().filter(|start| !start.is_empty()).flat_map(|start| bounds.iter().map(move |end| (*start, *end))) {
+    for (start, end) in
+        bounds.iter().filter(|start| !start.is_empty()).flat_map(|start| bounds.iter().map(move |end| (*start, *end)))
+    {
         let found = keys.iter().filter(|key| **key >= start && (end.is_empty() || **key < end)).count() as u64;
         for count in [found, found + 1] {
-            let index = engine.append(&[Op::RangeCount { start, end, count }, Operation::Set { key: b"a", value: b"" }.into()]);
-            let effect = if count == found { Effect::Written } else { Effect::Refused { operation: 0, current: found } };
+            let index =
+                engine.append(&[Op::RangeCount { start, end, count }, Operation::Set { key: b"a", value: b"" }.into()]);
+            let effect =
+                if count == found { Effect::Written } else { Effect::Refused { operation: 0, current: found } };
             assert_eq!(engine.apply()[0].effect, effect, "{count} from {start:?} to {end:?}");
             if count == found {
                 last_written = index;

@@ -1,4 +1,5 @@
-//! Corruption in a single-node cluster: the node refuses to start, names the file and offset, and never loses entries silently.
+//! Corruption in a single-node cluster: the node refuses to start, names the file and offset, and never loses entries
+//! silently.
 
 use super::*;
 use crate::storage::disk::simulated::DiskImage;
@@ -60,7 +61,12 @@ impl SampleLog {
 
     fn assert_intact(&self, engine: Result<Engine>, what: &str) {
         let mut engine = engine.unwrap_or_else(|error| panic!("{what}: {error}"));
-        assert!(engine.records() == self.records, "{what}: {} of {} entries", engine.log.last().index, self.records.len());
+        assert!(
+            engine.records() == self.records,
+            "{what}: {} of {} entries",
+            engine.log.last().index,
+            self.records.len()
+        );
     }
 }
 
@@ -110,7 +116,10 @@ fn flips_after_the_end_lose_nothing() {
     for (name, end) in &sample.ends {
         for offset in (*end..SMALL).step_by(397).chain(*end..*end + 100) {
             let what = format!("{name} at {offset}");
-            sample.assert_intact(sample.open_after(|device| device.rot(name, offset.min(SMALL - 1), 4).expect("rotted")), &what);
+            sample.assert_intact(
+                sample.open_after(|device| device.rot(name, offset.min(SMALL - 1), 4).expect("rotted")),
+                &what,
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of full disks, exhausted quotas and exhausted file descriptors.
 //!
-//! Nothing is lost, no temporary file remains, and the node continues once there is space. Segments never use the reserve.
+//! Nothing is lost, no temporary file remains, and the node continues once there is space. Segments never use the
+//! reserve.
 
 use super::*;
 use crate::storage::disk::simulated::{CrashPolicy, Effect, Errno, Fault};
@@ -67,8 +68,8 @@ fn assert_starts(device: &SimulatedDisk, contents: &Contents, last: u64, what: &
     engine.ensure_capacity(|log| log.room_after_truncation(100)).unwrap_or_else(|error| panic!("{what}: {error}"));
 }
 
-/// Runs `work` with the n-th disk operation failing, for every n and every kind of shortage, and then cuts the power and restarts. `work`
-/// returns whether it noticed the failure.
+/// Runs `work` with the n-th disk operation failing, for every n and every kind of shortage, and then cuts the power
+/// and restarts. `work` returns whether it noticed the failure.
 fn at_every_call(
     min_operations: u64,
     prepare: impl Fn(&SimulatedDisk) -> Engine,
@@ -110,7 +111,10 @@ fn a_segment_that_cannot_be_made_leaves_nothing_and_is_made_later() {
             Ok(_) => return false,
             outcome => full(outcome),
         };
-        assert!(segment.contains("simulated/0000") && segment.contains(".log needs 16384 bytes, the file system has "), "{segment}");
+        assert!(
+            segment.contains("simulated/0000") && segment.contains(".log needs 16384 bytes, the file system has "),
+            "{segment}"
+        );
         assert_eq!(names(device), before, "{what}");
         engine.ensure_capacity(|log| log.room_after_truncation(100)).unwrap_or_else(|error| panic!("{what}: {error}"));
         engine.set(b"key 1", &[1; 3000]).expect("staged");
@@ -145,7 +149,11 @@ fn a_hint_on_a_full_disk_uses_the_reserve() {
         };
         // Releasing the reserve frees space, not file descriptors.
         assert_eq!(has_reserve(device), !(noticed && lacks_space), "{what}");
-        assert!(!noticed || lacks_space == names(device).iter().any(|name| name.ends_with(".hint")), "{what}: {:?}", names(device));
+        assert!(
+            !noticed || lacks_space == names(device).iter().any(|name| name.ends_with(".hint")),
+            "{what}: {:?}",
+            names(device)
+        );
         engine.preparer.keep_reserve().expect("there is space");
         assert!(has_reserve(device), "{what}");
         noticed
@@ -188,7 +196,10 @@ fn a_segment_never_takes_the_reserve_or_the_space_needed_to_recreate_it() {
     engine.preparer.keep_reserve().expect("nothing to do");
     assert_eq!(engine.preparer.reserve_held(), 0);
     let reason = full(engine.preparer.prepare(0));
-    assert!(reason.ends_with("00000001.log needs 16384 bytes and the reserve 8192, the file system has 24575 left"), "{reason}");
+    assert!(
+        reason.ends_with("00000001.log needs 16384 bytes and the reserve 8192, the file system has 24575 left"),
+        "{reason}"
+    );
 
     // Another process has taken the space meanwhile.
     drop(loan);
@@ -207,7 +218,9 @@ fn a_segment_never_takes_the_reserve_or_the_space_needed_to_recreate_it() {
 fn a_restart_keeps_or_resizes_the_reserve() {
     let device = SimulatedDisk::new(1);
     let open = |bytes| Engine::open_reserving(device.boot(), SEGMENT, bytes).expect("opened");
-    for (bytes, held_at_start) in [(RESERVE, 0), (RESERVE, RESERVE), (2 * RESERVE, 0), (2 * RESERVE, 2 * RESERVE), (0, 0), (RESERVE, 0)] {
+    for (bytes, held_at_start) in
+        [(RESERVE, 0), (RESERVE, RESERVE), (2 * RESERVE, 0), (2 * RESERVE, 2 * RESERVE), (0, 0), (RESERVE, 0)]
+    {
         let engine = open(bytes);
         assert_eq!(engine.preparer.reserve_held(), held_at_start, "asked for {bytes}");
         assert_eq!(has_reserve(&device), held_at_start > 0, "asked for {bytes}");
@@ -307,7 +320,9 @@ fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones(
     // The log continues in spare segments, as on a full disk.
     for _ in 0..4 {
         let segment = engine.preparer.prepare(SPARE).expect("there is space");
-        let Completion::Listed(segment) = engine.writer.run(Job::List(segment)).expect("listed") else { panic!("it was not listed") };
+        let Completion::Listed(segment) = engine.writer.run(Job::List(segment)).expect("listed") else {
+            panic!("it was not listed")
+        };
         engine.log.add_prepared(segment);
     }
     engine.log.prepared.clear();
@@ -325,7 +340,8 @@ fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones(
         while engine.hint().expect("hinted") {}
     }
     while engine.retire(0).expect("retired") {}
-    let spares = |job: &MergeJob| job.inputs.iter().filter(|input| input.segment.length() == spare_length(BYTES)).count();
+    let spares =
+        |job: &MergeJob| job.inputs.iter().filter(|input| input.segment.length() == spare_length(BYTES)).count();
     let usual = engine.log.next_merge(false).expect("tombstones take little of their segments");
     assert_eq!(spares(&usual), usual.inputs.len(), "one value of a hundred was removed");
 
@@ -352,7 +368,8 @@ fn key(number: u32) -> Vec<u8> {
 fn the_first_segment_of_a_directory_is_short() {
     let device = SimulatedDisk::new(1);
     let mut engine = Engine::open_with(device.boot(), 20 << 20).expect("opened");
-    let lengths: Vec<u64> = (0..3).map(|_| engine.preparer.prepare(0).expect("there is space").length() >> 20).collect();
+    let lengths: Vec<u64> =
+        (0..3).map(|_| engine.preparer.prepare(0).expect("there is space").length() >> 20).collect();
     assert_eq!(lengths, [16, 20, 20]);
 }
 

@@ -1,4 +1,5 @@
-//! Tests of the history against a model that keeps every state of a small store, across merges, restarts and tiny memory limits.
+//! Tests of the history against a model that keeps every state of a small store, across merges, restarts and tiny
+//! memory limits.
 
 use super::merges::{ModeledEngine, SMALL};
 use super::*;
@@ -89,7 +90,11 @@ impl Run {
         drop(self.engine);
         self.device.crash(&CrashPolicy::LoseAll);
         self.engine = ModeledEngine::open(&self.device, Contents::new()).engine;
-        assert_eq!(self.engine.store.history().oldest(), self.engine.log.hinted() + 1, "replayed entries are in the history");
+        assert_eq!(
+            self.engine.store.history().oldest(),
+            self.engine.log.hinted() + 1,
+            "replayed entries are in the history"
+        );
         self.engine.store.history().set_limit(self.limit);
         // Reads end with their process.
         self.reads.clear();
@@ -97,7 +102,10 @@ impl Run {
     }
 
     fn stored(&self, key: &[u8], located: &Located) -> Stored {
-        assert!(self.device.list().expect("listed").contains(&located.file_and_offset().0), "the file of {located:?} was removed");
+        assert!(
+            self.device.list().expect("listed").contains(&located.file_and_offset().0),
+            "the file of {located:?} was removed"
+        );
         let mut value = Vec::new();
         self.engine.store.read(key, located, &mut value).expect("the value is intact");
         (located.version, with_expiry(&value, located.life))
@@ -114,7 +122,8 @@ impl Run {
         let history = self.engine.store.history();
         let mut found: Vec<ModelChange> = Vec::new();
         let read = history.read(first, last, |change| {
-            let [before, after] = [change.before(), change.after()].map(|side| side.map(|located| self.stored(change.key(), &located)));
+            let [before, after] =
+                [change.before(), change.after()].map(|side| side.map(|located| self.stored(change.key(), &located)));
             found.push((change.revision(), change.key().to_vec(), before, after));
             ControlFlow::Continue(())
         });
@@ -126,8 +135,11 @@ impl Run {
         for revision in first..=last {
             let before = &self.states[revision as usize - 1];
             let after = &self.states[revision as usize];
-            let keys: BTreeSet<_> = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).collect();
-            expected.extend(keys.into_iter().map(|key| (revision, key.clone(), before.get(key).cloned(), after.get(key).cloned())));
+            let keys: BTreeSet<_> =
+                before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).collect();
+            expected.extend(
+                keys.into_iter().map(|key| (revision, key.clone(), before.get(key).cloned(), after.get(key).cloned())),
+            );
         }
         assert_eq!((read, found), (Ok(()), expected), "the changes of {first}..={last}");
     }
@@ -156,8 +168,11 @@ impl Run {
             if page.more {
                 self.reads.push(read);
             } else {
-                let expected: Vec<_> =
-                    self.states[revision as usize].clone().into_iter().filter(|(key, _)| read.range.contains(key)).collect();
+                let expected: Vec<_> = self.states[revision as usize]
+                    .clone()
+                    .into_iter()
+                    .filter(|(key, _)| read.range.contains(key))
+                    .collect();
                 assert_eq!(read.found, expected, "{:?} at {revision}", read.range);
                 self.completed_reads += 1;
             }
@@ -195,7 +210,9 @@ fn ranges_and_changes_equal_the_model_at_every_revision() {
             }
             run.continue_reads();
             let history = run.engine.store.history();
-            assert!(!history.trim() && history.bytes() <= limit.max(2 << 10) && history.oldest() >= run.engine.log.first());
+            assert!(
+                !history.trim() && history.bytes() <= limit.max(2 << 10) && history.oldest() >= run.engine.log.first()
+            );
         }
         assert!(run.completed_reads > 0 || limit < HISTORY_BYTES);
     }
@@ -207,7 +224,8 @@ fn the_newest_entry_stays_even_if_it_exceeds_the_limit() {
     let store = Arc::clone(&node.engine.store);
     store.history().set_limit(0);
     for revision in 1..4 {
-        node.write(&[Operation::Set { key: b"a", value: b"1" }, Operation::Set { key: b"b", value: b"2" }]).expect("written");
+        node.write(&[Operation::Set { key: b"a", value: b"1" }, Operation::Set { key: b"b", value: b"2" }])
+            .expect("written");
         assert_eq!((store.history().trim(), store.history().oldest()), (false, revision));
     }
 }

@@ -112,7 +112,8 @@ fn a_start_replaces_the_slot_files_and_the_open_segments() {
     let disk = Arc::new(CopyOnWrite(device.boot(), Default::default()));
     drop(Directory::open(disk.clone(), ID).expect("opened"));
     let segments = device.list().expect("listed").into_iter().filter(|name| name.ends_with(".log"));
-    let expected: Vec<String> = ["identity", "hardstate", "marks", "manifest"].map(str::to_owned).into_iter().chain(segments).collect();
+    let expected: Vec<String> =
+        ["identity", "hardstate", "marks", "manifest"].map(str::to_owned).into_iter().chain(segments).collect();
     assert_eq!(*disk.1.lock(), expected);
     assert_intact(&device, &contents, "after the copies");
 }

@@ -95,7 +95,10 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     device.crash(&CrashPolicy::LoseAll);
     let opened = |device: &SimulatedDisk| {
         let directory = Directory::open(device.boot(), ID).expect("a member");
-        directory.open_log(&Options { segment_bytes: SEGMENT, reserve_bytes: 0 }).and_then(|log| log.or_quarantine()).expect("opened")
+        directory
+            .open_log(&Options { segment_bytes: SEGMENT, reserve_bytes: 0 })
+            .and_then(|log| log.or_quarantine())
+            .expect("opened")
     };
     let member = opened(&device);
     assert_eq!((member.admission, &member.seen), (Admission::new(NodeId(6), CHANGE), &admitted));
@@ -105,11 +108,14 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     note_removal(&member.disk, removed).expect("written");
     drop(member);
     device.crash(&CrashPolicy::LoseAll);
-    assert_eq!(Directory::open(device.boot(), ID).expect("opened").admission().map(|admission| admission.removed), Some(removed));
+    assert_eq!(
+        Directory::open(device.boot(), ID).expect("opened").admission().map(|admission| admission.removed),
+        Some(removed)
+    );
 }
 
-/// Returns the log of one of three initial members. Its last entry, which is not written yet, leaves this node as the only voter, with
-/// `learners` learners.
+/// Returns the log of one of three initial members. Its last entry, which is not written yet, leaves this node as the
+/// only voter, with `learners` learners.
 fn becoming_sole_voter(learners: usize, device: &SimulatedDisk) -> Engine {
     bootstrap_as_one_of_three(device);
     let mut engine = Engine::open(device.boot()).expect("opened");
@@ -179,7 +185,9 @@ fn the_only_voter_asks_learners_for_lost_entries_and_refuses_if_entries_do_not_h
             device.rot(&name, record + 9, 1).expect("it is there");
         }
         match start(&device) {
-            Ok(OpenOutcome::Damaged(corrupt)) if !lose_segment => assert!(corrupt.obstacle().is_none() && !corrupt.wanted().is_empty()),
+            Ok(OpenOutcome::Damaged(corrupt)) if !lose_segment => {
+                assert!(corrupt.obstacle().is_none() && !corrupt.wanted().is_empty())
+            }
             Err(Error::Corrupt { .. }) if lose_segment => {}
             other => panic!("all of {name}: {lose_segment}, {other:?}"),
         }

@@ -23,7 +23,9 @@ fn device(name: &str, number: usize) -> Arc<SimulatedDisk> {
 /// Opens the log, which must need no repair.
 fn open(device: &SimulatedDisk, number: usize) -> Result<Engine> {
     let directory = Directory::open(device.boot(), &fixtures::legacy_id(number))?;
-    let OpenOutcome::Opened(opened) = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 })? else {
+    let OpenOutcome::Opened(opened) =
+        directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 })?
+    else {
         panic!("node {number} considers its log corrupt")
     };
     assert_eq!(opened.admission.number, NodeId(number as u32));
@@ -37,12 +39,15 @@ fn state(mut engine: Engine) -> (EntryId, HardState, Contents, StateHash) {
 }
 
 fn inspect_device(device: &SimulatedDisk) -> Inspected {
-    inspect(device.boot(), &InspectHooks { marks: &crate::peers::members::watermarks::check, progress: &|_, _| {} }).expect("inspected")
+    inspect(device.boot(), &InspectHooks { marks: &crate::peers::members::watermarks::check, progress: &|_, _| {} })
+        .expect("inspected")
 }
 
 /// Returns the node with the longest log in a cluster.
 fn leader(name: &str, count: usize) -> usize {
-    (1..=count).max_by_key(|number| inspect_device(&device(name, *number)).report.log.expect("a log").last).expect("a node")
+    (1..=count)
+        .max_by_key(|number| inspect_device(&device(name, *number)).report.log.expect("a log").last)
+        .expect("a node")
 }
 
 /// Asserts that only the format versions of 0.1.0 are left after a power cut, so that 0.1.0 can open the directory too.
@@ -80,7 +85,10 @@ fn keys_keep_values_and_versions_and_a_full_disk_suffices() {
 fn the_state_hash_is_that_of_a_node_that_applies_the_whole_log_or_is_unknown() {
     let number = leader("whole", 3);
     let device = device("whole", number);
-    assert!(device.list().expect("listed").iter().any(|name| hint::id_of(name).is_some()), "legacy hashes are in hints");
+    assert!(
+        device.list().expect("listed").iter().any(|name| hint::id_of(name).is_some()),
+        "legacy hashes are in hints"
+    );
     let mut migrated = open(&device, number).expect("migrated");
     let mut fresh = Engine::open(SimulatedDisk::new(1).boot()).expect("new");
     fresh.set_term(migrated.hard_state.term).expect("stored");
@@ -106,7 +114,10 @@ fn a_power_cut_a_kill_or_a_failed_sync_at_any_operation_loses_nothing() {
         let image = device.snapshot();
         let expected = state(open(&device, number).expect("migrated"));
         let survive = |what: &str| {
-            assert!(state(open(&device, number).unwrap_or_else(|error| panic!("{what}: {error}"))) == expected, "{what}");
+            assert!(
+                state(open(&device, number).unwrap_or_else(|error| panic!("{what}: {error}"))) == expected,
+                "{what}"
+            );
             assert_migrated(&device, what);
         };
         for nth in 1.. {

@@ -1,7 +1,7 @@
 //! Tests of failed reads.
 //!
-//! An unreadable sector is corruption, which other nodes can repair. A lack of file descriptors or permissions is not, and must not cause a
-//! quarantine.
+//! An unreadable sector is corruption, which other nodes can repair. A lack of file descriptors or permissions is not,
+//! and must not cause a quarantine.
 
 use super::*;
 use crate::storage::compaction::snapshot::SnapshotError;
@@ -44,7 +44,11 @@ fn start(device: &SimulatedDisk) -> OpenedStorage {
 /// Returns the names of all segments' hints, oldest first.
 fn hints(device: &SimulatedDisk) -> Vec<String> {
     let names = device.boot().list().expect("listed");
-    names.iter().filter(|name| names.contains(&name.replace(".hint", ".log")) && name.ends_with(".hint")).cloned().collect()
+    names
+        .iter()
+        .filter(|name| names.contains(&name.replace(".hint", ".log")) && name.ends_with(".hint"))
+        .cloned()
+        .collect()
 }
 
 #[test]
@@ -225,7 +229,10 @@ fn a_node_without_further_file_numbers_can_still_start() {
             engine.writer.run(Job::List(segment)).expect("listed");
         }
         let outcome = engine.preparer.prepare(0);
-        assert!(matches!(&outcome, Err(PrepareError::Full(reason)) if reason.contains("numbers are used up")), "{outcome:?}");
+        assert!(
+            matches!(&outcome, Err(PrepareError::Full(reason)) if reason.contains("numbers are used up")),
+            "{outcome:?}"
+        );
         drop(engine);
         device.kill();
     }

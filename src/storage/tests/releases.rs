@@ -1,4 +1,5 @@
-//! Tests that open data directories written by past releases. Every later release must open them, so the fixtures never change.
+//! Tests that open data directories written by past releases. Every later release must open them, so the fixtures never
+//! change.
 
 use super::*;
 use crate::storage::tests::merges::SMALL;

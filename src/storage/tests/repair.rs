@@ -1,5 +1,5 @@
-//! Tests of repair: records from other nodes restore the same log, whatever is corrupt and whenever the power fails. A hole whose entries
-//! no term identifies is not filled.
+//! Tests of repair: records from other nodes restore the same log, whatever is corrupt and whenever the power fails. A
+//! hole whose entries no term identifies is not filled.
 
 use super::*;
 use crate::runtime::fixture;
@@ -13,7 +13,8 @@ use rand_chacha::ChaCha8Rng;
 
 const SMALL: u64 = 12 << 10;
 
-/// A member of a three-node cluster. Its log has sealed segments, a segment truncated by a conflict, and an open segment.
+/// A member of a three-node cluster. Its log has sealed segments, a segment truncated by a conflict, and an open
+/// segment.
 struct SampleMember {
     image: DiskImage,
     records: Vec<Vec<u8>>,
@@ -124,7 +125,10 @@ impl SampleMember {
         let is_proved = |id: &EntryId| request.terms.contains(&id.term) || id.index <= request.commit;
         let proved = self.records.iter().map(id).filter(is_proved).map(|id| id.index).max().unwrap_or(0);
         if request.first < self.first() {
-            return EntryResponse::Missing { through: request.last.min(self.first() - 1), why: MissingReason::Compacted };
+            return EntryResponse::Missing {
+                through: request.last.min(self.first() - 1),
+                why: MissingReason::Compacted,
+            };
         }
         if request.first > proved {
             return EntryResponse::Missing { through: request.last, why: MissingReason::Other };
@@ -182,7 +186,9 @@ fn try_repair(member: &SampleMember, device: &SimulatedDisk, what: &str) -> bool
     member.fill(&mut corrupt);
     match corrupt.repair().unwrap_or_else(|error| panic!("{what}: {error}")) {
         OpenOutcome::Opened(_) => true,
-        OpenOutcome::Damaged(corrupt) => panic!("{what}: repaired, but corrupt again: {}, {:?}", corrupt.cause(), corrupt.wanted()),
+        OpenOutcome::Damaged(corrupt) => {
+            panic!("{what}: repaired, but corrupt again: {}, {:?}", corrupt.cause(), corrupt.wanted())
+        }
     }
 }
 
@@ -217,8 +223,11 @@ fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
         let mut obstacles = 0;
         for (number, (name, end)) in member.ends.iter().enumerate() {
             // Each case samples a different third of the similar bytes.
-            let sampled = |offset: &u64| *offset < 80 || *end - *offset < 200 || offset % 3 == closed as u64 + hints as u64;
-            for offset in fixture::one_in(8, seed, (0..*end).filter(|offset| is_worth_flipping(*offset, *end) && sampled(offset))) {
+            let sampled =
+                |offset: &u64| *offset < 80 || *end - *offset < 200 || offset % 3 == closed as u64 + hints as u64;
+            for offset in
+                fixture::one_in(8, seed, (0..*end).filter(|offset| is_worth_flipping(*offset, *end) && sampled(offset)))
+            {
                 let what = format!("closed {closed}, {name} at {offset} of {end}");
                 let device = member.device();
                 device.rot(name, offset, 1 << (offset % 8)).expect("rotted");
@@ -244,7 +253,9 @@ fn missing_truncated_and_overwritten_files_are_repaired_if_entries_follow() {
             ("missing", &|device| device.delete(name).expect("deleted")),
             ("empty", &|device| device.truncate(name, 0).expect("truncated")),
             ("truncated", &|device| device.truncate(name, HEADER_BLOCK + 700).expect("truncated")),
-            ("overwritten", &|device| device.overwrite(name, HEADER_BLOCK, &vec![7; (*end - HEADER_BLOCK) as usize]).expect("overwritten")),
+            ("overwritten", &|device| {
+                device.overwrite(name, HEADER_BLOCK, &vec![7; (*end - HEADER_BLOCK) as usize]).expect("overwritten")
+            }),
         ];
         for (how, corrupt) in corrupters {
             let device = member.device();
@@ -339,8 +350,9 @@ fn a_torn_write_is_still_sealed_off_when_other_corruption_is_repaired() {
     let device = member.device();
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     engine.set(b"torn", &[7; 600]).expect("staged");
-    let last_record =
-        |held: &crate::storage::log::segment::LogSegment| (held.segment.name().to_owned(), u64::from(held.offsets[held.offsets.len() - 1]));
+    let last_record = |held: &crate::storage::log::segment::LogSegment| {
+        (held.segment.name().to_owned(), u64::from(held.offsets[held.offsets.len() - 1]))
+    };
     let (name, start) = engine.log.segments.back().map(last_record).expect("a tail");
     device.power_off_at(2);
     engine.log.freeze();
@@ -366,15 +378,23 @@ fn a_corrupt_log_serves_only_readable_entries_that_match_the_request() {
     assert_eq!(newest.index, last);
     for index in member.first()..=last {
         let is_lost = lost.iter().any(|wanted| (wanted.first..=wanted.last).contains(&index));
-        let found = corrupt.look(&EntryRequest { first: index, last: index, terms: vec![newest.term], commit: 0 }).expect("read");
+        let found = corrupt
+            .look(&EntryRequest { first: index, last: index, terms: vec![newest.term], commit: 0 })
+            .expect("read");
         match found {
-            EntryResponse::Records(records) => assert!(!is_lost && records == member.records[(index - member.first()) as usize], "{index}"),
+            EntryResponse::Records(records) => {
+                assert!(!is_lost && records == member.records[(index - member.first()) as usize], "{index}")
+            }
             other => {
-                assert!(is_lost && other == EntryResponse::Missing { through: index, why: MissingReason::Damaged }, "{index}: {other:?}")
+                assert!(
+                    is_lost && other == EntryResponse::Missing { through: index, why: MissingReason::Damaged },
+                    "{index}: {other:?}"
+                )
             }
         }
     }
-    let other = |first, last, term| corrupt.look(&EntryRequest { first, last, terms: vec![term], commit: 0 }).expect("read");
+    let other =
+        |first, last, term| corrupt.look(&EntryRequest { first, last, terms: vec![term], commit: 0 }).expect("read");
     assert_eq!(
         other(last, last + 5, newest.term + 1),
         EntryResponse::Missing { through: last + 5, why: MissingReason::Other },
@@ -385,7 +405,11 @@ fn a_corrupt_log_serves_only_readable_entries_that_match_the_request() {
         EntryResponse::Missing { through: last + 2, why: MissingReason::Other },
         "after the end"
     );
-    assert_eq!(other(last, last, 1), EntryResponse::Missing { through: last, why: MissingReason::Other }, "a different term");
+    assert_eq!(
+        other(last, last, 1),
+        EntryResponse::Missing { through: last, why: MissingReason::Other },
+        "a different term"
+    );
 }
 
 #[test]
@@ -433,7 +457,8 @@ fn an_unreadable_sector_is_repaired_even_where_nothing_was_written() {
     device.kill();
     let image = device.snapshot();
     let tail = member.ends.last().expect("some");
-    let files: Vec<String> = device.boot().list().expect("listed").into_iter().filter(|name| name.ends_with(".log")).collect();
+    let files: Vec<String> =
+        device.boot().list().expect("listed").into_iter().filter(|name| name.ends_with(".log")).collect();
     assert!(files.len() > member.ends.len(), "a prepared one, too: {files:?}");
     for (name, offset) in files.iter().flat_map(|name| (0..SMALL).step_by(512).map(move |offset| (name, offset))) {
         device.restore(image.clone());
@@ -490,7 +515,8 @@ fn new_corruption_after_interrupted_repairs_is_repaired() {
     }
 }
 
-/// Returns the corrupt log. If recovery trusted the hints and missed the corruption, marks the files as corrupt and returns `None`.
+/// Returns the corrupt log. If recovery trusted the hints and missed the corruption, marks the files as corrupt and
+/// returns `None`.
 fn open_or_mark_corrupt(device: &SimulatedDisk) -> Option<Box<CorruptLog>> {
     match open_log(device).expect("the directory is usable") {
         OpenOutcome::Damaged(corrupt) => Some(corrupt),
@@ -506,8 +532,9 @@ fn open_or_mark_corrupt(device: &SimulatedDisk) -> Option<Box<CorruptLog>> {
 #[test]
 fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
     let member = member(true, Hints::Made);
-    for (kind, nth) in
-        [OperationKind::Allocate, OperationKind::Write, OperationKind::Sync].into_iter().flat_map(|kind| [(kind, 1), (kind, 4)])
+    for (kind, nth) in [OperationKind::Allocate, OperationKind::Write, OperationKind::Sync]
+        .into_iter()
+        .flat_map(|kind| [(kind, 1), (kind, 4)])
     {
         for reserve in [true, false] {
             let device = member.device();
@@ -566,7 +593,8 @@ fn a_node_with_a_corrupt_value_outside_its_log_serves_all_other_values() {
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     engine.writer.run(Job::Distrust).expect("remembered");
     let merged = engine.store.scan(b"", b"", usize::MAX, usize::MAX, false).entries;
-    let (lost, located) = merged.into_iter().find(|(_, located)| located.segment.name().ends_with(".data")).expect("a merge has run");
+    let (lost, located) =
+        merged.into_iter().find(|(_, located)| located.segment.name().ends_with(".data")).expect("a merge has run");
     let name = located.segment.name().to_owned();
     let sector = u64::from(located.offset) + 1_000;
     drop((located, engine));
@@ -574,7 +602,9 @@ fn a_node_with_a_corrupt_value_outside_its_log_serves_all_other_values() {
     device.make_unreadable(&name, sector).expect("there");
     let corrupt = open_corrupt(&device);
     assert!(corrupt.has_log() && !corrupt.is_complete());
-    let OpenOutcome::Opened(opened) = corrupt.open_log().expect("the log is intact") else { panic!("no entry is lost") };
+    let OpenOutcome::Opened(opened) = corrupt.open_log().expect("the log is intact") else {
+        panic!("no entry is lost")
+    };
     assert!(opened.has_state && opened.damage.as_ref().is_some_and(|text| text.contains(&name)), "{:?}", opened.damage);
     let page = opened.store.scan(b"", b"", usize::MAX, usize::MAX, false);
     assert_eq!(page.entries.len(), member.contents.len());
@@ -591,13 +621,17 @@ fn an_entry_lost_between_the_survey_and_the_opening_of_a_log_restarts_the_repair
     let member = member(true, Hints::Needed);
     let device = member.device();
     device.rot(&member.ends[0].0.replace(".log", ".hint"), 100, 1).expect("rotted");
-    let OpenOutcome::Opened(opened) = open_corrupt(&device).open_log().expect("the log is intact") else { panic!("no entry is lost") };
+    let OpenOutcome::Opened(opened) = open_corrupt(&device).open_log().expect("the log is intact") else {
+        panic!("no entry is lost")
+    };
     assert_eq!((opened.has_state, opened.log.last().index), (false, member.first() + member.records.len() as u64 - 1));
     drop(opened);
     device.kill();
     let surveyed = open_corrupt(&device);
     assert!(surveyed.has_log() && surveyed.wanted().is_empty());
     device.overwrite(&member.ends[1].0, member.ends[1].1 - 1_000, &[9; 700]).expect("overwritten");
-    let OpenOutcome::Damaged(again) = surveyed.open_log().expect("other nodes have the entry") else { panic!("an entry is lost") };
+    let OpenOutcome::Damaged(again) = surveyed.open_log().expect("other nodes have the entry") else {
+        panic!("an entry is lost")
+    };
     assert!(!again.has_log() && !again.wanted().is_empty(), "{}", again.cause());
 }

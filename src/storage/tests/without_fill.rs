@@ -1,5 +1,5 @@
-//! Segments without fill: the marker alone tells torn writes from corruption, whatever the bytes look like. `crashes` and `repair` run
-//! their workloads on such segments too.
+//! Segments without fill: the marker alone tells torn writes from corruption, whatever the bytes look like. `crashes`
+//! and `repair` run their workloads on such segments too.
 
 use super::*;
 use crate::runtime::fixture;
@@ -142,7 +142,8 @@ fn batches_stop_short_of_the_marker() {
 #[test]
 fn any_flipped_bit_before_the_marker_is_refused() {
     let (image, end) = sample(SimulatedDisk::new(1));
-    for offset in fixture::one_in(8, fixture::seed(), (0..80).chain(HEADER_BLOCK..end)).into_iter().chain([8, end - 1]) {
+    for offset in fixture::one_in(8, fixture::seed(), (0..80).chain(HEADER_BLOCK..end)).into_iter().chain([8, end - 1])
+    {
         let device = copy_of(&image);
         device.rot(TAIL, offset, 1 << (offset % 8)).expect("rotted");
         assert!(refused_at(&device, &format!("offset {offset}")) <= offset);
@@ -180,7 +181,11 @@ fn one_copy_of_the_marker_is_enough_and_none_is_corruption() {
             device
         };
         let engine = open(&rotten()).expect("opened");
-        assert_eq!((engine.last().index, engine.log.active), (3, false), "the segment is sealed, and then needs no marker");
+        assert_eq!(
+            (engine.last().index, engine.log.active),
+            (3, false),
+            "the segment is sealed, and then needs no marker"
+        );
         let device = rotten();
         device.rot(TAIL, end - 100, 1).expect("rotted");
         assert!(refused_at(&device, "a copy and a batch") < end);
@@ -276,7 +281,9 @@ fn the_marker_gives_the_exact_vote_floor() {
         let device = copy_of(&image);
         device.overwrite(TAIL, from, &vec![0; (end - from) as usize]).expect("overwritten");
         let options = Options { segment_bytes: SMALL, reserve_bytes: 0 };
-        let opened = open_directory(device.boot()).and_then(|directory| directory.open_log(&options)).and_then(OpenOutcome::or_quarantine);
+        let opened = open_directory(device.boot())
+            .and_then(|directory| directory.open_log(&options))
+            .and_then(OpenOutcome::or_quarantine);
         assert_eq!(opened.expect("quarantined").floor, EntryId { term: 1, index: 3 }, "zeros from {from}");
     }
 }

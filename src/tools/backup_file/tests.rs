@@ -61,14 +61,18 @@ fn the_newest_value_of_each_key_wins_and_the_members_form_one_cluster() {
     for id in MEMBERS {
         let device = SimulatedDisk::new(1);
         bootstraps.push(backup.restore(device.boot(), id, &members(), &|_, _| {}).expect("restored"));
-        let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+        let inspected =
+            inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
         assert!(inspected.report.damage.is_empty(), "{:?}", inspected.report.damage);
         assert_eq!(inspected.report.founding.as_ref(), bootstraps.first(), "the same record on every node");
         drop(inspected);
         let found: BTreeMap<Vec<u8>, (u64, Vec<u8>)> = contents(&device, id, backup.last());
         let expected: [(&[u8], u64, &[u8]); 4] =
             [(b"a", 20, b"newer"), (b"b", 21, b"newer"), (b"empty", 40, b""), (b"twice", 31, b"second")];
-        assert_eq!(found, expected.iter().map(|(key, version, value)| (key.to_vec(), (*version, value.to_vec()))).collect());
+        assert_eq!(
+            found,
+            expected.iter().map(|(key, version, value)| (key.to_vec(), (*version, value.to_vec()))).collect()
+        );
     }
     let uuids: std::collections::BTreeSet<u128> = bootstraps[0].members.iter().map(|member| member.uuid).collect();
     assert_eq!(uuids.len(), 3, "each member has its own");
@@ -139,7 +143,10 @@ fn any_changed_byte_or_length_is_refused_with_its_offset() {
             changed[at] ^= mask;
             match open(&changed) {
                 Err(Error::Corrupt { file, offset, reason }) => {
-                    assert!(file.ends_with("backup") && offset <= at as u64 && reason.contains("nothing was restored"), "byte {at}");
+                    assert!(
+                        file.ends_with("backup") && offset <= at as u64 && reason.contains("nothing was restored"),
+                        "byte {at}"
+                    );
                 }
                 other => panic!("byte {at}: {other:?}"),
             }
@@ -156,8 +163,10 @@ fn any_changed_byte_or_length_is_refused_with_its_offset() {
 #[test]
 fn a_crafted_file_is_refused() {
     let highest = 1 << 48;
-    let refused =
-        open(&file_of(highest)).and_then(|backup| backup.with_restore_count(1)).expect_err("no indexes would be left").to_string();
+    let refused = open(&file_of(highest))
+        .and_then(|backup| backup.with_restore_count(1))
+        .expect_err("no indexes would be left")
+        .to_string();
     assert!(refused.contains("the highest one is 2^48"), "{refused}");
     let refused = open(&file_of(highest + 1)).expect_err("an index above 2^48").to_string();
     assert!(refused.contains("index 281474976710657") && refused.contains("2^48"), "{refused}");
@@ -168,7 +177,10 @@ fn a_crafted_file_is_refused() {
     let sum = hex(&Sha256::digest(&good));
     assert!(open_with_sum(&good, Some(&sum)).is_ok() && open_with_sum(&good, Some(&sum.to_uppercase())).is_ok());
     let refused = open_with_sum(&file_of(41), Some(&sum)).expect_err("another file").to_string();
-    assert!(refused.contains("SHA-256") && refused.contains(&sum) && refused.contains("nothing was restored"), "{refused}");
+    assert!(
+        refused.contains("SHA-256") && refused.contains(&sum) && refused.contains("nothing was restored"),
+        "{refused}"
+    );
 }
 
 /// Builds a backup of one key, with a level record before it or after it.
@@ -191,11 +203,13 @@ fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() 
         backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
         assert_eq!(contents(&device, MEMBERS[0], backup.last()).len(), keys);
         device.kill();
-        let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+        let inspected =
+            inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
         assert_eq!(inspected.report.level(), Some(level));
         drop(inspected);
         // This membership survives a quarantine.
-        let seen = crate::storage::recovery::directory::Directory::open(device.boot(), MEMBERS[0]).and_then(|directory| directory.seen());
+        let seen = crate::storage::recovery::directory::Directory::open(device.boot(), MEMBERS[0])
+            .and_then(|directory| directory.seen());
         assert_eq!(seen.expect("readable").membership.level, level);
     }
     let refused = |file: Vec<u8>| open(&file).expect_err("refused").to_string();
@@ -234,7 +248,8 @@ fn types_and_ids_are_restored_and_need_level_2() {
     let device = SimulatedDisk::new(1);
     assert_eq!(backup.keys(), 3, "an element is not a key");
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
-    let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+    let inspected =
+        inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
     assert_eq!(inspected.report.log.as_ref().and_then(|log| log.keys), Some(3));
     let mut expected = ops.iter();
     let compare = |_, op: Op<'_>| {
@@ -243,5 +258,7 @@ fn types_and_ids_are_restored_and_need_level_2() {
     };
     inspected.puts(compare).expect("intact");
     assert_eq!(expected.next(), None);
-    assert!(open(&file(Vec::new())).expect_err("level 1 has no types").to_string().contains("is not valid in a backup"));
+    assert!(
+        open(&file(Vec::new())).expect_err("level 1 has no types").to_string().contains("is not valid in a backup")
+    );
 }

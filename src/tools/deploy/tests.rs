@@ -11,8 +11,12 @@ fn the_image_is_built_with_the_compiler_that_the_source_needs_and_its_user_owns_
     let lines = settings("docker");
     let compiler = format!("FROM docker.io/library/rust:{}-bookworm AS build", env!("CARGO_PKG_RUST_VERSION"));
     let at = |line: &str| lines.iter().position(|other| *other == line).unwrap_or_else(|| panic!("there is no {line}"));
-    let order =
-        [&compiler, "COPY --from=build --chown=10001:10001 /out/state /var/lib/apexkv", "USER 10001:10001", "VOLUME /var/lib/apexkv"];
+    let order = [
+        &compiler,
+        "COPY --from=build --chown=10001:10001 /out/state /var/lib/apexkv",
+        "USER 10001:10001",
+        "VOLUME /var/lib/apexkv",
+    ];
     assert!(order.map(at).is_sorted());
 }
 
@@ -27,7 +31,10 @@ fn no_file_listens_on_ipv4_only() {
 fn pods_see_a_changed_secret_and_are_not_restarted_past_their_disruption_budget() {
     let lines = settings("kubernetes");
     assert!(!lines.iter().any(|line| line.contains("subPath") || line.contains("failure-tolerance")));
-    assert!(lines.contains(&"updateStrategy: {type: OnDelete, rollingUpdate: null}") && lines.contains(&"maxUnavailable: 1"));
+    assert!(
+        lines.contains(&"updateStrategy: {type: OnDelete, rollingUpdate: null}")
+            && lines.contains(&"maxUnavailable: 1")
+    );
 }
 
 #[test]
@@ -39,7 +46,12 @@ fn a_service_never_runs_a_program_that_it_cannot_see() {
 
 #[test]
 fn the_backup_pod_reaches_every_node_and_is_not_taken_for_one() {
-    let value_of = |name: &str, variable: &str| settings(name).into_iter().find_map(|line| line.split_once(variable)).expect("it is set").1;
-    assert_eq!(value_of("kubernetes-backup", "APEXKV_ENDPOINTS"), value_of("kubernetes", "APEXKV_PEERS").replace(":8001", ":9001"));
+    let value_of = |name: &str, variable: &str| {
+        settings(name).into_iter().find_map(|line| line.split_once(variable)).expect("it is set").1
+    };
+    assert_eq!(
+        value_of("kubernetes-backup", "APEXKV_ENDPOINTS"),
+        value_of("kubernetes", "APEXKV_PEERS").replace(":8001", ":9001")
+    );
     assert_ne!(value_of("kubernetes-backup", "labels:"), value_of("kubernetes", "matchLabels:"));
 }

@@ -40,11 +40,13 @@ const UNSUITABLE: [(FsWord, &str, &str); 6] = [
 /// Checks permissions, file system and free space.
 pub(super) fn directory(config: &Config) -> Vec<DoctorFinding> {
     let path = nearest_existing(&config.data_dir);
-    let unsuitable = statfs(path).ok().and_then(|system| UNSUITABLE.iter().find(|(number, ..)| *number == system.f_type));
+    let unsuitable =
+        statfs(path).ok().and_then(|system| UNSUITABLE.iter().find(|(number, ..)| *number == system.f_type));
     let space = disk_space(path, config).unwrap_or_else(|error| DoctorFinding::warning(format!("disk space: {error}")));
     let mut findings = vec![permissions(path, config)];
     if let Some((_, name, reason)) = unsuitable {
-        let text = format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display());
+        let text =
+            format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display());
         findings.push(DoctorFinding::bad(text));
     }
     findings.extend(overwrites(path, config));
@@ -65,17 +67,22 @@ fn overwrites(path: &Path, config: &Config) -> Option<DoctorFinding> {
     let effect = "if the disk fills up, this node exits";
     if has_run && File::open(path).is_ok_and(copy_on_write::lacks_nocow) {
         let remedy = "restart it while there is free space: a start sets NOCOW and copies the files that need it";
-        return Some(DoctorFinding::warning(format!("file system: {wanted} is on btrfs without NOCOW: {effect}; {remedy}")));
+        return Some(DoctorFinding::warning(format!(
+            "file system: {wanted} is on btrfs without NOCOW: {effect}; {remedy}"
+        )));
     }
     let files = if has_run { directory::copy_on_write_files(&disk) } else { Vec::new() };
     if !files.is_empty() {
         return Some(DoctorFinding::warning(format!(
-            "file system: {} in {wanted} are copy-on-write, because they share blocks with a snapshot or a copy, or are older than NOCOW: \
-             {effect}; restart it while there is free space, which copies them, and exclude the directory from snapshots",
+            "file system: {} in {wanted} are copy-on-write, because they share blocks with a snapshot or a copy, or \
+             are older than NOCOW: {effect}; restart it while there is free space, which copies them, and exclude the \
+             directory from snapshots",
             files.join(", ")
         )));
     }
-    let good = format!("file system: btrfs, on which the node sets NOCOW; a snapshot of {wanted} would undo that until the next start");
+    let good = format!(
+        "file system: btrfs, on which the node sets NOCOW; a snapshot of {wanted} would undo that until the next start"
+    );
     copy_on_write::is_on_btrfs(&probe).then(|| DoctorFinding::good(good))
 }
 
@@ -86,9 +93,13 @@ fn permissions(path: &Path, config: &Config) -> DoctorFinding {
         return match access(path, Access::WRITE_OK | Access::EXEC_OK) {
             Ok(()) => DoctorFinding::good(format!("data directory: {wanted} will be created in {found}")),
             Err(error) => {
-                let remedy =
-                    write_remedy(&error.into(), "create the directory and give it to this user, or name another one with --data-dir");
-                DoctorFinding::bad(format!("data directory: this user cannot create {wanted} in {found} ({error}): {remedy}"))
+                let remedy = write_remedy(
+                    &error.into(),
+                    "create the directory and give it to this user, or name another one with --data-dir",
+                );
+                DoctorFinding::bad(format!(
+                    "data directory: this user cannot create {wanted} in {found} ({error}): {remedy}"
+                ))
             }
         };
     }
@@ -98,7 +109,8 @@ fn permissions(path: &Path, config: &Config) -> DoctorFinding {
         && metadata.uid() != 0
     {
         let owner = metadata.uid();
-        let remedy = format!("run this command as that user to test its permissions: sudo -u '#{owner}' apexkv doctor …");
+        let remedy =
+            format!("run this command as that user to test its permissions: sudo -u '#{owner}' apexkv doctor …");
         return DoctorFinding::warning(format!(
             "data directory: {wanted} belongs to user {owner}, and only that user can run this node; {remedy}"
         ));
@@ -124,7 +136,9 @@ fn disk_space(path: &Path, config: &Config) -> Result<DoctorFinding> {
         return Ok(DoctorFinding::good(text));
     }
     let needed = HumanBytes(SEGMENTS_MIN * segment);
-    Ok(DoctorFinding::warning(format!("{text}; with less than {needed}, the node will soon refuse writes: free some space")))
+    Ok(DoctorFinding::warning(format!(
+        "{text}; with less than {needed}, the node will soon refuse writes: free some space"
+    )))
 }
 
 /// Measures the fsync latency.
@@ -133,7 +147,8 @@ pub(super) fn syncs(config: &Config) -> Vec<DoctorFinding> {
     vec![match time_syncs(path, SYNCS, SYNCS_TIME) {
         Ok(times) => rate_syncs(times),
         Err(error) => {
-            let remedy = if error.kind() == ErrorKind::PermissionDenied { ": run this as the user of the node" } else { "" };
+            let remedy =
+                if error.kind() == ErrorKind::PermissionDenied { ": run this as the user of the node" } else { "" };
             DoctorFinding::warning(format!("disk: it cannot be tested in {} ({error}){remedy}", path.display()))
         }
     }]
@@ -146,13 +161,18 @@ fn rate_syncs(mut times: Vec<Duration>) -> DoctorFinding {
     let slow = quantile(99);
     let milliseconds = |time: Duration| format!("{:.2} ms", time.as_secs_f64() * 1e3);
     let rate = (1.0 / median.as_secs_f64().max(1e-9)).round();
-    let text = format!("disk: about {rate} syncs per second; median {}, p99 {}", milliseconds(median), milliseconds(slow));
+    let text =
+        format!("disk: about {rate} syncs per second; median {}, p99 {}", milliseconds(median), milliseconds(slow));
     if slow > SYNC_BAD {
-        DoctorFinding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
+        DoctorFinding::bad(format!(
+            "{text}: each write waits for a sync, so use a faster disk, or one without other load"
+        ))
     } else if slow > SYNC_GOOD {
         DoctorFinding::warning(format!("{text}: clients will notice; a dedicated SSD is better"))
     } else if median < SYNC_REAL {
-        DoctorFinding::warning(format!("{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"))
+        DoctorFinding::warning(format!(
+            "{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"
+        ))
     } else {
         DoctorFinding::good(text)
     }

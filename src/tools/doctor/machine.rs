@@ -13,7 +13,9 @@ const CONNECTIONS_MIN: usize = 512;
 /// Checks the limits on open files, threads, memory maps and memory.
 pub(super) fn limits(config: &Config) -> Vec<DoctorFinding> {
     if let Some(process) = running_process(config) {
-        return vec![DoctorFinding::good(format!("limits: process {process} is this node; its log reports any limit that it hit"))];
+        return vec![DoctorFinding::good(format!(
+            "limits: process {process} is this node; its log reports any limit that it hit"
+        ))];
     }
     let files = std::fs::read_dir(&config.data_dir).map_or(0, Iterator::count);
     let (connections, lowered) = system::connections_max(config.flags.max_connections, files, MEMBERS_MAX - 1);
@@ -40,7 +42,9 @@ pub(super) fn memory(config: &Config) -> Vec<DoctorFinding> {
     // The first line is a heading.
     if std::fs::read_to_string("/proc/swaps").is_ok_and(|list| list.lines().count() > 1) {
         let remedy = "disable it with swapoff -a, and remove it from /etc/fstab";
-        findings.push(DoctorFinding::warning(format!("memory: swap is enabled, and a node that is swapped out responds slowly: {remedy}")));
+        findings.push(DoctorFinding::warning(format!(
+            "memory: swap is enabled, and a node that is swapped out responds slowly: {remedy}"
+        )));
     }
     findings
 }

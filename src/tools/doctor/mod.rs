@@ -1,5 +1,5 @@
-//! `apexkv doctor`: checks everything that a node with these settings depends on, before it starts or while it runs. It changes nothing,
-//! leaves no files, and finishes within seconds even if a disk, a peer or DNS hangs.
+//! `apexkv doctor`: checks everything that a node with these settings depends on, before it starts or while it runs. It
+//! changes nothing, leaves no files, and finishes within seconds even if a disk, a peer or DNS hangs.
 //!
 //! | file | checks |
 //! |---|---|
@@ -41,7 +41,10 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
     let findings = match RunningCheck::start("the settings", read)?.wait(Instant::now() + TIMEOUT) {
         Ok(Ok((config, warnings, settings))) => {
             let etcd = settings.etcd(&config);
-            let warnings = misspelt_variables().into_iter().chain(warnings).map(|text| DoctorFinding::warning(format!("settings: {text}")));
+            let warnings = misspelt_variables()
+                .into_iter()
+                .chain(warnings)
+                .map(|text| DoctorFinding::warning(format!("settings: {text}")));
             warnings.chain(run_checks(&Arc::new(config), etcd.as_ref())?).collect()
         }
         Ok(Err(error)) => vec![DoctorFinding::bad(format!("settings: {error}"))],
@@ -52,8 +55,12 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
     }
     let worst = findings.iter().map(|finding| finding.severity).max();
     output.line(match worst {
-        Some(Severity::Bad) => "This node is not ready to run: fix the problems marked [-], then run this command again.",
-        Some(Severity::Warning) => "This node can run: start it, and address the warnings marked [!] when you have time.",
+        Some(Severity::Bad) => {
+            "This node is not ready to run: fix the problems marked [-], then run this command again."
+        }
+        Some(Severity::Warning) => {
+            "This node can run: start it, and address the warnings marked [!] when you have time."
+        }
         _ => "All checks passed: this node can run with these settings.",
     })?;
     if worst == Some(Severity::Bad) { Err(EarlyExit::ChecksFailed) } else { Ok(()) }

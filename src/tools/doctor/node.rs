@@ -36,7 +36,8 @@ pub(super) fn name(config: &Config) -> Vec<DoctorFinding> {
     vec![DoctorFinding::good(format!("name: this node is {id}, which resolves to {}", own.join(" and ")))]
 }
 
-/// Checks that the data directory does not belong to another node. An unreadable directory is reported by `disk::directory`.
+/// Checks that the data directory does not belong to another node. An unreadable directory is reported by
+/// `disk::directory`.
 pub(super) fn owner(config: &Config) -> Vec<DoctorFinding> {
     preflight::other_owner(config).into_iter().map(DoctorFinding::bad).collect()
 }
@@ -45,7 +46,8 @@ pub(super) fn owner(config: &Config) -> Vec<DoctorFinding> {
 pub(super) fn ports(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<DoctorFinding> {
     let process = running_process(config);
     let ports = listen_addresses(config, etcd);
-    let mut findings: Vec<DoctorFinding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
+    let mut findings: Vec<DoctorFinding> =
+        ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
     if let Err(error) = preflight::distinct_sockets(config, etcd) {
         findings.push(DoctorFinding::bad(format!("ports: {error}")));
     }
@@ -74,7 +76,8 @@ pub(super) fn certificates(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec
         });
     }
     if let Some(directory) = &config.flags.tls_dir {
-        let opened = Tls::open(directory, &config.id, config.tls_mode, &Arc::default()).map_err(|error| error.to_string());
+        let opened =
+            Tls::open(directory, &config.id, config.tls_mode, &Arc::default()).map_err(|error| error.to_string());
         let warnings = opened.as_ref().map_or(Vec::new(), |tls| tls.warnings());
         let files = match opened.and_then(|tls| tls.valid_until()) {
             Ok(_) => DoctorFinding::good(format!("TLS: the files in {} are valid", directory.display())),
@@ -92,7 +95,8 @@ pub(super) fn certificates(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec
     findings
 }
 
-/// Checks the running node's forwarding link to the leader. This queries the node's STATUS, because no other process may open such a link.
+/// Checks the running node's forwarding link to the leader. This queries the node's STATUS, because no other process
+/// may open such a link.
 pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
     let Some(status) = running_status(config) else { return Vec::new() };
     let text = |key: &str| status["forward"][key].as_str().unwrap_or_default();
@@ -100,19 +104,25 @@ pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
     let cause = text("cause");
     vec![match text("state") {
         "up" => DoctorFinding::good(format!("forwarding: the link to the leader {leader} is open")),
-        "unsupported" => DoctorFinding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
+        "unsupported" => DoctorFinding::good(format!(
+            "forwarding: the leader {leader} runs 0.1.0, so requests go to its client port"
+        )),
         "down" => DoctorFinding::bad(format!(
-            "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis or etcd clients: let each proxy and \
-             firewall on the way to the leader's peer port pass several long-lived connections from this node, and read the leader's log"
+            "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis or etcd clients: \
+             let each proxy and firewall on the way to the leader's peer port pass several long-lived connections from \
+             this node, and read the leader's log"
         )),
         _ => return Vec::new(),
     }]
 }
 
-/// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in use are its own.
+/// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in
+/// use are its own.
 fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
     let Ok(addresses) = name.to_socket_addrs() else {
-        return vec![DoctorFinding::bad(format!("ports: {name} does not resolve: name an address of this machine with {flag}"))];
+        return vec![DoctorFinding::bad(format!(
+            "ports: {name} does not resolve: name an address of this machine with {flag}"
+        ))];
     };
     let mut findings = Vec::new();
     let mut foreign = Vec::new();
@@ -126,9 +136,13 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
                 local = true;
                 findings.push(DoctorFinding::bad(match error.kind() {
                     ErrorKind::AddrInUse => {
-                        format!("ports: another process listens on {address}: stop it, or choose another port with {flag}")
+                        format!(
+                            "ports: another process listens on {address}: stop it, or choose another port with {flag}"
+                        )
                     }
-                    _ => format!("ports: this user cannot listen on {address} ({error}): choose another port with {flag}"),
+                    _ => format!(
+                        "ports: this user cannot listen on {address} ({error}): choose another port with {flag}"
+                    ),
                 }));
             }
         }
@@ -142,7 +156,9 @@ fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
         findings.push(DoctorFinding::bad(format!("ports: {name} resolves to {foreign}, not this machine: {remedy}")));
     } else if misleads {
         let remedy = "correct DNS or /etc/hosts, or others may try it first";
-        findings.push(DoctorFinding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
+        findings.push(DoctorFinding::warning(format!(
+            "ports: {name} also resolves to {foreign}, which is not this machine: {remedy}"
+        )));
     }
     findings
 }

@@ -1,5 +1,5 @@
-//! Checks of the other nodes. They are asked only for their protocol versions and the time, which disturbs neither a running node nor a
-//! bootstrap.
+//! Checks of the other nodes. They are asked only for their protocol versions and the time, which disturbs neither a
+//! running node nor a bootstrap.
 
 use super::finding::DoctorFinding;
 use crate::config::{ADMIN_PORT_OFFSET, Config};
@@ -44,7 +44,11 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<DoctorFinding> {
     let versions = match ask_versions(&stream, RESPONSE_TIMEOUT) {
         Ok(versions) => versions,
         Err(error) => {
-            let reason = if let Error::Protocol(_) = error { "another service listens there".to_owned() } else { describe_error(&error) };
+            let reason = if let Error::Protocol(_) = error {
+                "another service listens there".to_owned()
+            } else {
+                describe_error(&error)
+            };
             let remedy = "correct the port in --peers, or check whether the node there hangs";
             return vec![DoctorFinding::warning(format!("{id} does not answer as a node ({reason}): {remedy}"))];
         }
@@ -92,7 +96,12 @@ fn clock(config: &Config, id: &str) -> Option<DoctorFinding> {
 }
 
 fn tls(config: &Config) -> crate::error::Result<Option<Arc<Tls>>> {
-    config.flags.tls_dir.as_ref().map(|directory| Tls::open(directory, &config.id, config.tls_mode, &Arc::default())).transpose()
+    config
+        .flags
+        .tls_dir
+        .as_ref()
+        .map(|directory| Tls::open(directory, &config.id, config.tls_mode, &Arc::default()))
+        .transpose()
 }
 
 /// Connects to a port of the node `id`, with TLS if it is configured.

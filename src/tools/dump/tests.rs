@@ -34,5 +34,8 @@ fn an_etcd_string_shows_its_plain_value_and_its_counters_and_a_range_count_its_e
     let kind = ValueKind { value_type: ValueType::EtcdString, collection: 0 };
     let put = Op::Typed(TypedPut { key: b"k", value: &value, expires_at: 0, kind, shrinks: false });
     assert_eq!(key_line(&put, 5), "k\t5\tv\tcreated 3\twrites 2");
-    assert_eq!(describe(&Op::RangeCount { start: b"a", end: b"b", count: 4 }), ("count", Some(("expected", 4)), Some(&b"b"[..])));
+    assert_eq!(
+        describe(&Op::RangeCount { start: b"a", end: b"b", count: 4 }),
+        ("count", Some(("expected", 4)), Some(&b"b"[..]))
+    );
 }

@@ -1,5 +1,5 @@
-//! Measures bare TCP round trips. A server process with one thread per connection responds to each request immediately, and to requests
-//! that arrived together with a single write.
+//! Measures bare TCP round trips. A server process with one thread per connection responds to each request immediately,
+//! and to requests that arrived together with a single write.
 
 use super::process::{ChildProcess, exit_with_parent};
 use super::{LoadArguments, REQUEST_BYTES, RESPONSE_BYTES, load, print};

@@ -7,7 +7,8 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
-/// Size of a batch header: the length (4 bytes) and the number of the last record (8 bytes), which the acknowledgement echoes.
+/// Size of a batch header: the length (4 bytes) and the number of the last record (8 bytes), which the acknowledgement
+/// echoes.
 pub(crate) const HEADER: usize = 12;
 
 pub(crate) fn run(file: &Path) -> io::Result<()> {

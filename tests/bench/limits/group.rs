@@ -1,4 +1,5 @@
-//! Measures bare group commit. Threads append records to a buffer and wait; one writer thread writes and syncs the buffer, then wakes them.
+//! Measures bare group commit. Threads append records to a buffer and wait; one writer thread writes and syncs the
+//! buffer, then wakes them.
 
 use super::load::Measured;
 use super::log::PreallocatedLog;

@@ -1,6 +1,6 @@
-//! The leader of the minimal write path. One thread per connection appends records to a buffer. One thread writes and syncs new records,
-//! and one thread per follower sends them and waits for the acknowledgement. A record is committed when two of the three logs hold it; the
-//! thread that notices this responds to the clients.
+//! The leader of the minimal write path. One thread per connection appends records to a buffer. One thread writes and
+//! syncs new records, and one thread per follower sends them and waits for the acknowledgement. A record is committed
+//! when two of the three logs hold it; the thread that notices this responds to the clients.
 
 use super::follower::HEADER;
 use super::log::PreallocatedLog;

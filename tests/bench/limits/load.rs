@@ -15,8 +15,13 @@ pub(crate) struct Measured {
 }
 
 impl Measured {
-    /// Runs rounds on `connections` threads for `time`. `prepare` creates the closure that performs one round on a thread.
-    pub(crate) fn run<R>(connections: u16, time: Duration, prepare: impl Fn() -> io::Result<R> + Sync) -> io::Result<Measured>
+    /// Runs rounds on `connections` threads for `time`. `prepare` creates the closure that performs one round on a
+    /// thread.
+    pub(crate) fn run<R>(
+        connections: u16,
+        time: Duration,
+        prepare: impl Fn() -> io::Result<R> + Sync,
+    ) -> io::Result<Measured>
     where
         R: FnMut() -> io::Result<()> + Send,
     {
@@ -66,7 +71,8 @@ pub(crate) fn quantile(sorted: &[u64], share: f64) -> f64 {
     sorted.get(position.min(sorted.len().saturating_sub(1))).map_or(0.0, |nanoseconds| *nanoseconds as f64 / 1_000.0)
 }
 
-/// Measures a server started by this benchmark. In each round a client writes `--depth` requests and reads as many responses.
+/// Measures a server started by this benchmark. In each round a client writes `--depth` requests and reads as many
+/// responses.
 pub(crate) fn over_tcp(arguments: &LoadArguments, port: u16) -> io::Result<Measured> {
     Measured::run(arguments.connections, arguments.time(), || {
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;

@@ -1,5 +1,5 @@
-//! An append-only log in a preallocated, synced file. Overwriting changes no metadata, which makes it the fastest way to make bytes
-//! durable. The log wraps around at the end of the file, so the file never grows.
+//! An append-only log in a preallocated, synced file. Overwriting changes no metadata, which makes it the fastest way
+//! to make bytes durable. The log wraps around at the end of the file, so the file never grows.
 
 use std::fs::File;
 use std::io;

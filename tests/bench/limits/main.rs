@@ -1,5 +1,6 @@
-//! Measures the hardware limits for a durable store with one thread per connection, using minimal implementations. Each command prints one
-//! JSON object. This code imports nothing from ApexKV: it is the baseline that ApexKV is compared with.
+//! Measures the hardware limits for a durable store with one thread per connection, using minimal implementations. Each
+//! command prints one JSON object. This code imports nothing from ApexKV: it is the baseline that ApexKV is compared
+//! with.
 //!
 //! | command | what it measures |
 //! |---|---|

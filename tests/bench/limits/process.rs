@@ -1,5 +1,5 @@
-//! Runs parts of a benchmark as child processes, like the nodes of a cluster. The parent talks to them over their standard input and
-//! output, and they exit with it.
+//! Runs parts of a benchmark as child processes, like the nodes of a cluster. The parent talks to them over their
+//! standard input and output, and they exit with it.
 
 use std::ffi::OsStr;
 use std::io::{self, BufRead, BufReader, Write};

@@ -1,5 +1,5 @@
-//! A minimal Raft write path in three processes, without terms, elections, index, recovery or limits. It gives an upper bound for a cluster
-//! with one thread per connection and group commit on the same hardware.
+//! A minimal Raft write path in three processes, without terms, elections, index, recovery or limits. It gives an upper
+//! bound for a cluster with one thread per connection and group commit on the same hardware.
 
 use super::process::ChildProcess;
 use super::{LoadArguments, load, print};
@@ -11,7 +11,10 @@ pub(crate) fn run(arguments: &LoadArguments) -> io::Result<()> {
     let mut followers = Vec::new();
     let mut command: Vec<OsString> = vec!["leader".into(), arguments.dir.join("raft-path-leader").into()];
     for number in 1..=2 {
-        let mut follower = ChildProcess::start(&["follower".into(), arguments.dir.join(format!("raft-path-{number}")).into_os_string()])?;
+        let mut follower = ChildProcess::start(&[
+            "follower".into(),
+            arguments.dir.join(format!("raft-path-{number}")).into_os_string(),
+        ])?;
         command.push(follower.numbers::<u16>()?[0].to_string().into());
         followers.push(follower);
     }

@@ -19,7 +19,8 @@ pub(crate) fn run(arguments: &SyncArguments) -> io::Result<()> {
     parts.iter_mut().try_for_each(|part| part.numbers::<u8>().map(drop))?;
     parts.iter_mut().try_for_each(ChildProcess::go)?;
     let results: Vec<Vec<f64>> = parts.iter_mut().map(ChildProcess::numbers).collect::<io::Result<_>>()?;
-    let mean = |field: usize| results.iter().filter_map(|numbers| numbers.get(field)).sum::<f64>() / results.len() as f64;
+    let mean =
+        |field: usize| results.iter().filter_map(|numbers| numbers.get(field)).sum::<f64>() / results.len() as f64;
     print(&json!({
         "limit": "sync", "processes": arguments.processes, "operations_per_second": (mean(0) * results.len() as f64).round(),
         "p50_us": mean(1), "p99_us": mean(2),

@@ -74,7 +74,9 @@ impl Load {
         if self.protocol == Protocol::Redis {
             return match self.request {
                 Request::Set => encode_redis(out, &[b"SET", key, VALUE]),
-                Request::SetNxPx => encode_redis(out, &[b"SET", key, VALUE, b"NX", b"PX", TTL_MS.to_string().as_bytes()]),
+                Request::SetNxPx => {
+                    encode_redis(out, &[b"SET", key, VALUE, b"NX", b"PX", TTL_MS.to_string().as_bytes()])
+                }
                 Request::Del => encode_redis(out, &[b"DEL", key]),
                 Request::IncrGet if number % 2 == 1 => encode_redis(out, &[b"GET", key]),
                 Request::Get => encode_redis(out, &[b"GET", key]),
@@ -136,7 +138,9 @@ impl Connection {
             match &self.reply[..] {
                 [] => return Err(ErrorKind::UnexpectedEof.into()),
                 [b'-', ..] | b"$-1\r\n" | b":0\r\n" => return Ok(false),
-                [b'$', digits @ ..] => (true, String::from_utf8_lossy(digits).trim_end().parse::<usize>().map_err(Error::other)? + 2),
+                [b'$', digits @ ..] => {
+                    (true, String::from_utf8_lossy(digits).trim_end().parse::<usize>().map_err(Error::other)? + 2)
+                }
                 _ => return Ok(true),
             }
         };
@@ -165,7 +169,11 @@ pub(crate) struct ReplyCounts {
 impl Clients {
     pub(crate) fn connect(address: &str, load: Load) -> Result<Clients> {
         let mut connections = (0..load.connections).map(|_| Connection::open(address)).collect::<Result<Vec<_>>>()?;
-        let sha = if load.request == Request::EvalSha { connections[0].call(&["SCRIPT", "LOAD", &script()])? } else { String::new() };
+        let sha = if load.request == Request::EvalSha {
+            connections[0].call(&["SCRIPT", "LOAD", &script()])?
+        } else {
+            String::new()
+        };
         Ok(Clients { load, connections, sha })
     }
 
@@ -176,8 +184,8 @@ impl Clients {
     }
 }
 
-/// Sends requests until `count` are sent or `time` has passed, at least one pipeline on each connection, and waits for all replies.
-/// `encode` appends the request with a number.
+/// Sends requests until `count` are sent or `time` has passed, at least one pipeline on each connection, and waits for
+/// all replies. `encode` appends the request with a number.
 pub(crate) fn run_pipelines(
     connections: &mut [Connection],
     protocol: Protocol,

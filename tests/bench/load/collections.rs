@@ -33,13 +33,15 @@ enum Work {
     FillList { start: u64, end: u64, item_bytes: usize },
     /// Add the members with the numbers from `start` to before `end`
     FillSortedSet { start: u64, end: u64 },
-    /// Push, then pop all that was pushed. Deleting the list instead would leave work for the garbage collector during the next run
+    /// Push, then pop all that was pushed. Deleting the list instead would leave work for the garbage collector during
+    /// the next run
     PushThenPop { item_bytes: usize, depth: u64 },
     /// Push and pop in turns, so that the list stays near its size
     PushAndPop { item_bytes: usize },
     /// Pop at most `count` items
     Pop { count: u64 },
-    /// Change scores, then ask for ranks. `chosen` is the number of commands of earlier runs, so that each run chooses other members
+    /// Change scores, then ask for ranks. `chosen` is the number of commands of earlier runs, so that each run chooses
+    /// other members
     AddAndRank { size: u64, chosen: u64 },
     /// Delete the collection
     Delete,
@@ -96,7 +98,11 @@ impl Run {
     }
 
     fn add(&mut self, other: Run) {
-        *self = Run { commands: self.commands + other.commands, time: self.time + other.time, slowest: self.slowest.max(other.slowest) };
+        *self = Run {
+            commands: self.commands + other.commands,
+            time: self.time + other.time,
+            slowest: self.slowest.max(other.slowest),
+        };
     }
 }
 
@@ -107,12 +113,19 @@ struct KeyClients {
 
 impl KeyClients {
     fn connect(address: &str) -> Result<KeyClients> {
-        let mut clients = KeyClients { connections: (0..CLIENTS).map(|_| Connection::open(address)).collect::<Result<_>>()? };
+        let mut clients =
+            KeyClients { connections: (0..CLIENTS).map(|_| Connection::open(address)).collect::<Result<_>>()? };
         clients.run(1, CLIENTS as u64, UNLIMITED, |out, _| encode_redis(out, &[b"TYPE", KEY.as_bytes()]))?;
         Ok(clients)
     }
 
-    fn run(&mut self, depth: u64, count: u64, time: Duration, encode: impl FnMut(&mut Vec<u8>, u64) -> Result<()>) -> Result<Run> {
+    fn run(
+        &mut self,
+        depth: u64,
+        count: u64,
+        time: Duration,
+        encode: impl FnMut(&mut Vec<u8>, u64) -> Result<()>,
+    ) -> Result<Run> {
         let started = Instant::now();
         let replies = run_pipelines(&mut self.connections, Protocol::Redis, depth, count, time, encode)?;
         let time = started.elapsed();
@@ -133,7 +146,8 @@ impl KeyClients {
         let (step, item) = (FILL_BYTES / element_bytes, "j".repeat(element_bytes));
         for first in numbers.clone().step_by(step) {
             let batch = first..numbers.end.min(first + step as u64);
-            let (mut args, pairs) = (vec![name, KEY], Vec::from_iter(batch.map(|number| [scatter(number).to_string(), member(number)])));
+            let (mut args, pairs) =
+                (vec![name, KEY], Vec::from_iter(batch.map(|number| [scatter(number).to_string(), member(number)])));
             match collection {
                 Collection::List { .. } => args.extend(pairs.iter().map(|_| item.as_str())),
                 Collection::SortedSet => args.extend(pairs.iter().flatten().map(String::as_str)),
@@ -162,8 +176,8 @@ impl KeyClients {
         Ok([pushes, pops])
     }
 
-    /// Moves members of a sorted set of `size` to other scores, and then asks for the ranks of members. Member 0 keeps the lowest score
-    /// and is never chosen, because the load generator takes the reply 0 for a failure.
+    /// Moves members of a sorted set of `size` to other scores, and then asks for the ranks of members. Member 0 keeps
+    /// the lowest score and is never chosen, because the load generator takes the reply 0 for a failure.
     fn add_and_rank(&mut self, size: u64, mut chosen: u64, time: Duration) -> Result<[Run; 2]> {
         let mut choose = || {
             chosen += 1;
@@ -173,7 +187,8 @@ impl KeyClients {
             let (member, score) = choose();
             encode_redis(out, &[b"ZADD", KEY.as_bytes(), b"CH", score.as_bytes(), member.as_bytes()])
         })?;
-        let ranks = self.run(1, u64::MAX, time, |out, _| encode_redis(out, &[b"ZRANK", KEY.as_bytes(), choose().0.as_bytes()]))?;
+        let ranks = self
+            .run(1, u64::MAX, time, |out, _| encode_redis(out, &[b"ZRANK", KEY.as_bytes(), choose().0.as_bytes()]))?;
         Ok([adds, ranks])
     }
 

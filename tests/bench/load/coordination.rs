@@ -1,5 +1,5 @@
-//! Measures watches, locks and exactly-once writes on a cluster of three nodes. Writes go to the leader. `../etcd-load` takes the first
-//! four measurements of etcd, in the same way and with the same flags.
+//! Measures watches, locks and exactly-once writes on a cluster of three nodes. Writes go to the leader. `../etcd-load`
+//! takes the first four measurements of etcd, in the same way and with the same flags.
 
 use crate::clients::{Clients, KEYS, Load, Protocol, Request};
 use crate::seconds;
@@ -105,7 +105,8 @@ impl Options {
         vec![b'v'; self.value_bytes]
     }
 
-    /// Opens watches at the leader that no write matches: half on a key, half on a prefix. They resemble the keys of the SET load.
+    /// Opens watches at the leader that no write matches: half on a key, half on a prefix. They resemble the keys of
+    /// the SET load.
     fn open_idle_watches(&self) -> Result<OpenWatches> {
         let range = |number| (format!("value:i{number:06}"), if number % 2 == 0 { WATCH_EXACT } else { 0 });
         OpenWatches::open(&self.leader, self.watches, 0, range)
@@ -128,11 +129,16 @@ impl Options {
     fn blocking_sets(&self, exactly_once: bool) -> Result<f64> {
         let value = self.value();
         let number = AtomicU64::new(0);
-        let mut clients = (0..SET_CONNECTIONS).map(|_| client(&self.leader, exactly_once)).collect::<Result<Vec<_>>>()?;
+        let mut clients =
+            (0..SET_CONNECTIONS).map(|_| client(&self.leader, exactly_once)).collect::<Result<Vec<_>>>()?;
         rate(&mut clients, self.time, |client| {
             let key = format!("value:{:010}", number.fetch_add(1, SeqCst) % KEYS);
             client.set(key.as_bytes(), &value).map_err(Error::other)?;
-            if client.has_session() == exactly_once { Ok(()) } else { Err(Error::other("the cluster has not opened a session")) }
+            if client.has_session() == exactly_once {
+                Ok(())
+            } else {
+                Err(Error::other("the cluster has not opened a session"))
+            }
         })
     }
 
@@ -191,7 +197,9 @@ impl Options {
     fn handovers(&self) -> Result<f64> {
         let client = client(&self.leader, true)?;
         let holders = AtomicU64::new(0);
-        let mut leases = (0..self.watches.connections).map(|_| client.lease(LOCK_TTL).map_err(Error::other)).collect::<Result<Vec<_>>>()?;
+        let mut leases = (0..self.watches.connections)
+            .map(|_| client.lease(LOCK_TTL).map_err(Error::other))
+            .collect::<Result<Vec<_>>>()?;
         rate(&mut leases, self.time, |lease| {
             let lock = lease.lock(b"lock").map_err(Error::other)?;
             if holders.fetch_add(1, SeqCst) != 0 {

@@ -1,5 +1,6 @@
-//! Takes one measurement of running servers, and prints its figures as JSON. The Python programs in the folder above start the servers and
-//! the rounds: `pairs.py` for [`throughput`], `coordination.py` for [`coordination`], and `lists_and_sets.py` for [`collections`].
+//! Takes one measurement of running servers, and prints its figures as JSON. The Python programs in the folder above
+//! start the servers and the rounds: `pairs.py` for [`throughput`], `coordination.py` for [`coordination`], and
+//! `lists_and_sets.py` for [`collections`].
 
 #![allow(clippy::print_stdout, reason = "the figures are the program's result")]
 

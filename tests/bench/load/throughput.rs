@@ -24,8 +24,8 @@ pub(crate) struct Options {
     load: Load,
 }
 
-/// GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys are prepared again, outside
-/// the measured time.
+/// GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys are
+/// prepared again, outside the measured time.
 pub(crate) fn measure(options: &Options) -> Result<Value> {
     let (preparation, count) = match options.load.request {
         Request::Get => (Some(Request::Set), u64::MAX),
@@ -53,5 +53,10 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
         succeeded += replies.succeeded;
         failed += replies.failed;
     }
-    Ok(json!({"succeeded": succeeded, "failed": failed, "seconds": time.as_secs_f64(), "cpu_seconds": cpu.as_secs_f64()}))
+    Ok(json!({
+        "succeeded": succeeded,
+        "failed": failed,
+        "seconds": time.as_secs_f64(),
+        "cpu_seconds": cpu.as_secs_f64(),
+    }))
 }

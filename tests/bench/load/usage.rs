@@ -38,6 +38,7 @@ impl CpuTimes {
 pub(crate) fn resident_bytes(pid: u32) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let figure = status.split_once("VmRSS:").and_then(|(_, rest)| rest.split_whitespace().next());
-    let kib: f64 = figure.ok_or_else(|| Error::other(format!("process {pid} has no VmRSS")))?.parse().map_err(Error::other)?;
+    let kib: f64 =
+        figure.ok_or_else(|| Error::other(format!("process {pid} has no VmRSS")))?.parse().map_err(Error::other)?;
     Ok(kib * 1024.0)
 }

@@ -1,6 +1,9 @@
-//! Many watches on few connections, in the native protocol: the library would use a connection for each. One thread reads each connection.
+//! Many watches on few connections, in the native protocol: the library would use a connection for each. One thread
+//! reads each connection.
 
-use apexkv_client::protocol::coordination::{WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_STATE, WATCH_WITH_STATE};
+use apexkv_client::protocol::coordination::{
+    WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_STATE, WATCH_WITH_STATE,
+};
 use apexkv_client::protocol::{EXTENDED_RESPONSE_HEADER, Extension, ResponseHeader, Status, encode_raw_request};
 use std::io::{BufReader, Error, Read, Result, Write};
 use std::net::TcpStream;
@@ -38,15 +41,22 @@ pub(crate) struct OpenWatches {
 }
 
 impl OpenWatches {
-    /// Opens watches that start at revision `seen` or later, and waits for their states. `range` gives the key and flags of each.
-    pub(crate) fn open(address: &str, size: Watches, seen: u64, range: impl Fn(usize) -> (String, u8)) -> Result<OpenWatches> {
+    /// Opens watches that start at revision `seen` or later, and waits for their states. `range` gives the key and
+    /// flags of each.
+    pub(crate) fn open(
+        address: &str,
+        size: Watches,
+        seen: u64,
+        range: impl Fn(usize) -> (String, u8),
+    ) -> Result<OpenWatches> {
         let (sender, reports) = mpsc::channel();
         let mut watches = OpenWatches { size, streams: Vec::new(), reports };
         for connection in 0..size.connections {
             let mut stream = TcpStream::connect(address)?;
             stream.set_nodelay(true)?;
             let (reader, sender) = (stream.try_clone()?, sender.clone());
-            std::thread::Builder::new().spawn(move || read(reader, size.each, &sender).or_else(|error| sender.send(Err(error))))?;
+            std::thread::Builder::new()
+                .spawn(move || read(reader, size.each, &sender).or_else(|error| sender.send(Err(error))))?;
             let mut requests = Vec::new();
             for number in 0..size.each {
                 let (key, flags) = range(connection * size.each + number);
@@ -64,7 +74,8 @@ impl OpenWatches {
         self.expect(Report::Delivered, self.size.connections)
     }
 
-    /// Cancels the watches, and waits until the node has ended them. Fails if any has failed, or got an event that nobody waited for.
+    /// Cancels the watches, and waits until the node has ended them. Fails if any has failed, or got an event that
+    /// nobody waited for.
     pub(crate) fn close(mut self) -> Result<()> {
         let mut requests = Vec::new();
         (0..self.size.each).for_each(|number| encode(&mut requests, number, "", WATCH_CANCEL, 0));
@@ -96,12 +107,15 @@ fn read(stream: TcpStream, watches: usize, reports: &Sender<Result<Report>>) -> 
         let header = ResponseHeader::parse(&header).ok_or_else(|| Error::other("a response has no header"))?;
         payload.resize(header.payload_length as usize, 0);
         stream.read_exact(&mut payload)?;
-        let events = payload.get(COUNT_AT..).and_then(<[u8]>::first_chunk).map(|count| u32::from_le_bytes(*count) as usize);
+        let events =
+            payload.get(COUNT_AT..).and_then(<[u8]>::first_chunk).map(|count| u32::from_le_bytes(*count) as usize);
         let (report, count) = match (header.status, payload.first(), events) {
             (Status::Ok, Some(&WATCH_STATE), _) => (Report::Opened, 1),
             (Status::Ok, Some(&WATCH_EVENTS), Some(events)) => (Report::Delivered, events),
             (Status::Ok, Some(&WATCH_ENDED), _) => (Report::Ended, 1),
-            (status, ..) => return Err(Error::other(format!("a watch got {}: {}", status.name(), payload.escape_ascii()))),
+            (status, ..) => {
+                return Err(Error::other(format!("a watch got {}: {}", status.name(), payload.escape_ascii())));
+            }
         };
         counts[report as usize] += count;
         while counts[report as usize] >= watches {

@@ -17,7 +17,8 @@ const SECRET: &str = "the-secret-of-the-users-of-these-tests";
 
 pub(super) fn metric(node: &Node, name: &str) -> u64 {
     let (_, text) = node.http_get("/metrics");
-    let value = text.lines().find_map(|line| line.strip_prefix("apexkv_")?.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+    let value =
+        text.lines().find_map(|line| line.strip_prefix("apexkv_")?.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
     value.unwrap_or_else(|| panic!("no metric {name} in {text}"))
 }
 
@@ -25,8 +26,8 @@ pub(super) fn wait_metric(node: &Node, name: &str, wanted: u64) {
     wait_for(&format!("{name} is {wanted} at {}", node.id), TIMEOUT, || (metric(node, name) == wanted).then_some(()));
 }
 
-/// Sends commands, of which the last blocks and all earlier ones succeed, and waits until the client is blocked. No other client of the
-/// node may be about to wake.
+/// Sends commands, of which the last blocks and all earlier ones succeed, and waits until the client is blocked. No
+/// other client of the node may be about to wake.
 pub(super) fn block(node: &Node, commands: &[&str]) -> Redis {
     let (before, mut redis) = (metric(node, "blocked_clients"), node.redis());
     redis.send(commands).expect("the node reads");
@@ -84,7 +85,9 @@ const RESET: &str = "FLUSHALL; XADD s 1-1 old entry; XGROUP CREATE s g $";
 #[test]
 fn each_command_takes_what_is_there_or_waits_for_it_or_times_out() {
     let cluster = Cluster::for_redis(3, &[]);
-    for (node, select) in leader_and_follower(&cluster).into_iter().flat_map(|node| [(node, "SELECT 0"), (node, "SELECT 9")]) {
+    for (node, select) in
+        leader_and_follower(&cluster).into_iter().flat_map(|node| [(node, "SELECT 0"), (node, "SELECT 9")])
+    {
         let mut other = node.redis();
         run_all(&mut other, select);
         for (command, push, expected) in COMMANDS {
@@ -100,11 +103,14 @@ fn each_command_takes_what_is_there_or_waits_for_it_or_times_out() {
         }
         run_all(&mut other, RESET);
         for (version, nil) in [(2, "*-1"), (3, "_")] {
-            let short = COMMANDS.map(|(command, ..)| command.replace('@', if command.starts_with('X') { "1" } else { "0.0001" }));
+            let short = COMMANDS
+                .map(|(command, ..)| command.replace('@', if command.starts_with('X') { "1" } else { "0.0001" }));
             let mut socket = TcpStream::connect(&node.client_address).expect("the node listens");
             socket.set_read_timeout(Some(TIMEOUT)).expect("the socket is open");
-            write!(socket, "HELLO {version}\r\n{select}\r\n{}\r\nQUIT\r\n", short.join("\r\n")).expect("the node reads");
-            let lines = BufReader::new(socket).lines().map(|line| line.expect("a reply")).skip_while(|line| line != "+OK");
+            write!(socket, "HELLO {version}\r\n{select}\r\n{}\r\nQUIT\r\n", short.join("\r\n"))
+                .expect("the node reads");
+            let lines =
+                BufReader::new(socket).lines().map(|line| line.expect("a reply")).skip_while(|line| line != "+OK");
             assert_eq!(lines.collect::<Vec<_>>(), [&["+OK"][..], &[nil; COMMANDS.len()], &["+OK"]].concat());
         }
         wait_metric(node, "watches", 0);
@@ -193,8 +199,12 @@ fn waiters_are_served_in_order_and_one_that_has_left_takes_nothing() {
         drop((gone, also_gone));
         wait_metric(node, "blocked_clients", 8);
 
-        let requests =
-            || ["get", "update"].map(|kind| metric(leader, &format!("requests_total{{command=\"{kind}\"}}"))).iter().sum::<u64>();
+        let requests = || {
+            ["get", "update"]
+                .map(|kind| metric(leader, &format!("requests_total{{command=\"{kind}\"}}")))
+                .iter()
+                .sum::<u64>()
+        };
         let before = requests();
         run_all(&mut other, "RPUSH k 0");
         assert_eq!(shown(&next(&mut waiters[0])), "[k 0]");
@@ -229,7 +239,9 @@ fn another_client_can_unblock_or_kill_a_waiter() {
     let node = &cluster.nodes[0];
     let (mut waiter, mut other) = (node.redis(), node.redis());
     let id = shown(&waiter.run("CLIENT ID"));
-    for (reason, expected) in [("", "nil"), (" ERROR", "UNBLOCKED client unblocked via CLIENT UNBLOCK"), (" timeout", "nil")] {
+    for (reason, expected) in
+        [("", "nil"), (" ERROR", "UNBLOCKED client unblocked via CLIENT UNBLOCK"), (" timeout", "nil")]
+    {
         let unblock = format!("CLIENT UNBLOCK {id}{reason}");
         assert_eq!(other.run(&unblock), Reply::Number(0));
         waiter.send(&["BLPOP k 0"]).expect("the node reads");
@@ -258,11 +270,15 @@ fn waiting_writes_nothing() {
         assert_eq!(node.redis().run("BLMOVE waited to LEFT LEFT 1.1"), Reply::Nil);
     }
     assert_eq!(last_index(), before);
-    assert_eq!(metric(leader, "request_duration_seconds_count{kind=\"write\"}"), 4, "only the four commands before the waits are writes");
+    assert_eq!(
+        metric(leader, "request_duration_seconds_count{kind=\"write\"}"),
+        4,
+        "only the four commands before the waits are writes"
+    );
 }
 
-/// Consumers with very short timeouts race with each push, and those without one depend on being woken. Each node has its own
-/// list, because the leader's consumers would take nearly all items of a shared one.
+/// Consumers with very short timeouts race with each push, and those without one depend on being woken. Each node has
+/// its own list, because the leader's consumers would take nearly all items of a shared one.
 #[test]
 fn every_item_is_delivered_once_whenever_it_is_pushed() {
     let (cluster, count) = (Cluster::for_redis(3, &[]), rounds(45, 5_000));
@@ -319,7 +335,8 @@ fn blocked_clients_outlast_a_handover_a_failover_and_a_lost_majority_and_delay_n
     cluster.start_all();
     cluster.nodes.iter().for_each(Node::wait_ready);
     let commands = ["BLPOP k 0", "XREAD BLOCK 0 STREAMS s $"];
-    let mut blocked: Vec<[Redis; 2]> = cluster.nodes.iter().map(|node| commands.map(|command| block(node, &[command]))).collect();
+    let mut blocked: Vec<[Redis; 2]> =
+        cluster.nodes.iter().map(|node| commands.map(|command| block(node, &[command]))).collect();
     cluster.transfer_to((cluster.wait_leader().0 + 1) % 3);
     cluster.nodes.iter().for_each(|node| assert_eq!(metric(node, "blocked_clients"), 2));
 
@@ -373,7 +390,12 @@ fn a_client_loses_its_wait_with_its_permission_and_only_admins_change_settings()
         assert!(node.redis().run("BLPOP own:k 0").is_error("NOAUTH"));
         let mut redis = node.redis();
         run_all(&mut redis, &format!("AUTH worker {SECRET}; CONFIG SET pop-redelivery no"));
-        let refused = ["BLPOP own:k k 0", "BLMOVE own:k k LEFT LEFT 0", "XREAD BLOCK 0 STREAMS s $", "CONFIG SET pop-redelivery yes"];
+        let refused = [
+            "BLPOP own:k k 0",
+            "BLMOVE own:k k LEFT LEFT 0",
+            "XREAD BLOCK 0 STREAMS s $",
+            "CONFIG SET pop-redelivery yes",
+        ];
         let replies = redis.pipeline(&refused);
         assert!(replies.iter().all(|reply| reply.is_error("NOPERM")), "{replies:?}");
         // The second client is not the first of its queue.
@@ -394,7 +416,8 @@ fn a_client_loses_its_wait_with_its_permission_and_only_admins_change_settings()
 fn at_feature_level_1_nothing_waits_and_no_setting_changes() {
     let mut cluster = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS);
     let (file, node) = (cluster.scratch().join("backup"), &mut cluster.nodes[0]);
-    let empty = BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
+    let empty =
+        BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
     empty.expect("the scratch directory is writable");
     let restored = Command::new(&node.binary).env_clear().arg("restore").arg(file).args(node.arguments()).output();
     assert!(restored.as_ref().is_ok_and(|output| output.status.success()), "{restored:?}");
@@ -402,7 +425,9 @@ fn at_feature_level_1_nothing_waits_and_no_setting_changes() {
     node.wait_ready();
     let mut redis = node.redis();
     let commands = COMMANDS.map(|(command, ..)| command.replace('@', "0"));
-    for command in commands.iter().map(String::as_str).chain(["XREAD BLOCK 0 STREAMS s $", "CONFIG SET pop-redelivery yes"]) {
+    for command in
+        commands.iter().map(String::as_str).chain(["XREAD BLOCK 0 STREAMS s $", "CONFIG SET pop-redelivery yes"])
+    {
         let reply = shown(&redis.run(command));
         assert!(reply.starts_with("ERR") && reply.contains("apexkv-client upgrade"), "{command}: {reply}");
     }
@@ -416,7 +441,10 @@ fn a_client_that_ends_tls_but_keeps_its_socket_open_pops_nothing() {
     cluster.start_all();
     cluster.wait_leader();
     let (node, certs) = (&cluster.nodes[0], cluster.scratch().join("certs"));
-    let login = format!("AUTH root {}", std::fs::read_to_string(certs.join("root.secret")).expect("it was made with the CA").trim());
+    let login = format!(
+        "AUTH root {}",
+        std::fs::read_to_string(certs.join("root.secret")).expect("it was made with the CA").trim()
+    );
     let connect = || Redis::over(open_tls(&node.client_address, &certs).expect("the node listens"));
     let (mut producer, mut staying) = (connect(), connect());
     run_all(&mut producer, &login);
@@ -432,7 +460,9 @@ fn a_client_that_ends_tls_but_keeps_its_socket_open_pops_nothing() {
     let numbers: Vec<String> = (0..2_000).map(|number| number.to_string()).collect();
     staying.send(&[&login, "BLPOP k 0"]).expect("the node reads");
     wait_blocked(2);
-    staying.send(&numbers.iter().map(|number| format!("ECHO {number}")).collect::<Vec<_>>()).expect("the socket takes them");
+    staying
+        .send(&numbers.iter().map(|number| format!("ECHO {number}")).collect::<Vec<_>>())
+        .expect("the socket takes them");
     leaving.write_all(b"PING\r\n").expect("the socket is open");
     leaving.conn.send_close_notify();
     leaving.flush().expect("the socket is open");

@@ -1,4 +1,5 @@
-//! Large requests of Redis clients at the leader and at a follower: backpressure instead of errors, and the limits of one command.
+//! Large requests of Redis clients at the leader and at a follower: backpressure instead of errors, and the limits of
+//! one command.
 
 use crate::harness::Cluster;
 use crate::harness::redis::{Redis, Reply};
@@ -19,7 +20,13 @@ fn a_bulk_load_and_a_value_larger_than_a_segment_get_no_error() {
         assert!(errors.is_empty(), "{} errors at the {role}, first {:?}", errors.len(), errors[0]);
         assert_eq!(redis.run(&format!("EXISTS {}", keys(role, 1_200))), Reply::Number(1_200));
         // The commands around the large one keep their order.
-        let replies = redis.pipeline(&["SET large before", &format!("SET large {large}"), "STRLEN large", "SET large after", "GET large"]);
+        let replies = redis.pipeline(&[
+            "SET large before",
+            &format!("SET large {large}"),
+            "STRLEN large",
+            "SET large after",
+            "GET large",
+        ]);
         assert_eq!(replies[..4], [Reply::ok(), Reply::ok(), Reply::Number(3 << 20), Reply::ok()], "at the {role}");
         assert!(replies[4] == Reply::text("after"), "at the {role}, the large SET takes effect after a later one");
     }
@@ -64,7 +71,9 @@ fn one_command_or_transaction_changes_thousands_of_keys_or_fails_without_effect(
     let cluster = Cluster::for_redis(3, &["--segment-bytes", "8MiB"]);
     let is_ok = |reply: &Reply| *reply == Reply::ok();
     for (role, mut redis) in at_leader_and_follower(&cluster) {
-        let delete = |redis: &mut Redis, count| assert_eq!(redis.run(&format!("DEL {}", keys("k", count))), Reply::Number(count as i64));
+        let delete = |redis: &mut Redis, count| {
+            assert_eq!(redis.run(&format!("DEL {}", keys("k", count))), Reply::Number(count as i64))
+        };
         assert_eq!(redis.run(&mset("k", 4_000, "v")), Reply::ok(), "at the {role}");
         delete(&mut redis, 4_000);
         assert_all(redis.transact(&each(4_000, "SET k:# v")), 4_000, is_ok);
@@ -86,7 +95,11 @@ fn one_command_or_transaction_changes_thousands_of_keys_or_fails_without_effect(
         delete(&mut redis, 4);
 
         // Beyond the limits of the direct path, a command moves to the executor.
-        assert_eq!(redis.pipeline(&[mset("k", 5_000, "v"), mset("k", 5, &value)]), [Reply::ok(), Reply::ok()], "at the {role}");
+        assert_eq!(
+            redis.pipeline(&[mset("k", 5_000, "v"), mset("k", 5, &value)]),
+            [Reply::ok(), Reply::ok()],
+            "at the {role}"
+        );
         delete(&mut redis, 5_000);
 
         let refusals = [

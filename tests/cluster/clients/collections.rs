@@ -15,10 +15,18 @@ fn numbers(numbers: Range<usize>) -> String {
 fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
     let cluster = Cluster::for_redis(1, &[]);
     let (mut redis, mut client) = (cluster.nodes[0].redis(), cluster.client(TIMEOUT));
-    let replies =
-        redis.pipeline(&["RPUSH inline secret", &format!("RPUSH large {}", numbers(0..1_000)), "SELECT 1", "SET hidden v", "SELECT 0"]);
+    let replies = redis.pipeline(&[
+        "RPUSH inline secret",
+        &format!("RPUSH large {}", numbers(0..1_000)),
+        "SELECT 1",
+        "SET hidden v",
+        "SELECT 0",
+    ]);
     assert_eq!(replies[..2], [Reply::Number(1), Reply::Number(1_000)]);
-    let pairs = client.scan(b"", ScanOptions::default()).map(|pair| pair.map(|pair| (pair.key, pair.value))).collect::<Result<Vec<_>, _>>();
+    let pairs = client
+        .scan(b"", ScanOptions::default())
+        .map(|pair| pair.map(|pair| (pair.key, pair.value)))
+        .collect::<Result<Vec<_>, _>>();
     assert_eq!(pairs.expect("the node works"), [(b"inline".to_vec(), Vec::new()), (b"large".to_vec(), Vec::new())]);
     for (name, len) in [("inline", 1), ("large", 1_000)] {
         let key = name.as_bytes();
@@ -27,9 +35,10 @@ fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
         }
         assert!(client.expire(key, Some(Duration::from_secs(3_600))).expect("the node works"));
         let replies = redis.pipeline(&[format!("LLEN {name}"), format!("TTL {name}"), format!("MGET {name}")]);
-        assert!(
-            matches!(&replies[..], [Reply::Number(found), Reply::Number(1..), Reply::List(nil)] if *found == len && *nil == [Reply::Nil])
-        );
+        assert!(matches!(
+            &replies[..],
+            [Reply::Number(found), Reply::Number(1..), Reply::List(nil)] if *found == len && *nil == [Reply::Nil]
+        ));
     }
     client.set(b"inline", b"text").expect("SET replaces any type");
     assert_eq!(redis.run("GET inline"), Reply::text("text"));
@@ -46,12 +55,15 @@ fn the_largest_entry_is_atomic_for_readers_and_its_elements_are_collected() {
     assert!(writer.run(&format!("RPUSH q {}", numbers(0..ELEMENTS + 1))).is_error("ERR too many keys"));
     for _ in 0..rounds(1, 20) {
         writer.send(&[format!("RPUSH q {}", numbers(0..ELEMENTS))]).expect("the connection is open");
-        let len = wait_for("the list appears", TIMEOUT, || Some(reader.run("LLEN q")).filter(|len| *len != Reply::Number(0)));
+        let len =
+            wait_for("the list appears", TIMEOUT, || Some(reader.run("LLEN q")).filter(|len| *len != Reply::Number(0)));
         assert_eq!([len, writer.receive().expect("a reply")], [(); 2].map(|()| Reply::Number(ELEMENTS as i64)));
         assert_eq!(writer.run("DEL q"), Reply::Number(1));
     }
     cluster.wait_caught_up(leader);
     for node in &cluster.nodes {
-        wait_for("the elements are gone", TIMEOUT, || node.http_get("/metrics").1.contains("\napexkv_orphaned_elements 0\n").then_some(()));
+        wait_for("the elements are gone", TIMEOUT, || {
+            node.http_get("/metrics").1.contains("\napexkv_orphaned_elements 0\n").then_some(())
+        });
     }
 }

@@ -1,4 +1,5 @@
-//! The client library against real nodes: exactly-once writes, watches and locks, across failovers and with a user's permissions.
+//! The client library against real nodes: exactly-once writes, watches and locks, across failovers and with a user's
+//! permissions.
 
 use crate::harness::node::TIMEOUT;
 use crate::harness::{Cluster, rounds, wait_for};
@@ -36,19 +37,22 @@ fn numbers_until(watch: &mut Watch, last: usize) -> Vec<usize> {
     while numbers.last().is_none_or(|number| *number < last) {
         let changes = watch.wait_timeout(TIMEOUT).expect("a node serves the watch").expect("the next change");
         assert!(!changes.resynchronized, "the history has every change");
-        let text = changes.events.into_iter().map(|event| String::from_utf8(event.value.expect("a put")).expect("a number"));
+        let text =
+            changes.events.into_iter().map(|event| String::from_utf8(event.value.expect("a put")).expect("a number"));
         numbers.extend(text.map(|text| text.parse::<usize>().expect("a number")));
     }
     numbers
 }
 
-/// Three workers add to a counter. Two take turns under a lock to increment another key, by a read and a write that only the lock protects.
+/// Three workers add to a counter. Two take turns under a lock to increment another key, by a read and a write that
+/// only the lock protects.
 #[test]
 fn counters_locks_and_watches_are_exact_across_killed_and_paused_leaders() {
     let mut cluster = Cluster::started(3);
     let leader = cluster.wait_leader().0;
     let from_the_leader = [leader, (leader + 1) % 3, (leader + 2) % 3];
-    let mut watch = cluster.client_of(&from_the_leader, TIMEOUT).watch(&WatchOptions::key(b"guarded")).expect("a leader");
+    let mut watch =
+        cluster.client_of(&from_the_leader, TIMEOUT).watch(&WatchOptions::key(b"guarded")).expect("a leader");
     let (stop, counts) = (AtomicBool::new(false), [(); 5].map(|()| AtomicUsize::new(0)));
     let (mut sums, mut watched) = (Vec::new(), Vec::new());
     thread::scope(|scope| {
@@ -129,7 +133,8 @@ fn a_lock_passes_on_when_its_holder_stops_renewing() {
     assert!(matches!(late, Ok(Transacted::Refused { current: 0, .. })), "{late:?}");
 
     // A holder that loses contact gives up by itself, and does not renew afterwards.
-    let (lease, registration) = (client.lease(ttl).expect("a leader"), client.register(b"service", b"v", 2 * ttl).expect("a leader"));
+    let (lease, registration) =
+        (client.lease(ttl).expect("a leader"), client.register(b"service", b"v", 2 * ttl).expect("a leader"));
     cluster.nodes[0].signal(Signal::STOP);
     assert!(matches!(lease.monitor().wait_lost(TIMEOUT), Some(Error::LeaseLost { .. })));
     wait_for("the registration is in doubt", TIMEOUT, || (!registration.is_registered()).then_some(()));
@@ -148,7 +153,11 @@ fn a_user_needs_only_its_own_prefix() {
     cluster.nodes[0].flags.extend(["--root-secret-file".to_owned(), file.display().to_string()]);
     cluster.nodes[0].root = Some(SECRET.to_vec());
     cluster.start_all();
-    let user = User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
+    let user = User {
+        secrets: vec![Hash::of(SECRET)],
+        grants: Grant::named("read-write", b"w/").into_iter().collect(),
+        ..User::default()
+    };
     let mut root = cluster.client(TIMEOUT);
     root.put_user("worker", 0, &user).expect("root may");
     let mut client: Client = root.settings().login("worker", SECRET).build().expect("the settings are valid");
@@ -167,7 +176,10 @@ fn a_user_needs_only_its_own_prefix() {
     let lease = client.lease(LONG).expect("any user may have a lease");
     let lock = lease.acquire(&LockOptions::new(b"w/lock").slots(2)).expect("the user may write its prefix");
     let events = watch.wait().expect("the user may read its prefix").events;
-    assert_eq!(events.iter().map(|event| (&event.key[..], event.version)).collect::<Vec<_>>(), [(lock.key(), lock.token())]);
+    assert_eq!(
+        events.iter().map(|event| (&event.key[..], event.version)).collect::<Vec<_>>(),
+        [(lock.key(), lock.token())]
+    );
 
     let forbidden = [
         lease.lock(b"other").map(drop),

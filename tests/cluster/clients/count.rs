@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 fn a_count_has_the_keys_of_a_scan_and_none_of_the_system() {
     let cluster = Cluster::started(1);
     let mut client = cluster.client(TIMEOUT);
-    let keys: [&[u8]; 9] = [b"a", b"a\xff", b"a\xff\xff", b"b", b"\xff", b"\xffapexkv", b"\xffapexkv\x01", b"\xff\xff", b"\xff\xff\0"];
+    let keys: [&[u8]; 9] =
+        [b"a", b"a\xff", b"a\xff\xff", b"b", b"\xff", b"\xffapexkv", b"\xffapexkv\x01", b"\xff\xff", b"\xff\xff\0"];
     for key in keys {
         client.set(key, b"").expect("the cluster works");
     }

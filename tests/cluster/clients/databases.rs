@@ -1,4 +1,5 @@
-//! The 16 Redis databases: a command runs in the one that its connection has selected, at every node and across changes of the leader.
+//! The 16 Redis databases: a command runs in the one that its connection has selected, at every node and across changes
+//! of the leader.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
@@ -11,10 +12,20 @@ fn run_all(redis: &mut Redis, commands: &[&str]) {
 
 fn select_in_pipelines_and_transactions(redis: &mut Redis) {
     run_all(redis, &["FLUSHALL", "SET k 0", "SELECT 1", "SET k 1", "SELECT 15", "SET k 15"]);
-    let replies =
-        redis.pipeline(&["INCR k", "SELECT 16", "GET k", "SELECT 2", "GET k", "SELECT 1", "EVAL return(redis.call('GET','k')) 0"]);
+    let replies = redis.pipeline(&[
+        "INCR k",
+        "SELECT 16",
+        "GET k",
+        "SELECT 2",
+        "GET k",
+        "SELECT 1",
+        "EVAL return(redis.call('GET','k')) 0",
+    ]);
     let refused = Reply::Error("ERR DB index is out of range".to_owned());
-    assert_eq!(replies, [Reply::Number(16), refused, Reply::text("16"), Reply::ok(), Reply::Nil, Reply::ok(), Reply::text("1")]);
+    assert_eq!(
+        replies,
+        [Reply::Number(16), refused, Reply::text("16"), Reply::ok(), Reply::Nil, Reply::ok(), Reply::text("1")]
+    );
 
     // The command after EXEC is in the same pipeline, and still gets the database that EXEC leaves.
     let replies = redis.pipeline(&["MULTI", "GET k", "SELECT 15", "GET k", "SELECT 0", "GET k", "EXEC", "GET k"]);

@@ -17,7 +17,8 @@ fn an_expired_key_is_absent_while_many_others_expire() {
     let started = Instant::now();
     let left_ms = || LOADING.saturating_sub(started.elapsed()).as_millis() + 1;
     for first in (0..OTHER_KEYS_MAX).step_by(1_000).take_while(|_| started.elapsed() < LOADING * 3 / 4) {
-        let sets: Vec<String> = (first..first + 1_000).map(|number| format!("SET other:{number} v PX {}", left_ms())).collect();
+        let sets: Vec<String> =
+            (first..first + 1_000).map(|number| format!("SET other:{number} v PX {}", left_ms())).collect();
         assert_eq!(redis.pipeline(&sets).into_iter().find(|reply| *reply != Reply::ok()), None);
     }
     // Each command is the first to touch its key.
@@ -39,7 +40,8 @@ fn an_expired_key_is_absent_while_many_others_expire() {
     assert_eq!(redis.pipeline(&sets).into_iter().find(|reply| *reply != Reply::ok()), None);
     // This key shows the node's own clock, so the test does not depend on the speed of the machine.
     assert_eq!(redis.run(&format!("SET clock v PX {}", ttl + HOUR_MS)), Reply::ok());
-    let has_passed = |reply| matches!(reply, Reply::Number(left) if u128::try_from(left).is_ok_and(|left| left + 10 < HOUR_MS));
+    let has_passed =
+        |reply| matches!(reply, Reply::Number(left) if u128::try_from(left).is_ok_and(|left| left + 10 < HOUR_MS));
     wait_for("the TTL has passed", TIMEOUT, || has_passed(redis.run("PTTL clock")).then_some(()));
     // The Raft thread reads the clock when it handles a write.
     assert_eq!(redis.run("SET later v"), Reply::ok());

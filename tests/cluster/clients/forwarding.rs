@@ -1,4 +1,5 @@
-//! Redis clients connected to followers. They are served wherever Raft works, with their own permissions, and do not block each other.
+//! Redis clients connected to followers. They are served wherever Raft works, with their own permissions, and do not
+//! block each other.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed, open_tls};
@@ -33,7 +34,8 @@ fn assert_served(redis: &mut Redis, prefix: &str) {
         ("DEL @a", Reply::text("QUEUED")),
         ("EXEC", Reply::List(vec![Reply::Number(1)])),
     ];
-    let (commands, expected): (Vec<_>, Vec<_>) = exchanges.into_iter().map(|(text, reply)| (text.replace('@', prefix), reply)).unzip();
+    let (commands, expected): (Vec<_>, Vec<_>) =
+        exchanges.into_iter().map(|(text, reply)| (text.replace('@', prefix), reply)).unzip();
     for (command, expected) in commands.iter().zip(&expected) {
         assert_eq!(redis.run(command), *expected, "{command}");
     }
@@ -58,8 +60,14 @@ fn every_node_serves_and_counts_subscribers_although_the_advertised_addresses_ar
     by_pattern.iter_mut().for_each(|subscriber| drop(subscriber.run("PSUBSCRIBE n*")));
     let counted = |count| Reply::List(vec![Reply::text("news"), Reply::Number(count)]);
     for node in &cluster.nodes {
-        let replies = node.redis().pipeline(&["PUBSUB NUMSUB news", "PUBSUB NUMPAT", "PUBSUB CHANNELS", "PUBLISH news hello"]);
-        assert_eq!(replies, [counted(6), Reply::Number(1), Reply::texts(&["news"]), Reply::Number(9)], "at {}", node.id);
+        let replies =
+            node.redis().pipeline(&["PUBSUB NUMSUB news", "PUBSUB NUMPAT", "PUBSUB CHANNELS", "PUBLISH news hello"]);
+        assert_eq!(
+            replies,
+            [counted(6), Reply::Number(1), Reply::texts(&["news"]), Reply::Number(9)],
+            "at {}",
+            node.id
+        );
         for subscriber in &mut subscribers {
             assert_eq!(subscriber.receive().expect("a message"), message("news", "hello"));
         }
@@ -69,7 +77,9 @@ fn every_node_serves_and_counts_subscribers_although_the_advertised_addresses_ar
     }
     subscribers.truncate(3);
     let mut redis = cluster.nodes[0].redis();
-    wait_for("closed subscribers are not counted", TIMEOUT, || (redis.run("PUBSUB NUMSUB news") == counted(3)).then_some(()));
+    wait_for("closed subscribers are not counted", TIMEOUT, || {
+        (redis.run("PUBSUB NUMSUB news") == counted(3)).then_some(())
+    });
 }
 
 #[test]
@@ -86,7 +96,8 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     let user = User { secrets: vec![Hash::of(SECRET.as_bytes())], grants, ..User::default() };
     let versions = ["named", "certified"].map(|name| (name, root.put_user(name, 0, &user).expect("root may")));
     cluster.wait_caught_up(leader);
-    let connect = |node: &Node, folder: &Path| Redis::over(open_tls(&node.client_address, folder).expect("the node listens"));
+    let connect =
+        |node: &Node, folder: &Path| Redis::over(open_tls(&node.client_address, folder).expect("the node listens"));
     let log_in = |node: &Node, name: &str, secret: &str| {
         let mut redis = connect(node, &certs);
         assert_eq!(redis.call(&["AUTH", name, secret]).expect("a reply"), Reply::ok());
@@ -95,10 +106,19 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     let mut subscribers = Vec::new();
     for node in &cluster.nodes {
         let refusals = connect(node, &certs).pipeline(&["GET own:a", "AUTH named wrong", "GET own:a"]);
-        assert!(refusals.iter().zip(["NOAUTH", "WRONGPASS", "NOAUTH"]).all(|(reply, code)| reply.is_error(code)), "{refusals:?}");
+        assert!(
+            refusals.iter().zip(["NOAUTH", "WRONGPASS", "NOAUTH"]).all(|(reply, code)| reply.is_error(code)),
+            "{refusals:?}"
+        );
         for mut redis in [log_in(node, "named", SECRET), connect(node, &certs.join("certified"))] {
             assert_served(&mut redis, "own:");
-            let refusals = redis.pipeline(&["GET foreign", "SET foreign 1", "INCR foreign", "PUBLISH foreign 1", "SUBSCRIBE foreign"]);
+            let refusals = redis.pipeline(&[
+                "GET foreign",
+                "SET foreign 1",
+                "INCR foreign",
+                "PUBLISH foreign 1",
+                "SUBSCRIBE foreign",
+            ]);
             assert!(refusals.iter().all(|reply| reply.is_error("NOPERM")), "{refusals:?}");
             redis.subscribe("own:news");
             subscribers.push(redis);
@@ -123,7 +143,10 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     }
     for subscriber in &mut subscribers {
         match subscriber.call(&["PING"]) {
-            Ok(reply) => assert!(reply == Reply::texts(&["pong", ""]) || reply.is_error("NO"), "a revoked user receives {reply:?}"),
+            Ok(reply) => assert!(
+                reply == Reply::texts(&["pong", ""]) || reply.is_error("NO"),
+                "a revoked user receives {reply:?}"
+            ),
             Err(error) => assert!(is_closed(&error), "{error}"),
         }
     }

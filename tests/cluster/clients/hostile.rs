@@ -1,5 +1,5 @@
-//! Hostile connections to all of a node's ports at the same time: idle connections, garbage, resets, slow requests, and clients that never
-//! read. The node must keep running, keep its memory bounded, and serve its other clients.
+//! Hostile connections to all of a node's ports at the same time: idle connections, garbage, resets, slow requests, and
+//! clients that never read. The node must keep running, keep its memory bounded, and serve its other clients.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, rounds};
@@ -67,7 +67,9 @@ fn reset(address: &str, over: &AtomicBool) {
         }
         drop(socket);
         count += 1;
-        thread::sleep((begun + Duration::from_secs(1) * count / RESETS_PER_SECOND).saturating_duration_since(Instant::now()));
+        thread::sleep(
+            (begun + Duration::from_secs(1) * count / RESETS_PER_SECOND).saturating_duration_since(Instant::now()),
+        );
     }
 }
 
@@ -93,7 +95,13 @@ fn garbage(address: &str, random: &mut ChaCha8Rng, over: &AtomicBool) {
         match random.random_range(0..4) {
             0 => bytes.splice(..0, [random.random(), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff]).for_each(drop),
             1 => {
-                let extension = Extension { request_id: random.random(), session: 0, sequence: 0, deadline_ms: random.random(), crc: 0 };
+                let extension = Extension {
+                    request_id: random.random(),
+                    session: 0,
+                    sequence: 0,
+                    deadline_ms: random.random(),
+                    crc: 0,
+                };
                 let mut frame = Vec::new();
                 encode_extended_request(&mut frame, Command::Set, b"key", &[&bytes], extension);
                 frame.truncate(random.random_range(0..frame.len()));
@@ -147,8 +155,10 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
     thread::scope(|scope| {
         let client = scope.spawn(|| regular_client(&cluster, |served| served == 0 || !over.load(Ordering::Relaxed)));
         let (client_port, peer_port) = (&node.client_address, &node.id);
-        let admin_port =
-            format!("127.0.0.1:{}", node.id.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("a port") + 2000);
+        let admin_port = format!(
+            "127.0.0.1:{}",
+            node.id.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("a port") + 2000
+        );
         for (number, address) in [client_port.clone(), peer_port.clone(), admin_port].into_iter().enumerate() {
             let (mut random, over) = (ChaCha8Rng::seed_from_u64(seed + number as u64), &over);
             scope.spawn(move || garbage(&address, &mut random, over));
@@ -174,8 +184,14 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
 
 /// Creates a full pipe that no process reads. Returns its writing end, and a handle that keeps it open.
 fn stopped_sink(path: &std::path::Path) -> (File, File) {
-    rustix::fs::mknodat(rustix::fs::CWD, path, rustix::fs::FileType::Fifo, rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR, 0)
-        .expect("the scratch directory is writable");
+    rustix::fs::mknodat(
+        rustix::fs::CWD,
+        path,
+        rustix::fs::FileType::Fifo,
+        rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR,
+        0,
+    )
+    .expect("the scratch directory is writable");
     // Opened for reading and writing, so that no open blocks waiting for the other side.
     let keeper = OpenOptions::new().read(true).write(true).open(path).expect("the pipe was just made");
     let mut sink = OpenOptions::new().append(true).open(path).expect("the pipe has a reader");

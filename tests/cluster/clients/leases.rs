@@ -52,9 +52,16 @@ fn a_revoked_lease_takes_all_its_keys_with_it_in_one_entry() {
     }
     // The lease's error comes before that of the client's own condition, and nothing is written.
     for reads in [&[][..], &["a"]] {
-        assert_eq!(client.call(TXN, b"", &[&txn(&[("marker", 0)], &[("a", LEASED + other), ("b", LEASED + id)], reads)]).0, GONE);
+        assert_eq!(
+            client.call(TXN, b"", &[&txn(&[("marker", 0)], &[("a", LEASED + other), ("b", LEASED + id)], reads)]).0,
+            GONE
+        );
         let conflict = client.call(TXN, b"", &[&txn(&[("a", 0), ("marker", 0)], &[("a", LEASED + other)], reads)]);
-        assert_eq!((conflict.0, &conflict.1[8..10]), (Status::Conflict as u8, &[1, 0][..]), "the second condition fails");
+        assert_eq!(
+            (conflict.0, &conflict.1[8..10]),
+            (Status::Conflict as u8, &[1, 0][..]),
+            "the second condition fails"
+        );
     }
     assert_eq!(redis.run("EXISTS a b"), Reply::Number(0));
 }
@@ -67,7 +74,10 @@ fn redis_commands_report_inherit_and_replace_a_lease() {
     attach(&mut client, id, &["incr", "kept", "renamed", "persisted", "shorter"]).numbers(OK);
     let is_about_an_hour = |ms: u64| (HOUR_MS - 600_000..HOUR_MS + 2).contains(&ms);
     let commands = ["INCR incr", "SET kept 2 KEEPTTL", "RENAME renamed new", "COPY new copy", "PERSIST persisted"];
-    assert_eq!(redis.pipeline(&commands), [Reply::Number(2), Reply::ok(), Reply::ok(), Reply::Number(1), Reply::Number(1)]);
+    assert_eq!(
+        redis.pipeline(&commands),
+        [Reply::Number(2), Reply::ok(), Reply::ok(), Reply::Number(1), Reply::Number(1)]
+    );
     assert_eq!(
         redis.pipeline(&["EXPIRE shorter 7200 LT", "EXPIRE shorter 1800 GT", "EXPIRE shorter 1800 LT"]),
         [0, 0, 1].map(Reply::Number)
@@ -105,7 +115,8 @@ fn a_key_that_is_incremented_all_the_time_does_not_outlive_its_lease() {
     // The deletion may also win by luck, so check the log: every entry that stores a leased key requires the lease.
     cluster.stop_all();
     let log = tool(&["dump", "--log", "-o", "json"], &cluster.nodes[0].data).out;
-    let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect();
+    let lines: Vec<serde_json::Value> =
+        log.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect();
     let entries_with = |operation: &str| -> Vec<_> {
         lines.iter().filter(|line| line["operation"] == operation).map(|line| line["index"].clone()).collect()
     };
@@ -118,7 +129,10 @@ fn a_lease_survives_restarts_and_failovers_and_never_expires_early() {
     const TTL: Duration = Duration::from_secs(2);
     let mut cluster = Cluster::steady(3);
     let (leader, _) = cluster.wait_leader();
-    assert_eq!(lease(&mut RawClient::connect(&cluster.nodes[(leader + 1) % 3]), LEASE_RENEW, 7).0, Status::NotLeader as u8);
+    assert_eq!(
+        lease(&mut RawClient::connect(&cluster.nodes[(leader + 1) % 3]), LEASE_RENEW, 7).0,
+        Status::NotLeader as u8
+    );
     let mut client = RawClient::connect(&cluster.nodes[leader]);
     let long = grant(&mut client, HOUR_MS);
     attach(&mut client, long, &["long"]).numbers(OK);
@@ -126,12 +140,15 @@ fn a_lease_survives_restarts_and_failovers_and_never_expires_early() {
     let renewed = wait_for("a short lease is in use", TIMEOUT, || {
         let short = grant(&mut client, TTL.as_millis() as u64);
         let (attached, renewed) = (attach(&mut client, short, &["short"]).0, Instant::now());
-        (attached == OK && lease(&mut client, LEASE_RENEW, short) == RawResponse(OK, 2_000_u64.to_le_bytes().to_vec())).then_some(renewed)
+        (attached == OK && lease(&mut client, LEASE_RENEW, short) == RawResponse(OK, 2_000_u64.to_le_bytes().to_vec()))
+            .then_some(renewed)
     });
     cluster.nodes[leader].kill();
     cluster.nodes[leader].start();
     let mut reader = cluster.client(TIMEOUT);
-    wait_for("the short lease expires", TIMEOUT, || reader.get(b"short").expect("a majority is up").is_none().then_some(()));
+    wait_for("the short lease expires", TIMEOUT, || {
+        reader.get(b"short").expect("a majority is up").is_none().then_some(())
+    });
     assert!(renewed.elapsed() >= TTL, "it expired {:?} after its renewal", renewed.elapsed());
 
     cluster.stop_all();
@@ -164,10 +181,16 @@ fn only_the_owner_or_an_admin_renews_and_revokes() {
         client
     });
     assert_eq!(lease(&mut RawClient::connect(&cluster.nodes[0]), LEASE_GRANT, HOUR_MS).0, Status::Denied as u8);
-    admin.put_user("reader", 0, &User { grants: Grant::named("read", b"").into_iter().collect(), ..user(false) }).expect("an admin may");
+    admin
+        .put_user("reader", 0, &User { grants: Grant::named("read", b"").into_iter().collect(), ..user(false) })
+        .expect("an admin may");
     let mut reader = RawClient::connect(&cluster.nodes[0]);
     reader.call(Command::Auth as u8, b"reader", &[&[AUTH_LOGIN], SECRET]).numbers(OK);
-    assert_eq!(lease(&mut reader, LEASE_GRANT, HOUR_MS).0, Status::Denied as u8, "a user who cannot write has no use for a lease");
+    assert_eq!(
+        lease(&mut reader, LEASE_GRANT, HOUR_MS).0,
+        Status::Denied as u8,
+        "a user who cannot write has no use for a lease"
+    );
     let id = grant(&mut owner, HOUR_MS);
     for action in [LEASE_RENEW, LEASE_REVOKE] {
         let refusal = lease(&mut other, action, id);
@@ -190,10 +213,19 @@ fn a_lease_from_before_the_first_user_has_an_owner_too() {
     });
     let [of_default, of_shop] = [&mut anonymous, &mut shop].map(|client| grant(client, HOUR_MS));
 
-    let user = |may| User { secrets: vec![Hash::of(SECRET)], grants: Grant::named(may, b"").into_iter().collect(), ..User::default() };
-    cluster.client(TIMEOUT).put_user("boss", 0, &User { admin: true, ..user("read") }).expect("the first user is an admin");
+    let user = |may| User {
+        secrets: vec![Hash::of(SECRET)],
+        grants: Grant::named(may, b"").into_iter().collect(),
+        ..User::default()
+    };
+    cluster
+        .client(TIMEOUT)
+        .put_user("boss", 0, &User { admin: true, ..user("read") })
+        .expect("the first user is an admin");
     let mut admin = cluster.client(TIMEOUT).settings().login("boss", SECRET).build().expect("valid settings");
-    for (name, user) in [("shop", user("write")), ("reader", user("read")), ("default", User { secrets: Vec::new(), ..user("write") })] {
+    for (name, user) in
+        [("shop", user("write")), ("reader", user("read")), ("default", User { secrets: Vec::new(), ..user("write") })]
+    {
         admin.put_user(name, 0, &user).expect("an admin may");
     }
 
@@ -220,9 +252,15 @@ fn malformed_requests_name_the_cause_and_leave_the_connection_open() {
         (LEASE, "key", number(LEASE_GRANT, 100), "no key"),
         (TXN, "", txn(&[], &[("key", LEASED)], &[]), "TTL"),
     ];
-    cases.iter().for_each(|(command, key, value, _)| client.send(Extension::default(), *command, key.as_bytes(), &[value]));
+    cases
+        .iter()
+        .for_each(|(command, key, value, _)| client.send(Extension::default(), *command, key.as_bytes(), &[value]));
     for (_, _, value, cause) in cases {
         let response = client.receive();
-        assert!(response.0 == Status::BadRequest as u8 && response.text().contains(cause), "{value:?}: {}", response.text());
+        assert!(
+            response.0 == Status::BadRequest as u8 && response.text().contains(cause),
+            "{value:?}: {}",
+            response.text()
+        );
     }
 }

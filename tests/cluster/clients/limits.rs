@@ -77,13 +77,19 @@ fn a_log_that_cannot_open_its_next_segment_refuses_writes_until_it_can() {
     let mut client = node.client(TIMEOUT);
     client.set(b"after", &value).expect("the node serves again");
     for key in &kept {
-        assert!(client.get(key.as_bytes()).expect("the node serves again").as_ref() == Some(&value), "{key} comes back changed");
+        assert!(
+            client.get(key.as_bytes()).expect("the node serves again").as_ref() == Some(&value),
+            "{key} comes back changed"
+        );
     }
     cluster.nodes[0].kill();
     cluster.start_all();
     let mut client = cluster.client(TIMEOUT);
     for key in &kept {
-        assert!(client.get(key.as_bytes()).expect("the node works").as_ref() == Some(&value), "{key} comes back changed");
+        assert!(
+            client.get(key.as_bytes()).expect("the node works").as_ref() == Some(&value),
+            "{key} comes back changed"
+        );
     }
 }
 

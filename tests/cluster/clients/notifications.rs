@@ -33,12 +33,18 @@ fn subscribers_at_every_node_get_the_chosen_events_of_all_databases_once() {
         assert!(!replies.iter().any(|reply| reply.is_error("")), "{commands:?}: {replies:?}");
         subscribers.iter_mut().for_each(|subscriber| expect(subscriber, events));
     };
-    step(&["SET unannounced v", "CONFIG SET notify-keyspace-events KEA", "SET a v"], &["space@0__:a set", "event@0__:set a"]);
+    step(
+        &["SET unannounced v", "CONFIG SET notify-keyspace-events KEA", "SET a v"],
+        &["space@0__:a set", "event@0__:set a"],
+    );
     step(&["SELECT 12", "HSET h f v", "HDEL h f"], &["space@12__:h hash", "space@12__:h del", "event@12__:del h"]);
     step(&[&format!("SET {} v", "k".repeat(2_000))], &[&format!("event@12__:set {}", "k".repeat(2_000))]);
     step(&["CONFIG SET notify-keyspace-events Egx", "RPUSH l v", "SET a v EX 1000", "DEL a"], &["event@12__:del a"]);
     step(&["PEXPIRE l 1"], &["event@12__:expired l"]);
-    step(&["CONFIG SET notify-keyspace-events Kz", "SET a v", "DEL a", "SADD s m", "ZADD z 1 m"], &["space@12__:z zset"]);
+    step(
+        &["CONFIG SET notify-keyspace-events Kz", "SET a v", "DEL a", "SADD s m", "ZADD z 1 m"],
+        &["space@12__:z zset"],
+    );
     step(&["CONFIG SET notify-keyspace-events K$", "SET a v"], &["space@12__:a set"]);
     for leader in [0, 1, 0] {
         cluster.transfer_to(leader);
@@ -49,8 +55,12 @@ fn subscribers_at_every_node_get_the_chosen_events_of_all_databases_once() {
 #[test]
 fn a_subscriber_gets_only_the_events_of_keys_that_it_may_read() {
     let cluster = start_protected(Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS));
-    let grants = [("read", b"own:"), ("write", b"foe:")].iter().filter_map(|(may, prefix)| Grant::named(may, *prefix)).collect();
-    cluster.client(TIMEOUT).put_user("reader", 0, &User { secrets: vec![Hash::of(SECRET)], grants, ..User::default() }).expect("root may");
+    let grants =
+        [("read", b"own:"), ("write", b"foe:")].iter().filter_map(|(may, prefix)| Grant::named(may, *prefix)).collect();
+    cluster
+        .client(TIMEOUT)
+        .put_user("reader", 0, &User { secrets: vec![Hash::of(SECRET)], grants, ..User::default() })
+        .expect("root may");
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
     let log_in = |node: &Node, name, secret| {

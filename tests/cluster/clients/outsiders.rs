@@ -1,5 +1,5 @@
-//! Tests with foreign code on both ports: an independent Python client (`tests/python`) checks the wire protocol byte by byte, and
-//! processes that are not members, or only claim to be, connect to the peer port.
+//! Tests with foreign code on both ports: an independent Python client (`tests/python`) checks the wire protocol byte
+//! by byte, and processes that are not members, or only claim to be, connect to the peer port.
 
 use crate::harness::Cluster;
 use crate::harness::node::{Node, TIMEOUT};
@@ -22,9 +22,14 @@ fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
     cluster.wait_caught_up(leader);
     let (leader, follower) = (&cluster.nodes[leader], &cluster.nodes[(leader + 1) % 3]);
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/python/conformance.py");
+    let run = Command::new("python3")
+        .arg("-B")
+        .arg(script)
+        .args([&leader.client_address, &follower.client_address])
+        .arg(&leader.data)
+        .output();
     let run =
-        Command::new("python3").arg("-B").arg(script).args([&leader.client_address, &follower.client_address]).arg(&leader.data).output();
-    let run = run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
+        run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
     let (stdout, stderr) = (String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     assert!(run.status.success(), "{}\n{stdout}{stderr}", run.status);
     assert_eq!(stdout.lines().filter(|line| line.starts_with("ok ")).count(), stdout.lines().count(), "{stdout}");
@@ -32,7 +37,8 @@ fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
 
 /// Returns the uuid of a stopped node's directory, as 32 hexadecimal digits.
 fn uuid_of(node: &Node) -> String {
-    let checked: serde_json::Value = serde_json::from_str(&tool(&["check", "-o", "json"], &node.data).out).expect("an intact directory");
+    let checked: serde_json::Value =
+        serde_json::from_str(&tool(&["check", "-o", "json"], &node.data).out).expect("an intact directory");
     checked["uuid"].as_str().expect("the directory is a member's").to_owned()
 }
 
@@ -47,8 +53,16 @@ fn uuids_of(cluster: &mut Cluster) -> Vec<u128> {
     cluster.nodes.iter_mut().map(uuid).collect()
 }
 
-/// Sends a handshake to `node` as the newest start of the member `id`. `known` is the sender's guess at the uuid of `node`.
-fn impersonate(cluster: &Cluster, node: &Node, id: &str, uuid: u128, known: u128, link: LinkClass) -> Result<Hello, HandshakeError> {
+/// Sends a handshake to `node` as the newest start of the member `id`. `known` is the sender's guess at the uuid of
+/// `node`.
+fn impersonate(
+    cluster: &Cluster,
+    node: &Node,
+    id: &str,
+    uuid: u128,
+    known: u128,
+    link: LinkClass,
+) -> Result<Hello, HandshakeError> {
     let (_, status) = cluster.wait_leader();
     let mut members: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     members.sort();
@@ -57,7 +71,8 @@ fn impersonate(cluster: &Cluster, node: &Node, id: &str, uuid: u128, known: u128
     let cluster_id = u128::from_str_radix(status.text("cluster_id"), 16).expect("32 digits");
     let last = EntryId { term: status.number("term"), index: 1 << 40 };
     // Feature bit 4: it supports the cluster's level.
-    let member = Hello { cluster: cluster_id, features: 4, number: NodeId(number), term: last.term, last, ..bare.clone() };
+    let member =
+        Hello { cluster: cluster_id, features: 4, number: NodeId(number), term: last.term, last, ..bare.clone() };
     let proof = Some(prove(ProofPurpose::Introduction, known, &member));
     let hello = if link == LinkClass::Founding { bare } else { Hello { proof, ..member } };
     greet(&TcpStream::connect(&node.id).expect("the node listens").into(), hello, &node.id, TIMEOUT)
@@ -80,10 +95,15 @@ fn unknown_peers_learn_no_uuid_and_a_member_locked_out_by_an_impostor_returns() 
 
     cluster.nodes[2].stop();
     for deceived in 0..2 {
-        let pose = |known| impersonate(&cluster, &cluster.nodes[deceived], &cluster.nodes[2].id, uuids[2], known, LinkClass::Control);
+        let pose = |known| {
+            impersonate(&cluster, &cluster.nodes[deceived], &cluster.nodes[2].id, uuids[2], known, LinkClass::Control)
+        };
         let refused = pose(1);
         assert!(
-            matches!(&refused, Err(HandshakeError::Refused(why)) if why.text.contains("another disk runs at this address")),
+            matches!(
+                &refused,
+                Err(HandshakeError::Refused(why)) if why.text.contains("another disk runs at this address")
+            ),
             "{refused:?}"
         );
         let welcome = pose(uuids[deceived]);
@@ -97,7 +117,11 @@ fn unknown_peers_learn_no_uuid_and_a_member_locked_out_by_an_impostor_returns() 
         let unknown = tool(&["forget", &data], Path::new("unknown:1"));
         assert!(unknown.code == Some(2) && unknown.err.contains(&cluster.nodes[2].id), "{}", unknown.err);
         let forgot = tool(&["forget", &data], Path::new(&cluster.nodes[2].id));
-        assert!(forgot.code == Some(0) && forgot.out.contains("forgot start 1048576") && forgot.out.lines().count() == 1, "{}", forgot.err);
+        assert!(
+            forgot.code == Some(0) && forgot.out.contains("forgot start 1048576") && forgot.out.lines().count() == 1,
+            "{}",
+            forgot.err
+        );
         cluster.nodes[deceived].start();
     }
     let (leader, status) = cluster.wait_leader();

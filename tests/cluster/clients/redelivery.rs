@@ -19,7 +19,10 @@ fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() 
     let mut redis = cluster.nodes[(leader + 1) % 3].redis();
     let exchanges = [
         ("CONFIG GET pop-*", "[pop-redelivery no]"),
-        ("CONFIG SET pop-redelivery maybe", "ERR CONFIG SET failed (possibly related to argument 'pop-redelivery') - argument must be"),
+        (
+            "CONFIG SET pop-redelivery maybe",
+            "ERR CONFIG SET failed (possibly related to argument 'pop-redelivery') - argument must be",
+        ),
         ("CONFIG SET pop-redelivery yes nosuch 1", "ERR Unknown option"),
         ("CONFIG GET pop-redelivery", "[pop-redelivery no]"),
         ("CONFIG SET POP-REDELIVERY YES", "OK"),
@@ -29,7 +32,10 @@ fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() 
     for (reply, (command, expected)) in redis.pipeline(&exchanges.map(|(command, _)| command)).iter().zip(exchanges) {
         assert!(shown(reply).starts_with(expected), "{command}: {reply:?}");
     }
-    assert!(shown(&redis.transact(&["CONFIG SET pop-redelivery no"])).contains("a transaction cannot change a cluster setting"));
+    assert!(
+        shown(&redis.transact(&["CONFIG SET pop-redelivery no"]))
+            .contains("a transaction cannot change a cluster setting")
+    );
     cluster.wait_caught_up(leader);
     let last_index = || cluster.nodes[leader].wait_status("answers", |_| true).number("last_index");
     for node in &cluster.nodes {
@@ -37,7 +43,8 @@ fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() 
         let before = last_index();
         run_all(&mut redis, "SELECT 2; RPUSH k a b c");
         assert_eq!(shown(&next(&mut blocked)), "[k c]");
-        let replies = blocked.pipeline(&["BLPOP k 0", "BLPOP k 0", "BLPOP k 0.001", "DBSIZE", "CONFIG GET pop-redelivery"]);
+        let replies =
+            blocked.pipeline(&["BLPOP k 0", "BLPOP k 0", "BLPOP k 0.001", "DBSIZE", "CONFIG GET pop-redelivery"]);
         assert_eq!(shown(&Reply::List(replies)), "[[k a] [k b] nil 0 [pop-redelivery yes]]");
         assert_eq!((last_index() - before, metric(&cluster.nodes[leader], "pop_receipts")), (1 + 3 * 2, 0));
     }
@@ -78,13 +85,23 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
     wait_metric(node, "pop_receipts", 0);
     node.wait_logged("the list 'retyped' of database 0 has another type now");
     let mut redis = node.redis();
-    let replies = redis.pipeline(&["LLEN deleted", "GET retyped", "SELECT 4", "DBSIZE", "SELECT 3", "LPOP side", "LLEN side", "SELECT 0"]);
+    let replies = redis.pipeline(&[
+        "LLEN deleted",
+        "GET retyped",
+        "SELECT 4",
+        "DBSIZE",
+        "SELECT 3",
+        "LPOP side",
+        "LLEN side",
+        "SELECT 0",
+    ]);
     assert_eq!(shown(&Reply::List(replies)), "[1 text OK 0 OK small 1 OK]");
     assert!(matches!(redis.run("TTL deleted"), Reply::Number(1..=1000)));
     assert!(redis.run("LINDEX deleted 0") == Reply::Text("x".repeat(LARGE_BYTES)));
 }
 
-/// Starts a pop at a follower, which cannot commit until the followers' syncs resume. Returns its client, the leader and the followers.
+/// Starts a pop at a follower, which cannot commit until the followers' syncs resume. Returns its client, the leader
+/// and the followers.
 fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
     let flags = ["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"];
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&flags);
@@ -121,7 +138,11 @@ fn an_item_returns_if_its_client_disconnects_during_the_pop() {
     leader.wait_logged("pushed 1 popped items back");
     wait_metric(leader, "pop_receipts", 0);
     assert!(send_and_hang_up(leader, "BLPOP k 0").contains("job"));
-    assert_eq!((metric(leader, "pop_receipts"), leader.redis().run("LLEN k")), (0, Reply::Number(0)), "a half-closed client got it");
+    assert_eq!(
+        (metric(leader, "pop_receipts"), leader.redis().run("LLEN k")),
+        (0, Reply::Number(0)),
+        "a half-closed client got it"
+    );
 }
 
 #[test]
@@ -137,11 +158,15 @@ fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
 
 /// Sends a command, closes the sending side, and returns all that the node replies.
 fn send_and_hang_up(node: &Node, command: &str) -> String {
-    let (mut stream, mut replies) = (TcpStream::connect(&node.client_address).expect("the node listens"), String::new());
+    let (mut stream, mut replies) =
+        (TcpStream::connect(&node.client_address).expect("the node listens"), String::new());
     stream.set_read_timeout(Some(TIMEOUT)).expect("the timeout is valid");
     // The node must see both at once.
     node.signal(Signal::STOP);
-    stream.write_all(format!("{command}\r\n").as_bytes()).and_then(|()| stream.shutdown(Shutdown::Write)).expect("the socket is open");
+    stream
+        .write_all(format!("{command}\r\n").as_bytes())
+        .and_then(|()| stream.shutdown(Shutdown::Write))
+        .expect("the socket is open");
     node.signal(Signal::CONT);
     stream.read_to_string(&mut replies).expect("the node closes the connection");
     replies
@@ -152,7 +177,10 @@ fn a_client_that_hangs_up_while_there_is_no_leader_pops_nothing() {
     let mut cluster = Cluster::for_redis(3, &[]);
     let (leader, _) = cluster.wait_leader();
     run_all(&mut cluster.nodes[leader].redis(), "RPUSH k first second");
-    assert!(send_and_hang_up(&cluster.nodes[leader], "BLPOP k 0").contains("first"), "without a delay, the client is served");
+    assert!(
+        send_and_hang_up(&cluster.nodes[leader], "BLPOP k 0").contains("first"),
+        "without a delay, the client is served"
+    );
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes[0].start();
     wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
@@ -179,7 +207,8 @@ fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
     cluster = cluster.with_flags(&["--redis-timeout", "1s"]);
     cluster.nodes[late].start();
 
-    let mut worker = wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[late].client_address).ok());
+    let mut worker =
+        wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[late].client_address).ok());
     wait_for("the refusal", TIMEOUT, || match worker.run("BLPOP k 0.1") {
         Reply::Error(text) => text.contains("has not caught up").then_some(()),
         Reply::Nil => None,

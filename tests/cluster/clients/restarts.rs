@@ -26,7 +26,10 @@ fn now_ms() -> i64 {
 fn a_scan_returns_each_lasting_member_once_while_the_set_changes_and_the_node_restarts() {
     let mut cluster = Cluster::for_redis(1, &[]);
     let mut redis = cluster.nodes[0].redis();
-    assert_eq!(redis.run(&format!("SADD set {} {}", words("lasting", 0..300), words("old", 0..300))), Reply::Number(600));
+    assert_eq!(
+        redis.run(&format!("SADD set {} {}", words("lasting", 0..300), words("old", 0..300))),
+        Reply::Number(600)
+    );
     let (mut cursor, mut found, mut pages) = ("0".to_owned(), Vec::new(), 0);
     while pages == 0 || cursor != "0" {
         let mut page = texts(redis.run(&format!("SSCAN set {cursor} COUNT 40")));
@@ -34,7 +37,10 @@ fn a_scan_returns_each_lasting_member_once_while_the_set_changes_and_the_node_re
         assert!(page.len() == 40 || cursor == "0", "a page has {} members", page.len());
         found.extend(page);
         let changed = 30 * pages..30 * (pages + 1);
-        redis.pipeline(&[format!("SREM set {}", words("old", changed.clone())), format!("SADD set {}", words("new", changed))]);
+        redis.pipeline(&[
+            format!("SREM set {}", words("old", changed.clone())),
+            format!("SADD set {}", words("new", changed)),
+        ]);
         pages += 1;
         if pages == 5 {
             cluster.stop_all();
@@ -59,5 +65,8 @@ fn generated_ids_follow_the_wall_clock_and_never_go_back() {
     redis.pipeline(&["XADD s 9000000000000-5 f v", "XTRIM s MAXLEN 0"]);
     cluster.stop_all();
     cluster.start_all();
-    assert_eq!(cluster.nodes[0].redis().transact(&["XADD s * f v"; 2]), Reply::texts(&["9000000000000-6", "9000000000000-7"]));
+    assert_eq!(
+        cluster.nodes[0].redis().transact(&["XADD s * f v"; 2]),
+        Reply::texts(&["9000000000000-6", "9000000000000-7"])
+    );
 }

@@ -10,7 +10,12 @@ fn roles(node: &Node) -> [String; 4] {
     let [Reply::List(hello), Reply::Text(info), Reply::List(role)] = &replies[..] else { panic!("{replies:?}") };
     let text = |reply: Option<&Reply>| if let Some(Reply::Text(text)) = reply { text.clone() } else { String::new() };
     let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().to_owned();
-    [text(hello.iter().skip_while(|part| **part != Reply::text("role")).nth(1)), field("role:"), text(role.first()), field("raft_role:")]
+    [
+        text(hello.iter().skip_while(|part| **part != Reply::text("role")).nth(1)),
+        field("role:"),
+        text(role.first()),
+        field("raft_role:"),
+    ]
 }
 
 #[test]

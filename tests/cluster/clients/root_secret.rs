@@ -6,14 +6,16 @@ use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 
 const ROOT: &str = "the-secret-of-root-of-more-than-32-bytes";
 /// The commands that no leader checks.
-const ABOUT_THE_NODE: [&str; 5] = ["CLIENT LIST", "CLIENT KILL ID 999999", "CLIENT UNBLOCK 999999", "SLOWLOG GET", "CONFIG RESETSTAT"];
+const ABOUT_THE_NODE: [&str; 5] =
+    ["CLIENT LIST", "CLIENT KILL ID 999999", "CLIENT UNBLOCK 999999", "SLOWLOG GET", "CONFIG RESETSTAT"];
 
 #[test]
 fn a_node_shows_no_other_clients_until_it_has_caught_up_once() {
     let mut cluster = Cluster::for_redis(2, &[]);
     cluster.stop_all();
     cluster.nodes[0].start();
-    let mut redis = wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
+    let mut redis =
+        wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
     for command in ABOUT_THE_NODE.into_iter().skip(1).chain(["CONFIG SET set-max-intset-entries 1"]) {
         assert!(redis.run(command).is_error("NOLEADER "), "{command}");
     }
@@ -26,7 +28,9 @@ fn a_node_shows_no_other_clients_until_it_has_caught_up_once() {
     };
     assert_eq!(names(&mut redis), [true, false]);
     cluster.nodes[1].start();
-    let is_served = |redis: &mut Redis| ABOUT_THE_NODE.iter().all(|command| !matches!(redis.run(command), Reply::Error(_))).then_some(());
+    let is_served = |redis: &mut Redis| {
+        ABOUT_THE_NODE.iter().all(|command| !matches!(redis.run(command), Reply::Error(_))).then_some(())
+    };
     wait_for("the node learns that the cluster has no users", TIMEOUT, || is_served(&mut redis));
     assert_eq!(names(&mut redis), [true, true]);
 

@@ -27,7 +27,8 @@ fn each_kind_of_write_is_applied_once_even_across_a_failover() {
     let (leader, status) = cluster.wait_leader();
     let mut client = RawClient::connect(&cluster.nodes[leader]);
     let mut header = open(&mut client, 600);
-    let (plain, reading, large) = (txn(&[("t", 0)], &[("t", 0)], &[]), txn(&[("u", 0)], &[("u", 0)], &["u"]), vec![4; 5 << 20]);
+    let (plain, reading, large) =
+        (txn(&[("t", 0)], &[("t", 0)], &[]), txn(&[("u", 0)], &[("u", 0)], &["u"]), vec![4; 5 << 20]);
     let writes: [(Command, &[u8], &[u8]); 8] = [
         (Command::Set, b"k", &large),
         (Command::Update, b"k", &large),
@@ -48,9 +49,13 @@ fn each_kind_of_write_is_applied_once_even_across_a_failover() {
     cluster.wait_new_leader(&[(leader + 1) % 3, (leader + 2) % 3], &status);
     let mut client = RawClient::connect(&cluster.nodes[cluster.wait_leader().0]);
     // The write renews the session's TTL, for which a new leader is not ready at once.
-    let attempt = || Some(client.call_with(last, UPDATE, b"n", &[INCREMENT])).filter(|response| response.0 != Status::Busy as u8);
+    let attempt =
+        || Some(client.call_with(last, UPDATE, b"n", &[INCREMENT])).filter(|response| response.0 != Status::Busy as u8);
     assert_eq!(wait_for("the new leader takes the write", TIMEOUT, attempt).numbers(REPEATED), [header.sequence]);
-    assert_eq!(client.call_with(last, SESSION, b"", &[&[SESSION_QUERY]]).numbers(OK), [header.sequence, last.request_id, 2]);
+    assert_eq!(
+        client.call_with(last, SESSION, b"", &[&[SESSION_QUERY]]).numbers(OK),
+        [header.sequence, last.request_id, 2]
+    );
     assert_eq!(client.call_with(header, Command::Get as u8, b"n", &[]).text(), "2");
 }
 
@@ -85,7 +90,8 @@ fn concurrent_attempts_of_increments_count_once_each() {
             (0..2).for_each(|_| client.send(*header, UPDATE, b"counter", &[INCREMENT]));
         }
         for (attempts, header) in clients.chunks_mut(3).zip(&mut headers) {
-            let mut responses: Vec<_> = attempts.iter_mut().flat_map(|client| [client.receive(), client.receive()]).collect();
+            let mut responses: Vec<_> =
+                attempts.iter_mut().flat_map(|client| [client.receive(), client.receive()]).collect();
             responses.sort_by_key(|response| response.0);
             let applied = responses[0].numbers(OK);
             responses[1..].iter().for_each(|response| assert_eq!(response.numbers(REPEATED), [applied[0]]));
@@ -103,10 +109,16 @@ fn an_expired_session_takes_no_write_and_cannot_be_created_by_one() {
     let mut client = RawClient::connect(&cluster.nodes[0]);
     let header = open(&mut client, 1);
     let query = |client: &mut RawClient| client.call_with(header, SESSION, b"", &[&[SESSION_QUERY]]);
-    assert_eq!(wait_for("the session expires", TIMEOUT, || Some(query(&mut client)).filter(|it| it.0 != OK)).numbers(REPEATED), [0]);
+    assert_eq!(
+        wait_for("the session expires", TIMEOUT, || Some(query(&mut client)).filter(|it| it.0 != OK)).numbers(REPEATED),
+        [0]
+    );
     for (command, value) in [(Command::Set as u8, &b""[..]), (UPDATE, INCREMENT)] {
         assert_eq!(client.call_with(header, command, b"k", &[value]).numbers(REPEATED), [0]);
-        assert_eq!(client.call_with(Extension { sequence: 0, ..header }, command, b"k", &[value]).0, Status::BadRequest as u8);
+        assert_eq!(
+            client.call_with(Extension { sequence: 0, ..header }, command, b"k", &[value]).0,
+            Status::BadRequest as u8
+        );
     }
     for value in [&[SESSION_OPEN, 0, 0][..], &[SESSION_OPEN], &[SESSION_FENCE], &[SESSION_QUERY], &[]] {
         assert_eq!(client.call(SESSION, b"", &[value]).0, Status::BadRequest as u8, "{value:?}");

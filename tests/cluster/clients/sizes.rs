@@ -19,7 +19,8 @@ fn each_read_of_a_pipeline_sees_exactly_the_write_before_it() {
     let (leader, _) = cluster.wait_leader();
     let deadline = Instant::now() + TIMEOUT;
     for round in 0..3 {
-        let connection = Connection::open(&cluster.nodes[leader].client_address, TIMEOUT, deadline).expect("the client port is open");
+        let connection = Connection::open(&cluster.nodes[leader].client_address, TIMEOUT, deadline)
+            .expect("the client port is open");
         let mut pipeline = Pipeline::new(connection);
         for pair in 0..PAIRS {
             pipeline.push(Command::Set, b"key", &[format!("round {round} pair {pair}").as_bytes()]);
@@ -37,7 +38,11 @@ fn each_read_of_a_pipeline_sees_exactly_the_write_before_it() {
             let expected = if pair % 2 == 0 { expected } else { [&version.to_le_bytes()[..], &expected].concat() };
             let get = pipeline.receive(deadline).expect("an answer to the GET");
             let found = (get.status, get.payload.escape_ascii().to_string());
-            assert_eq!(found, (Status::Ok, expected.escape_ascii().to_string()), "the GET after SET {pair} of round {round}");
+            assert_eq!(
+                found,
+                (Status::Ok, expected.escape_ascii().to_string()),
+                "the GET after SET {pair} of round {round}"
+            );
         }
     }
 }
@@ -57,9 +62,12 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
     let mut cluster = cluster.with_flags(&["--max-value-bytes", "1MiB"]);
     cluster.start_all();
     let mut client = cluster.client(Duration::from_secs(60));
-    for (key, value) in
-        [(&b"largest"[..], &largest), (b"large", &large), (b"small before", &b"1".to_vec()), (b"small after", &b"2".to_vec())]
-    {
+    for (key, value) in [
+        (&b"largest"[..], &largest),
+        (b"large", &large),
+        (b"small before", &b"1".to_vec()),
+        (b"small after", &b"2".to_vec()),
+    ] {
         let found = client.get(key).expect("a lowered limit does not invalidate existing values");
         assert!(found.as_ref() == Some(value), "{} comes back changed after the restart", key.escape_ascii());
     }
@@ -87,20 +95,34 @@ fn a_log_of_many_segments_is_recovered_whole() {
     for number in 0..60_u8 {
         client.set(&[b'k', number], &pattern(100_000, number)).expect("the node works");
     }
-    assert!(cluster.nodes[0].segments().len() >= 6, "6 MB do not fit fewer segments of 1 MiB: {:?}", cluster.nodes[0].segments());
+    assert!(
+        cluster.nodes[0].segments().len() >= 6,
+        "6 MB do not fit fewer segments of 1 MiB: {:?}",
+        cluster.nodes[0].segments()
+    );
     cluster.nodes[0].kill();
     cluster.start_all();
     let mut client = cluster.client(TIMEOUT);
     for number in 0..60_u8 {
-        assert!(client.get(&[b'k', number]).expect("readable") == Some(pattern(100_000, number)), "value {number} comes back changed");
+        assert!(
+            client.get(&[b'k', number]).expect("readable") == Some(pattern(100_000, number)),
+            "value {number} comes back changed"
+        );
     }
 }
 
-/// The leader resends a refused append after twelve heartbeats, which here exceeds the client's timeout. A write therefore fails if a
-/// follower refuses it.
+/// The leader resends a refused append after twelve heartbeats, which here exceeds the client's timeout. A write
+/// therefore fails if a follower refuses it.
 #[test]
 fn the_change_to_a_new_segment_holds_up_no_write_even_with_a_node_down() {
-    let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "6s", "--heartbeat-interval", "2s", "--request-timeout", "60s"]);
+    let mut cluster = Cluster::new(3).with_flags(&[
+        "--election-timeout",
+        "6s",
+        "--heartbeat-interval",
+        "2s",
+        "--request-timeout",
+        "60s",
+    ]);
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
     cluster.nodes[(leader + 1) % 3].kill();

@@ -1,5 +1,5 @@
-//! Clusters with TLS: certificates from `apexkv certs`, nodes that present the wrong one, reloading without a restart, and moving a running
-//! cluster from plaintext to TLS.
+//! Clusters with TLS: certificates from `apexkv certs`, nodes that present the wrong one, reloading without a restart,
+//! and moving a running cluster from plaintext to TLS.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::tool;
@@ -60,7 +60,8 @@ fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
     let mut client = cluster.client(TIMEOUT);
     client.set(b"before", &[1; 1 << 20]).expect("the cluster serves");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/python/tls.py");
-    let (address, port) = (&cluster.nodes[leader].client_address, cluster.nodes[leader].id.rsplit_once(':').expect("a port").1);
+    let (address, port) =
+        (&cluster.nodes[leader].client_address, cluster.nodes[leader].id.rsplit_once(':').expect("a port").1);
     let admin = format!("127.0.0.1:{}", port.parse::<u16>().expect("a number") + 2000);
     let run = Command::new("python3")
         .arg("-B")
@@ -68,7 +69,8 @@ fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
         .args([folder.join("ca.pem"), folder.join("root.secret")])
         .args([address, &admin])
         .output();
-    let run = run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
+    let run =
+        run.unwrap_or_else(|error| panic!("this test needs python3 (3.8 or later, no packages) on the PATH: {error}"));
     assert!(run.status.success(), "{}{}", String::from_utf8_lossy(&run.stdout), String::from_utf8_lossy(&run.stderr));
     for port in ["client", "admin"] {
         let start = format!("{port} port: the TLS handshake with 127.0.0.1:");
@@ -115,7 +117,8 @@ fn the_ca_of_a_running_cluster_can_be_replaced() {
     let both = read(&new) + &read(&old);
     std::fs::write(new.join("ca.pem"), &both).expect("the scratch directory is writable");
     for node in &mut cluster.nodes {
-        std::fs::write(Path::new(&folder_of(&old, node)).join("ca.pem"), &both).expect("the scratch directory is writable");
+        std::fs::write(Path::new(&folder_of(&old, node)).join("ca.pem"), &both)
+            .expect("the scratch directory is writable");
         node.signal(Signal::HUP);
         node.wait_logged("new files of --tls-dir");
         node.tls = Some(Tls::from_dir(&new).expect("both CAs are there"));
@@ -143,8 +146,10 @@ fn the_log_says_why_a_link_is_plain_although_both_sides_speak_tls() {
     }
     cluster.start_all();
     cluster.wait_caught_up(0);
-    cluster.nodes[2].wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[0].id));
-    cluster.nodes[0].wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[2].id));
+    cluster.nodes[2]
+        .wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[0].id));
+    cluster.nodes[0]
+        .wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[2].id));
 }
 
 #[test]
@@ -192,7 +197,8 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
     cluster.client(TIMEOUT).set(b"strict", b"").expect("TLS is required now");
     cluster.nodes.iter_mut().for_each(|node| (node.tls, node.root) = (None, None));
     wait_for("a refusal that says `TLS only`", TIMEOUT, || {
-        let refusal = cluster.client(Duration::from_secs(1)).set(b"plain", b"").expect_err("plain connections are over");
+        let refusal =
+            cluster.client(Duration::from_secs(1)).set(b"plain", b"").expect_err("plain connections are over");
         refusal.to_string().contains("TLS only").then_some(())
     });
 }
@@ -201,11 +207,19 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
 fn the_same_command_renews_certificates_and_keeps_the_ca() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let certs = |arguments: &[&str]| tool(&[&["certs"], arguments, &["--dir"]].concat(), scratch.path());
-    let read = |name: &str| std::fs::read_to_string(scratch.path().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
-    let state = || ["ca.key", "ca.pem", "a.example-8001/ca.pem", "a.example-8001/node.pem", "a.example-8001/node.key"].map(read);
+    let read = |name: &str| {
+        std::fs::read_to_string(scratch.path().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+    };
+    let state = || {
+        ["ca.key", "ca.pem", "a.example-8001/ca.pem", "a.example-8001/node.pem", "a.example-8001/node.key"].map(read)
+    };
     let made = certs(&["nodes", "a.example:8001"]);
     assert_eq!(made.code, Some(0), "{}", made.err);
-    assert!(made.out.contains("the new CA") && made.out.contains("a.example-8001: copy it to a.example:8001"), "{}", made.out);
+    assert!(
+        made.out.contains("the new CA") && made.out.contains("a.example-8001: copy it to a.example:8001"),
+        "{}",
+        made.out
+    );
     let before = state();
     // There may be more certificates than a cluster can have members, because some are created in advance.
     let ids: Vec<String> = (0..20).map(|number| format!("n{number}.example:8001")).collect();
@@ -215,8 +229,12 @@ fn the_same_command_renews_certificates_and_keeps_the_ca() {
     let after = state();
     assert_eq!(before[..3], after[..3]);
     assert!(before[3] != after[3] && before[4] != after[4]);
-    let mode = |name: &str| scratch.path().join(name).metadata().expect("the file is there").permissions().mode() & 0o777;
-    assert_eq!(["ca.key", "root.secret", "a.example-8001/node.key", "a.example-8001/root.secret"].map(mode), [0o600; 4]);
+    let mode =
+        |name: &str| scratch.path().join(name).metadata().expect("the file is there").permissions().mode() & 0o777;
+    assert_eq!(
+        ["ca.key", "root.secret", "a.example-8001/node.key", "a.example-8001/root.secret"].map(mode),
+        [0o600; 4]
+    );
     assert_eq!(["ca.pem", "a.example-8001/ca.pem"].map(mode), [0o644; 2]);
     for wrong in [&["nodes", "a.example"][..], &["nodes"], &["nodes", "a.example:8001", "--also", "balancer:9001"]] {
         assert_eq!(certs(wrong).code, Some(2), "{wrong:?}");
@@ -225,7 +243,11 @@ fn the_same_command_renews_certificates_and_keeps_the_ca() {
 
 /// The arguments of each `apexkv` command in the advice of `certs`.
 fn start_commands(advice: &str) -> Vec<Vec<&str>> {
-    advice.lines().filter_map(|line| line.strip_prefix("  apexkv ")).map(|command| command.split(' ').collect()).collect()
+    advice
+        .lines()
+        .filter_map(|line| line.strip_prefix("  apexkv "))
+        .map(|command| command.split(' ').collect())
+        .collect()
 }
 
 #[test]

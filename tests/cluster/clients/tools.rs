@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 fn info(redis: &mut Redis, section: &str) -> BTreeMap<String, String> {
     let Reply::Text(text) = redis.run(&format!("INFO {section}")) else { panic!("INFO is text") };
-    text.lines().filter_map(|line| line.split_once(':')).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    text.lines()
+        .filter_map(|line| line.split_once(':'))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 fn stat(redis: &mut Redis, name: &str) -> u64 {
@@ -20,11 +23,15 @@ fn info_counts_commands_hits_misses_expired_keys_and_the_keys_of_each_database()
     let mut redis = cluster.nodes[0].redis();
     redis.pipeline(&["GET before", "SET s v", "HSET h f v", "SET deleted v EX 1000"]);
     assert_eq!(redis.run("CONFIG RESETSTAT"), Reply::ok());
-    let (hits, misses, neither) =
-        (["GET s", "MGET s s", "HGET h other"], ["GET none", "HLEN none"], ["INCR n", "DEL deleted", "WATCH s", "INCR s"]);
+    let (hits, misses, neither) = (
+        ["GET s", "MGET s s", "HGET h other"],
+        ["GET none", "HLEN none"],
+        ["INCR n", "DEL deleted", "WATCH s", "INCR s"],
+    );
     hits.iter().chain(&misses).chain(&neither).for_each(|command| drop(redis.run(command)));
     let stats = info(&mut redis, "stats");
-    let names = ["keyspace_hits", "keyspace_misses", "expired_keys", "total_error_replies", "total_connections_received"];
+    let names =
+        ["keyspace_hits", "keyspace_misses", "expired_keys", "total_error_replies", "total_connections_received"];
     assert_eq!(names.map(|name| &*stats[name]), ["4", "2", "0", "1", "0"]);
     let before = stat(&mut redis, "total_commands_processed");
     redis.pipeline(&["SET s v", "GET s", "PING"]);
@@ -34,5 +41,8 @@ fn info_counts_commands_hits_misses_expired_keys_and_the_keys_of_each_database()
     wait_for("both keys expire", TIMEOUT, || (stat(&mut redis, "expired_keys") == 2).then_some(()));
     let keyspace = info(&mut redis, "keyspace");
     assert_eq!((keyspace.len(), &*keyspace["db0"]), (2, "keys=3,expires=0,avg_ttl=0"));
-    assert!(keyspace["db15"].starts_with("keys=2,expires=1,avg_ttl=") && !keyspace["db15"].ends_with("=0"), "{keyspace:?}");
+    assert!(
+        keyspace["db15"].starts_with("keys=2,expires=1,avg_ttl=") && !keyspace["db15"].ends_with("=0"),
+        "{keyspace:?}"
+    );
 }

@@ -37,7 +37,12 @@ impl Payer {
 
     fn exec(&mut self) {
         self.paid += 5;
-        assert_eq!(self.redis.run("EXEC"), Reply::List(vec![Reply::Number(-self.paid), Reply::Number(self.paid)]), "{:?}", self.accounts);
+        assert_eq!(
+            self.redis.run("EXEC"),
+            Reply::List(vec![Reply::Number(-self.paid), Reply::Number(self.paid)]),
+            "{:?}",
+            self.accounts
+        );
     }
 
     fn pay_with_each_script(&mut self) {
@@ -72,7 +77,9 @@ fn a_transaction_with_a_script_is_applied_whole_or_not_at_all_after_a_change_of_
     cluster.nodes[leader].kill();
     cluster.wait_new_leader(&[(leader + 1) % 3, (leader + 2) % 3], &before);
     for payer in &mut survivors {
-        wait_for("the node has found the new leader", TIMEOUT, || (payer.redis.run("GET absent") == Reply::Nil).then_some(()));
+        wait_for("the node has found the new leader", TIMEOUT, || {
+            (payer.redis.run("GET absent") == Reply::Nil).then_some(())
+        });
         payer.pay_with_each_script();
     }
 }
@@ -146,6 +153,10 @@ fn watch_sees_every_change_of_a_key_and_nothing_else() {
     cluster.transfer_to((leader + 1) % 3);
     assert_eq!(other.pipeline(&["SET after 1", "DEL after"]), [Reply::ok(), Reply::Number(1)]);
     for (number, watchers) in watchers.iter_mut().enumerate() {
-        assert_eq!(watchers.each_mut().map(commits), [true, false, false], "at node {number}, after node {leader} has handed over");
+        assert_eq!(
+            watchers.each_mut().map(commits),
+            [true, false, false],
+            "at node {number}, after node {leader} has handed over"
+        );
     }
 }

@@ -1,5 +1,5 @@
-//! Users in a real cluster: a revocation takes effect immediately, whichever node leads, and nodes that other machines can reach require
-//! protection.
+//! Users in a real cluster: a revocation takes effect immediately, whichever node leads, and nodes that other machines
+//! can reach require protection.
 
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::Reply;
@@ -32,7 +32,12 @@ pub(super) fn start_protected(mut cluster: Cluster) -> Cluster {
 
 fn worker(cluster: &Cluster) -> Client {
     let endpoints = cluster.nodes.iter().map(|node| node.client_address.clone());
-    Client::builder().endpoints(endpoints).timeout(TIMEOUT).login("worker", SECRET).build().expect("the settings are valid")
+    Client::builder()
+        .endpoints(endpoints)
+        .timeout(TIMEOUT)
+        .login("worker", SECRET)
+        .build()
+        .expect("the settings are valid")
 }
 
 fn is_denied(error: &Error) -> bool {
@@ -48,13 +53,19 @@ fn permissions_cover_collections_by_name_in_every_database() {
     let (leader, _) = cluster.wait_leader();
     let [mut root, mut worker] = [("root", ROOT), ("worker", SECRET)].map(|(name, secret)| {
         let mut redis = cluster.nodes[leader].redis();
-        assert_eq!(redis.call(&["AUTH", name, &String::from_utf8_lossy(secret)]).expect("the connection is open"), Reply::ok());
+        assert_eq!(
+            redis.call(&["AUTH", name, &String::from_utf8_lossy(secret)]).expect("the connection is open"),
+            Reply::ok()
+        );
         redis
     });
     for select in ["SELECT 0", "SELECT 5"] {
         assert_eq!([root.run(select), worker.run(select)], [Reply::ok(), Reply::ok()]);
         assert_eq!(root.pipeline(&["RPUSH r/q a", "RPUSH x/q a"]), [Reply::Number(1), Reply::Number(1)]);
-        assert_eq!(worker.pipeline(&["RPUSH w/q a", "LLEN r/q", "COPY r/q w/copy"]), [(); 3].map(|()| Reply::Number(1)));
+        assert_eq!(
+            worker.pipeline(&["RPUSH w/q a", "LLEN r/q", "COPY r/q w/copy"]),
+            [(); 3].map(|()| Reply::Number(1))
+        );
         let denied = [
             "LLEN x/q",
             "LPOP r/q",
@@ -72,17 +83,21 @@ fn permissions_cover_collections_by_name_in_every_database() {
     }
 }
 
-/// Permissions change constantly while leaders are killed. A request that starts after one change and ends before the next must obey it.
+/// Permissions change constantly while leaders are killed. A request that starts after one change and ends before the
+/// next must obey it.
 #[test]
 fn a_revocation_applies_to_all_later_requests_while_leaders_die() {
     let mut cluster = protected();
     let mut root = cluster.client(TIMEOUT);
-    let allowed =
-        User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
+    let allowed = User {
+        secrets: vec![Hash::of(SECRET)],
+        grants: Grant::named("read-write", b"w/").into_iter().collect(),
+        ..User::default()
+    };
     let revoked = User { grants: Vec::new(), ..allowed.clone() };
     let mut version = root.put_user("worker", 0, &allowed).expect("root may");
-    // `phase % 4` is 0 while access is allowed, 2 while it is revoked, and odd during a change. It never repeats, so phases cannot be
-    // confused.
+    // `phase % 4` is 0 while access is allowed, 2 while it is revoked, and odd during a change. It never repeats, so
+    // phases cannot be confused.
     let (phase, checked) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for number in 0..4_u8 {
@@ -117,7 +132,12 @@ fn a_revocation_applies_to_all_later_requests_while_leaders_die() {
                     Err(error) => panic!("{error}"),
                 }
                 // After an unknown outcome, read the user back to see what happened.
-                let known = root.users().expect("root may").into_iter().find(|known| known.name == "worker").expect("it is there");
+                let known = root
+                    .users()
+                    .expect("root may")
+                    .into_iter()
+                    .find(|known| known.name == "worker")
+                    .expect("it is there");
                 version = known.version;
                 if known.user.as_ref() == Some(user) {
                     break;

@@ -5,7 +5,8 @@ use crate::harness::proxy::between_all;
 use crate::harness::small_disk::SmallDisk;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::protocol::coordination::{
-    STATE_FIRST, STATE_LAST, WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY, WATCH_STATE, WATCH_STATE_ONLY,
+    STATE_FIRST, STATE_LAST, WATCH, WATCH_CANCEL, WATCH_ENDED, WATCH_EVENTS, WATCH_EXACT, WATCH_KEYS_ONLY, WATCH_STATE,
+    WATCH_STATE_ONLY,
 };
 use apexkv_client::protocol::{AUTH_LOGIN, Command, Extension, Status, encode_raw_request};
 use apexkv_client::user::{Grant, Hash, User};
@@ -67,12 +68,18 @@ impl Watcher {
         }
         let mut decode = || -> std::io::Result<Message> {
             let (kind, cluster, revision) = (rest.read_u8()?, rest.read_u128::<LE>()?, rest.read_u64::<LE>()?);
-            let mut message =
-                Message { id, kind, revision, flags: if kind == WATCH_STATE { rest.read_u8()? } else { 0 }, items: Vec::new() };
+            let mut message = Message {
+                id,
+                kind,
+                revision,
+                flags: if kind == WATCH_STATE { rest.read_u8()? } else { 0 },
+                items: Vec::new(),
+            };
             for _ in 0..if kind == WATCH_ENDED { 0 } else { rest.read_u32::<LE>()? } {
                 let (deleted, lengths) = (rest.read_u8()?, [rest.read_u32::<LE>()?, rest.read_u32::<LE>()?]);
                 let (version, created) = (rest.read_u64::<LE>()?, rest.read_u64::<LE>()?);
-                let [key, value] = lengths.map(|length| rest.split_off(..length as usize).expect("a whole item").to_vec());
+                let [key, value] =
+                    lengths.map(|length| rest.split_off(..length as usize).expect("a whole item").to_vec());
                 assert!(created == version && version <= revision);
                 message.items.push((key, version, (deleted == 0).then_some(value)));
             }
@@ -149,7 +156,10 @@ fn a_watch_resumes_at_another_node_after_a_failover_and_an_isolated_follower_end
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
     let isolated = usize::from(others[0] == leader);
-    links.iter().filter(|((from, to), _)| [*from, *to].contains(&others[isolated])).for_each(|(_, link)| link.set_partitioned(true));
+    links
+        .iter()
+        .filter(|((from, to), _)| [*from, *to].contains(&others[isolated]))
+        .for_each(|(_, link)| link.set_partitioned(true));
     let last = cluster.client_of(&[old, others[1 - isolated]], TIMEOUT).set(b"app/e", b"5").expect("a majority is up");
     assert_eq!(watchers[1 - isolated].events_until(last), [put(b"app/e", last, b"5")]);
     let (id, status, text) = watchers[isolated].error();
@@ -166,7 +176,11 @@ fn a_watch_needs_the_permission_to_read_its_range_until_it_ends() {
     cluster.nodes[0].root = Some(SECRET.to_vec());
     cluster.start_all();
     let mut root = cluster.client(TIMEOUT);
-    let user = User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
+    let user = User {
+        secrets: vec![Hash::of(SECRET)],
+        grants: Grant::named("read-write", b"w/").into_iter().collect(),
+        ..User::default()
+    };
     let version = root.put_user("worker", 0, &user).expect("root may");
 
     let mut watcher = Watcher(cluster.nodes[0].connect());
@@ -211,10 +225,12 @@ fn wrong_requests_and_too_many_watches_get_errors_and_leave_the_connection_open(
     client.set(b"ab", b"").expect("written");
     let last = client.set(b"a", b"value").expect("written");
     let events = std::iter::repeat_with(|| watcher.message()).filter(|message| !message.items.is_empty()).take(999);
-    let mut ids: Vec<u64> = events.inspect(|message| assert_eq!(message.items, [put(b"a", last, b"")])).map(|message| message.id).collect();
+    let mut ids: Vec<u64> =
+        events.inspect(|message| assert_eq!(message.items, [put(b"a", last, b"")])).map(|message| message.id).collect();
     ids.sort_unstable();
     assert!(ids.into_iter().eq(1..1_000));
-    let names = ["watches", "watch_events_total", "watch_resyncs_total", "history_oldest_revision", "feature_level", "leases"];
+    let names =
+        ["watches", "watch_events_total", "watch_resyncs_total", "history_oldest_revision", "feature_level", "leases"];
     assert_eq!(names.map(|name| metric(node, name)), [999, 999, 0, 1, 2, 0]);
     drop(watcher);
     wait_for("the watches end with their connection", TIMEOUT, || (metric(node, "watches") == 0).then_some(()));
@@ -241,7 +257,10 @@ fn a_client_that_never_reads_costs_bounded_memory_delays_nobody_and_is_resynchro
     // On a very slow machine, the client has already been closed for not reading.
     while let Some(message) = (metric(node, "client_connections_cut_total") == 0).then(|| stalled.message()) {
         if message.kind == WATCH_STATE {
-            let version = versions.into_iter().rfind(|version| *version <= message.revision).expect("a state after the first write");
+            let version = versions
+                .into_iter()
+                .rfind(|version| *version <= message.revision)
+                .expect("a state after the first write");
             assert!(message.items == [put(b"key", version, &value)]);
             return assert!(metric(node, "watch_resyncs_total") > 0);
         }
@@ -265,7 +284,9 @@ fn a_full_disk_reclaims_the_space_of_deleted_values_while_they_are_watched() {
     }
     let (full, mut client) = (node.segments(), cluster.client(TIMEOUT));
     (0..=count).for_each(|key| _ = client.delete(&[key]).expect("a full disk takes deletes"));
-    wait_for("the files are removed", TIMEOUT, || (full.iter().filter(|segment| !segment.exists()).count() >= 3).then_some(()));
+    wait_for("the files are removed", TIMEOUT, || {
+        (full.iter().filter(|segment| !segment.exists()).count() >= 3).then_some(())
+    });
     disk.free_if_simulated();
     let last = client.set(b"again", &value).expect("there is space again");
     let mut keys = std::collections::BTreeSet::new();
@@ -273,7 +294,10 @@ fn a_full_disk_reclaims_the_space_of_deleted_values_while_they_are_watched() {
         let message = watcher.message();
         keys.retain(|_| message.flags & STATE_FIRST == 0);
         for (key, version, value) in message.items {
-            assert!(version <= last && (keys.remove(&key) || value.is_some()), "only keys that the watcher knows are deleted");
+            assert!(
+                version <= last && (keys.remove(&key) || value.is_some()),
+                "only keys that the watcher knows are deleted"
+            );
             keys.extend(value.map(|_| key));
         }
     }

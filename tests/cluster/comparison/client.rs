@@ -21,7 +21,11 @@ pub(crate) fn client_of(cluster: &Cluster, endpoints: &str, arguments: &[&str]) 
     let program = Path::new(env!("CARGO_BIN_EXE_apexkv")).with_file_name("apexkv-client");
     assert!(program.exists(), "this test needs the client: cargo build --workspace");
     let mut command = Command::new(program);
-    command.env_clear().current_dir(cluster.scratch()).args(["--timeout", "20s", "--endpoints", endpoints]).args(arguments);
+    command
+        .env_clear()
+        .current_dir(cluster.scratch())
+        .args(["--timeout", "20s", "--endpoints", endpoints])
+        .args(arguments);
     command
 }
 
@@ -33,7 +37,12 @@ pub(crate) fn output_of(command: &mut Command) -> ToolResult {
 
 #[track_caller]
 pub(crate) fn expect(result: ToolResult, code: i32, text: &str) -> String {
-    assert!(result.code == Some(code) && result.output().contains(text), "{:?}, not {code} with {text:?}: {}", result.code, result.err);
+    assert!(
+        result.code == Some(code) && result.output().contains(text),
+        "{:?}, not {code} with {text:?}: {}",
+        result.code,
+        result.err
+    );
     result.out
 }
 
@@ -54,14 +63,16 @@ pub(crate) fn listen() -> (TcpListener, String) {
     (listener, address)
 }
 
-/// Starts a proxy that cuts the client off at the first request with `marker`. It returns that request, and its connection to the node.
+/// Starts a proxy that cuts the client off at the first request with `marker`. It returns that request, and its
+/// connection to the node.
 pub(crate) fn hold_back(node: &Node, marker: &'static [u8]) -> (String, Receiver<(Vec<u8>, TcpStream)>) {
     let ((listener, address), node, (sender, held)) = (listen(), node.client_address.clone(), channel());
     let sender = Arc::new(Mutex::new(Some(sender)));
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
             let (mut upstream, sender) = (TcpStream::connect(&node).expect("the node listens"), Arc::clone(&sender));
-            let [mut from, mut to] = [&upstream, &client].map(|stream| stream.try_clone().expect("a socket can be cloned"));
+            let [mut from, mut to] =
+                [&upstream, &client].map(|stream| stream.try_clone().expect("a socket can be cloned"));
             thread::spawn(move || std::io::copy(&mut from, &mut to));
             thread::spawn(move || {
                 let mut buffer = [0; 4096];

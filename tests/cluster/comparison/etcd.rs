@@ -1,4 +1,5 @@
-//! Replays calls at the JSON gateways of three nodes, and compares the replies and the events with those that etcd has given.
+//! Replays calls at the JSON gateways of three nodes, and compares the replies and the events with those that etcd has
+//! given.
 //!
 //! ```text
 //! call 2 kv/put {"key":"YQ=="}     a call at node 2
@@ -8,7 +9,8 @@
 //! restart                          kills and starts all nodes
 //! ```
 //!
-//! A recording has etcd's revisions. etcd numbers its changes without gaps, so its revision n stands for the cluster's n-th change.
+//! A recording has etcd's revisions. etcd numbers its changes without gaps, so its revision n stands for the cluster's
+//! n-th change.
 
 use super::faults::restart_all;
 use super::replay::lines_of;
@@ -86,8 +88,14 @@ impl Replay {
             node.flags.extend(["--listen-etcd".to_owned(), address.clone()]);
         }
         cluster.start_all();
-        let mut replay =
-            Replay { cluster, addresses, ours: Vec::new(), revisions: Vec::new(), watches: VecDeque::new(), place: String::new() };
+        let mut replay = Replay {
+            cluster,
+            addresses,
+            ours: Vec::new(),
+            revisions: Vec::new(),
+            watches: VecDeque::new(),
+            place: String::new(),
+        };
         replay.connect();
         let empty = replay.revision_at(0, false).expect("the cluster has a leader");
         replay.revisions.push(empty);
@@ -114,7 +122,10 @@ impl Replay {
     }
 
     fn revision_at(&mut self, node: usize, serializable: bool) -> Option<i64> {
-        self.ours[node].call("kv/range", &json!({"key": encode("a"), "serializable": serializable})).ok().map(|reply| revision_of(&reply))
+        self.ours[node]
+            .call("kv/range", &json!({"key": encode("a"), "serializable": serializable}))
+            .ok()
+            .map(|reply| revision_of(&reply))
     }
 
     /// Waits until a node has applied all calls so far, so that what it answers by itself is not stale.
@@ -134,7 +145,11 @@ impl Replay {
         {
             // The reply to a revocation may name a later entry than the one that has deleted the keys.
             let revision = if method == "lease/revoke" { self.next_change(node) } else { revision_of(ours) };
-            assert!(self.revisions.last().is_some_and(|last| revision > *last), "{} has not raised the revision: {ours}", self.place);
+            assert!(
+                self.revisions.last().is_some_and(|last| revision > *last),
+                "{} has not raised the revision: {ours}",
+                self.place
+            );
             self.revisions.push(revision);
         }
         let ours = self.outcome(ours);
@@ -145,7 +160,8 @@ impl Replay {
 
     fn next_change(&self, node: usize) -> i64 {
         let start = self.revisions.last().expect("the first revision is known") + 1;
-        let request = json!({"create_request": {"key": encode([0]), "range_end": encode([0]), "start_revision": start}});
+        let request =
+            json!({"create_request": {"key": encode([0]), "range_end": encode([0]), "start_revision": start}});
         let mut stream = self.ours[node].stream("watch", &[request]).expect("the node answers");
         let [_, events] = [(); 2].map(|()| stream.receive().expect("the revocation has deleted keys"));
         number(&events["events"][0]["kv"]["mod_revision"])
@@ -157,7 +173,8 @@ impl Replay {
         if number(&request["start_revision"]) > self.revision() {
             translated["start_revision"] = (self.revisions[self.revisions.len() - 1] + 1).into();
         }
-        let mut stream = self.ours[node].stream("watch", &[json!({"create_request": translated})]).expect("the node answers");
+        let mut stream =
+            self.ours[node].stream("watch", &[json!({"create_request": translated})]).expect("the node answers");
         self.assert_same(Some(&self.outcome(stream.receive())), Some(theirs));
         if !is_cancellation(theirs) {
             self.watches.push_back((request, stream));
@@ -216,7 +233,8 @@ pub(crate) fn is_cancellation(outcome: &Outcome) -> bool {
     outcome.as_ref().is_ok_and(|reply| reply["canceled"] == true)
 }
 
-/// Returns the revision of a watch's last event. The current revision has deleted all keys, and the one before it has put them.
+/// Returns the revision of a watch's last event. The current revision has deleted all keys, and the one before it has
+/// put them.
 pub(crate) fn last_event(watch: &Value, current: i64) -> i64 {
     current - i64::from(watch["filters"][0] == "NODELETE")
 }
@@ -244,7 +262,8 @@ pub(crate) fn collect_events(mut stream: Stream, last: i64) -> Vec<Result<Value,
     events.into_iter().map(Ok).collect()
 }
 
-/// Whether each side has refused a transaction for a fault that it may have. Which of several is reported first is not specified.
+/// Whether each side has refused a transaction for a fault that it may have. Which of several is reported first is not
+/// specified.
 fn has_several_faults(request: &str, outcomes: [&Outcome; 2]) -> bool {
     const FAULTS: [(&str, &str); 3] =
         [("key not found", "\"ignore_"), ("lease not found", "\"lease\""), ("required revision", "\"revision\"")];

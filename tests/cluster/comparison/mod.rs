@@ -1,5 +1,5 @@
-//! Compares a real cluster with Redis and etcd. `recorded` does so with the recordings in `tests/commands`, and `tests/differential` with
-//! fresh ones.
+//! Compares a real cluster with Redis and etcd. `recorded` does so with the recordings in `tests/commands`, and
+//! `tests/differential` with fresh ones.
 //!
 //! | file | contents |
 //! |---|---|

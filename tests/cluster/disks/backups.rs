@@ -1,5 +1,5 @@
-//! Backups of a cluster under load, and clusters restored from them. A backup contains every write acknowledged before it began, it is the
-//! state at a single log index, and no version is assigned twice.
+//! Backups of a cluster under load, and clusters restored from them. A backup contains every write acknowledged before
+//! it began, it is the state at a single log index, and no version is assigned twice.
 
 use crate::harness::files::flip_byte;
 use crate::harness::ledger::Load;
@@ -17,7 +17,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 fn restore(file: &Path, node: &Node, flags: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
-    command.env_clear().arg("restore").arg(file).args(node.arguments()).args(flags).output().expect("the binary can be started")
+    command
+        .env_clear()
+        .arg("restore")
+        .arg(file)
+        .args(node.arguments())
+        .args(flags)
+        .output()
+        .expect("the binary can be started")
 }
 
 fn said(output: &Output) -> String {
@@ -97,7 +104,10 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
     static_keys.insert(b"last".to_vec(), (client.set(b"last", b"").expect("the cluster works"), Vec::new()));
     let header = back_up(&mut client, &file, || load.wait_progress(20)).expect("nothing is broken in this test");
     let ledgers = load.finish();
-    assert!(ledgers.iter().any(|ledger| !ledger.state_at(u64::MAX).eq(ledger.state_at(header.index))), "writes went on meanwhile");
+    assert!(
+        ledgers.iter().any(|ledger| !ledger.state_at(u64::MAX).eq(ledger.state_at(header.index))),
+        "writes went on meanwhile"
+    );
     cluster.stop_all();
 
     let mut nodes = new_nodes(&cluster);
@@ -113,7 +123,12 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
     expected.extend(ledgers.iter().flat_map(|ledger| ledger.state_at(header.index)));
     let known = |key: &&Vec<u8>| !ledgers.iter().any(|ledger| ledger.has_unknown_outcome(key));
     let wrong = state.keys().chain(expected.keys()).filter(known).find(|key| state.get(*key) != expected.get(*key));
-    assert_eq!(wrong.map(|key| key.escape_ascii().to_string()), None, "one state at {}, without what was deleted", header.index);
+    assert_eq!(
+        wrong.map(|key| key.escape_ascii().to_string()),
+        None,
+        "one state at {}, without what was deleted",
+        header.index
+    );
     check_versions(&mut client, &static_keys, header.index);
     let new_cluster = nodes[0].wait_status("knows its cluster", |status| status.number("commit_index") > header.index);
     assert_ne!(new_cluster.text("cluster_id"), old_cluster);
@@ -124,7 +139,10 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
 }
 
 fn last_backup(node: &Node) -> Option<u64> {
-    node.http_get("/metrics").1.lines().find_map(|line| line.strip_prefix("apexkv_last_backup_timestamp_seconds ")?.parse().ok())
+    node.http_get("/metrics")
+        .1
+        .lines()
+        .find_map(|line| line.strip_prefix("apexkv_last_backup_timestamp_seconds ")?.parse().ok())
 }
 
 #[test]
@@ -135,7 +153,11 @@ fn every_node_reports_the_last_recorded_backup_also_after_a_restart() {
     back_up(&mut client, &cluster.scratch().join("backup"), || {}).expect("the cluster works");
     client.set(b"key", b"").expect("the cluster works");
     let leader = &cluster.nodes[cluster.wait_leader().0];
-    assert_eq!(wait_for("the metric", TIMEOUT, || last_backup(leader)), 0, "reading a backup, as an export does, does not count");
+    assert_eq!(
+        wait_for("the metric", TIMEOUT, || last_backup(leader)),
+        0,
+        "reading a backup, as an export does, does not count"
+    );
 
     let an_hour_ago = || (SystemTime::now() - hour).duration_since(UNIX_EPOCH).expect("the clock is set").as_secs();
     let earliest = an_hour_ago();
@@ -212,7 +234,11 @@ fn a_restore_refuses_a_corrupt_file_and_a_directory_that_is_not_empty() {
     assert!(!nodes[0].data.exists(), "nothing was made");
     flip_byte(&file, 1000);
     let other = restore(&file, &nodes[0], &["--sha256", &"0".repeat(64)]);
-    assert!(other.status.code() == Some(7) && said(&other).contains("its SHA-256 is") && !nodes[0].data.exists(), "{}", said(&other));
+    assert!(
+        other.status.code() == Some(7) && said(&other).contains("its SHA-256 is") && !nodes[0].data.exists(),
+        "{}",
+        said(&other)
+    );
     assert_eq!(restore(&file, &nodes[0], &[]).status.code(), Some(0));
     for (occupied, reason) in [(&nodes[0], "not empty"), (&cluster.nodes[0], "in use by another process")] {
         let refused = restore(&file, occupied, &[]);
@@ -227,7 +253,8 @@ fn a_restore_refuses_a_corrupt_file_and_a_directory_that_is_not_empty() {
         &["restore", "x", "--data-dir", "/x", "--id", "nonsense"],
         &["restore", "x", "--data-dir", "/x", "--id", "a:1", "--sha256", "12"],
     ] {
-        let refused = Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(wrong).output().expect("it can be started");
+        let refused =
+            Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(wrong).output().expect("it can be started");
         assert_eq!(refused.status.code(), Some(2), "{}", said(&refused));
     }
 }
@@ -251,7 +278,8 @@ fn backups_are_few_belong_to_their_connection_and_are_served_by_the_leader() {
     assert_eq!((status, &address[..]), (Status::NotLeader, cluster.nodes[leader].client_address.as_bytes()));
 
     let mut connections: Vec<_> = (0..5).map(|_| cluster.nodes[leader].connect()).collect();
-    let opened: Vec<(Status, Vec<u8>)> = connections.iter_mut().map(|connection| request(connection, &[&[BACKUP_OPEN]])).collect();
+    let opened: Vec<(Status, Vec<u8>)> =
+        connections.iter_mut().map(|connection| request(connection, &[&[BACKUP_OPEN]])).collect();
     assert!(opened[..4].iter().all(|(status, payload)| (*status, payload.len()) == (Status::Ok, 48)), "{opened:?}");
     assert_eq!(opened[4].0, Status::Busy);
     let id = |number: usize| opened[number].1[..8].to_vec();

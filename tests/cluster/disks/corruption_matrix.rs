@@ -1,6 +1,7 @@
-//! The corruption matrix of Protocol-Aware Recovery, with real processes: four entries on three nodes, each copy intact or corrupt. If
-//! every entry has an intact copy, the cluster serves all of them; otherwise all nodes refuse to start. `APEXKV_MASKS` sets how many of the
-//! 4,096 cases are sampled (default 2, or 8 in `make proof`). `src/peers/repair/tests.rs` runs them without processes.
+//! The corruption matrix of Protocol-Aware Recovery, with real processes: four entries on three nodes, each copy intact
+//! or corrupt. If every entry has an intact copy, the cluster serves all of them; otherwise all nodes refuse to start.
+//! `APEXKV_MASKS` sets how many of the 4,096 cases are sampled (default 2, or 8 in `make proof`).
+//! `src/peers/repair/tests.rs` runs them without processes.
 
 use crate::disks::repair::{stopped_with_values, value, wait_repaired};
 use crate::harness::files::{copy_directory, find};

@@ -17,7 +17,8 @@ const DEPTH: u64 = 64;
 /// Writes the key until the leader has applied entry `index`, or exits.
 fn write_until(leader: &Node, index: u64) {
     let deadline = Instant::now() + TIMEOUT;
-    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
+    let mut pipeline =
+        Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
     loop {
         let Some(applied) = leader.status().map(|status| status.number("applied_index")) else { return };
         let count = DEPTH.min(index.saturating_sub(applied));
@@ -52,17 +53,21 @@ fn write_hinted_key(cluster: &Cluster) {
 
 fn hint_files(node: &Node) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(&node.data).expect("the data directory is readable").flatten();
-    entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|extension| extension == "hint")).collect()
+    entries
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "hint"))
+        .collect()
 }
 
-/// Restarts a node with the key removed from its hint file, from which startup loads the keys. The log still has the key. The node's state
-/// hash diverges with the next write of the key.
+/// Restarts a node with the key removed from its hint file, from which startup loads the keys. The log still has the
+/// key. The node's state hash diverges with the next write of the key.
 fn restart_without_key(cluster: &mut Cluster, number: usize) {
     let node = &mut cluster.nodes[number];
     node.stop();
     let read = |path: PathBuf| (std::fs::read(&path).expect("the file is ours"), path);
     // A hint file ends with its greatest key, preceded by 24 bytes of metadata.
-    let (mut bytes, path) = hint_files(node).into_iter().map(read).find(|(bytes, _)| bytes.ends_with(KEY)).expect("a hint names the key");
+    let (mut bytes, path) =
+        hint_files(node).into_iter().map(read).find(|(bytes, _)| bytes.ends_with(KEY)).expect("a hint names the key");
     bytes.truncate(bytes.len() - KEY.len() - 24);
     let keys = u64::from_le_bytes(bytes[96..104].try_into().expect("8 bytes"));
     bytes[96..104].copy_from_slice(&(keys - 1).to_le_bytes());
@@ -90,12 +95,15 @@ fn alarms(node: &Node) -> u64 {
     node.wait_status("answers", |_| true).0["counters"]["state_hash_alarms"].as_u64().expect("there is such a counter")
 }
 
-/// Asserts that the node exits with an explanation while the others continue, and that the suggested remedy works: without its hint files,
-/// it replays its whole log.
+/// Asserts that the node exits with an explanation while the others continue, and that the suggested remedy works:
+/// without its hint files, it replays its whole log.
 fn assert_exits_and_recovers(cluster: &mut Cluster, number: usize) {
     assert_eq!(cluster.nodes[number].wait_exit().code(), Some(7));
     let said = cluster.nodes[number].output();
-    let line = said.lines().find(|line| line.starts_with("fatal: ")).unwrap_or_else(|| panic!("it does not say why it exits: {said}"));
+    let line = said
+        .lines()
+        .find(|line| line.starts_with("fatal: "))
+        .unwrap_or_else(|| panic!("it does not say why it exits: {said}"));
     assert!(line.contains("after entry ") && line.contains("start it again"), "{line}");
 
     let (leader, _) = cluster.wait_leader();

@@ -1,5 +1,5 @@
-//! Full disks. Writes are refused with the amount of space needed, reads continue, leadership moves to a node with free space, and
-//! everything resumes automatically once space is freed.
+//! Full disks. Writes are refused with the amount of space needed, reads continue, leadership moves to a node with free
+//! space, and everything resumes automatically once space is freed.
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::{Node, TIMEOUT};
@@ -24,7 +24,8 @@ fn cluster_on_small_disks(count: usize) -> (Cluster, Vec<SmallDisk>) {
 fn start_on_disks(mut cluster: Cluster, bytes: u64) -> (Cluster, Vec<SmallDisk>) {
     let scratch = cluster.scratch().to_path_buf();
     let nodes = cluster.nodes.iter_mut().enumerate();
-    let disks = nodes.map(|(number, node)| SmallDisk::new(node, &scratch.join(format!("disk-{number}")), bytes)).collect();
+    let disks =
+        nodes.map(|(number, node)| SmallDisk::new(node, &scratch.join(format!("disk-{number}")), bytes)).collect();
     cluster.start_all();
     (cluster, disks)
 }
@@ -32,7 +33,8 @@ fn start_on_disks(mut cluster: Cluster, bytes: u64) -> (Cluster, Vec<SmallDisk>)
 /// Waits for the reserve, which is created in the background.
 fn assert_reserve(node: &Node) {
     let reserve = node.data.join("reserve");
-    let held = || std::fs::metadata(&reserve).ok().filter(|file| file.len() == 2 * MIB && file.blocks() * 512 >= 2 * MIB);
+    let held =
+        || std::fs::metadata(&reserve).ok().filter(|file| file.len() == 2 * MIB && file.blocks() * 512 >= 2 * MIB);
     wait_for(&format!("the reserve of {} is made, with its blocks", node.id), TIMEOUT, held);
     node.wait_status("tells of its reserve", |status| status.0["counters"]["reserve_bytes"] == 2 * MIB);
 }
@@ -84,17 +86,26 @@ fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed
     disks[full].fill();
     write_until_handover(&cluster.nodes[full], &mut ledger);
     let reason = wait_disk_full(&cluster.nodes[full]);
-    for text in [&cluster.nodes[full].data.display().to_string(), &format!("needs {MIB} bytes"), "the file system has"] {
+    for text in [&cluster.nodes[full].data.display().to_string(), &format!("needs {MIB} bytes"), "the file system has"]
+    {
         assert!(reason.contains(text), "'{text}' is not in the reason: {reason}");
     }
-    assert_eq!(["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].http_get(path).0), [200, 200], "a restart would not help");
+    assert_eq!(
+        ["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].http_get(path).0),
+        [200, 200],
+        "a restart would not help"
+    );
 
-    // Leadership moves to a node with free space. Reads and writes continue, even for a client that knows only the full node.
+    // Leadership moves to a node with free space. Reads and writes continue, even for a client that knows only the full
+    // node.
     cluster.wait_new_leader(&others, &before);
     write(&cluster, &[full], &mut ledger, "meanwhile", 150);
     ledger.verify(&mut cluster.client_of(&[full], TIMEOUT));
     let commit = cluster.wait_leader().1.number("commit_index");
-    assert!(cluster.nodes[full].wait_status("answers", |_| true).number("durable_index") < commit, "the disk was not full");
+    assert!(
+        cluster.nodes[full].wait_status("answers", |_| true).number("durable_index") < commit,
+        "the disk was not full"
+    );
 
     // It can start with a full disk. It follows, and does not lead.
     cluster.nodes[full].kill();
@@ -147,7 +158,8 @@ fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() 
     let named = refusal.contains(&format!("needs {MIB} bytes")) || refusal.contains("too few nodes have free space");
     assert!(named, "{refusal}");
     let counted = |node: &Node| {
-        ["busy_room", "busy_nodes"].map(|name| node.status().map_or(0, |status| status.0["counters"][name].as_u64().unwrap_or(0)))
+        ["busy_room", "busy_nodes"]
+            .map(|name| node.status().map_or(0, |status| status.0["counters"][name].as_u64().unwrap_or(0)))
     };
     assert!(cluster.nodes.iter().flat_map(counted).sum::<u64>() > 0, "refusals are counted by their reason");
     let (_, before) = cluster.wait_leader();
@@ -204,14 +216,23 @@ fn deleting_keys_frees_space_on_full_disks() {
 
         let mut client = cluster.client(TIMEOUT);
         for number in 0..written / 2 {
-            assert!(client.delete(&key(number)).expect("deleting keys frees space").is_some(), "key {number} of {written}");
+            assert!(
+                client.delete(&key(number)).expect("deleting keys frees space").is_some(),
+                "key {number} of {written}"
+            );
         }
         disks.iter().for_each(SmallDisk::free_if_simulated);
         for number in 0..written / 4 {
-            client.set(&key(number), &[1; VALUE]).unwrap_or_else(|error| panic!("{count} nodes, value {number} of {written}: {error}"));
+            client
+                .set(&key(number), &[1; VALUE])
+                .unwrap_or_else(|error| panic!("{count} nodes, value {number} of {written}: {error}"));
         }
         for number in written / 2..written {
-            assert_eq!(client.get(&key(number)).expect("it is there"), Some(vec![number as u8; VALUE]), "key {number} of {written}");
+            assert_eq!(
+                client.get(&key(number)).expect("it is there"),
+                Some(vec![number as u8; VALUE]),
+                "key {number} of {written}"
+            );
         }
         let (leader, _) = cluster.wait_leader();
         cluster.wait_caught_up(leader);
@@ -243,7 +264,9 @@ fn a_queue_can_be_drained_on_a_full_disk() {
     }
     disks[0].free_if_simulated();
     let push = format!("RPUSH queue {}", item(written));
-    let len = wait_for("the queue takes items again", TIMEOUT, || Some(redis.run(&push)).filter(|reply| !reply.is_error("MISCONF")));
+    let len = wait_for("the queue takes items again", TIMEOUT, || {
+        Some(redis.run(&push)).filter(|reply| !reply.is_error("MISCONF"))
+    });
     assert_eq!(len, Reply::Number(written - written / 2 + 1));
 }
 
@@ -261,13 +284,15 @@ fn a_deleted_hash_of_short_values_is_collected_once_a_full_disk_is_enlarged() {
 fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enlarges: bool) {
     const FIELDS_PER_COMMAND: usize = 100;
     const COMMANDS_MIN: usize = 20;
-    let (mut cluster, disks) = start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
+    let (mut cluster, disks) =
+        start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
     cluster.nodes[0].wait_ready();
     if enlarges {
         disks[0].take(10 * MIB);
     }
     let add = |key: &str, number: usize| {
-        let field = |field: usize| format!(" {:0name_bytes$} {field:0value_bytes$}", number * FIELDS_PER_COMMAND + field);
+        let field =
+            |field: usize| format!(" {:0name_bytes$} {field:0value_bytes$}", number * FIELDS_PER_COMMAND + field);
         format!("HSET {key}{}", (0..FIELDS_PER_COMMAND).map(field).collect::<String>())
     };
     let (mut redis, added, mut written) = (cluster.nodes[0].redis(), Reply::Number(FIELDS_PER_COMMAND as i64), 0);
@@ -283,9 +308,13 @@ fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enla
     };
     assert!(written >= COMMANDS_MIN && refusal.is_error("MISCONF"), "after {written} commands: {refusal:?}");
     assert_eq!(redis.run("DEL large"), Reply::Number(1));
-    let has_orphans = |count: usize| cluster.nodes[0].http_get("/metrics").1.contains(&format!("\napexkv_orphaned_elements {count}\n"));
+    let has_orphans = |count: usize| {
+        cluster.nodes[0].http_get("/metrics").1.contains(&format!("\napexkv_orphaned_elements {count}\n"))
+    };
     if enlarges {
-        wait_for("the collection begins on the full disk", TIMEOUT, || (!has_orphans(written * FIELDS_PER_COMMAND)).then_some(()));
+        wait_for("the collection begins on the full disk", TIMEOUT, || {
+            (!has_orphans(written * FIELDS_PER_COMMAND)).then_some(())
+        });
         disks[0].free();
     }
     wait_for("the fields are gone", TIMEOUT, || has_orphans(0).then_some(()));
@@ -293,7 +322,9 @@ fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enla
     disks[0].free_if_simulated();
     for number in 0..written / 2 {
         let next = add("next", number);
-        let reply = wait_for("the space is free", TIMEOUT, || Some(redis.run(&next)).filter(|reply| !reply.is_error("MISCONF")));
+        let reply = wait_for("the space is free", TIMEOUT, || {
+            Some(redis.run(&next)).filter(|reply| !reply.is_error("MISCONF"))
+        });
         assert_eq!(reply, added, "command {number} of {written}");
     }
     cluster.stop_all();
@@ -319,9 +350,16 @@ fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size
         write(&cluster, &[0, 1, 2], &mut ledger, "after", 2 * segment / VALUE as u64);
         ledger.verify(&mut cluster.client(TIMEOUT));
         for node in &cluster.nodes {
-            let lengths = node.segments().iter().map(|path| std::fs::metadata(path).map_or(0, |file| file.len())).collect::<Vec<_>>();
+            let lengths = node
+                .segments()
+                .iter()
+                .map(|path| std::fs::metadata(path).map_or(0, |file| file.len()))
+                .collect::<Vec<_>>();
             let usual = lengths.iter().filter(|length| **length == segment).count();
-            assert!(usual >= 3 && lengths.iter().all(|length| *length <= segment), "segments of {lengths:?} on {disk} bytes");
+            assert!(
+                usual >= 3 && lengths.iter().all(|length| *length <= segment),
+                "segments of {lengths:?} on {disk} bytes"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Data directories and a backup that 0.2.0 wrote at feature level 2, opened by real processes. Every later release must pass these tests.
+//! Data directories and a backup that 0.2.0 wrote at feature level 2, opened by real processes. Every later release
+//! must pass these tests.
 
 use super::fixtures;
 use super::unpacked::unpacked;
@@ -37,7 +38,13 @@ fn assert_redis_replies(address: &str) {
         let args: Vec<Vec<u8>> = words.iter().map(bytes).collect();
         redis.send_bytes(&encode(&args)).expect("the connection is open");
         let reply = redis.receive_bytes().expect("a reply");
-        assert!(reply == bytes(&expected), "{} {}: {}", words[0], words.get(1).unwrap_or(&Value::Null), reply.escape_ascii());
+        assert!(
+            reply == bytes(&expected),
+            "{} {}: {}",
+            words[0],
+            words.get(1).unwrap_or(&Value::Null),
+            reply.escape_ascii()
+        );
     }
 }
 
@@ -47,10 +54,14 @@ fn assert_coordination(cluster: &Cluster, leader: usize, place: &str, expected: 
     let (version, _) = client.get_versioned(&key("string")).expect("the cluster serves").expect("the key is there");
     assert_eq!(version, expected["version"], "{place}");
 
-    let [session, sequence, version]: [u64; 3] = serde_json::from_value(expected["session"].clone()).expect("three numbers");
+    let [session, sequence, version]: [u64; 3] =
+        serde_json::from_value(expected["session"].clone()).expect("three numbers");
     let header = Extension { session, sequence, request_id: 1, ..Extension::default() };
     let mut raw = RawClient::connect(&cluster.nodes[leader]);
-    let query = || Some(raw.call_with(header, SESSION, b"", &[&[SESSION_QUERY]])).filter(|response| response.0 != Status::Busy as u8);
+    let query = || {
+        Some(raw.call_with(header, SESSION, b"", &[&[SESSION_QUERY]]))
+            .filter(|response| response.0 != Status::Busy as u8)
+    };
     assert_eq!(wait_for("the leader knows the session", TIMEOUT, query).numbers(OK), [version, 1, 41], "{place}");
 
     let mut gateway = etcd::Client::new(&format!("127.0.0.1:{}", cluster.spare_port(leader)), TIMEOUT);
@@ -58,7 +69,8 @@ fn assert_coordination(cluster: &Cluster, leader: usize, place: &str, expected: 
     assert_eq!(range["kvs"], expected["etcd"], "{place}");
 
     assert_eq!(client.get(&key("leased")), Ok(Some(b"value".to_vec())), "{place}");
-    let lease = expected["lease"].as_str().and_then(|id| LeaseId::new(u64::from_str_radix(id, 16).ok()?)).expect("a lease");
+    let lease =
+        expected["lease"].as_str().and_then(|id| LeaseId::new(u64::from_str_radix(id, 16).ok()?)).expect("a lease");
     client.revoke_lease(lease).expect("the cluster serves");
     gateway.call("lease/revoke", &json!({"ID": expected["etcd"][0]["lease"]})).expect("the lease is there");
     assert_eq!((client.get(&key("leased")), client.get(&key("etcd"))), (Ok(None), Ok(None)), "{place}");
@@ -80,7 +92,10 @@ fn assert_serves(mut cluster: Cluster) -> Cluster {
         assert_coordination(&cluster, leader, place, &expected["places"][place]);
     }
 
-    let settings = cluster.nodes[leader].settings(Client::builder()).endpoints([&cluster.nodes[leader].client_address]).timeout(TIMEOUT);
+    let settings = cluster.nodes[leader]
+        .settings(Client::builder())
+        .endpoints([&cluster.nodes[leader].client_address])
+        .timeout(TIMEOUT);
     let mut shop = settings.login("shop", &bytes(&expected["secret"])).build().expect("valid settings");
     assert_eq!(shop.get(b"merged:counter"), Ok(Some(b"41".to_vec())));
     assert!(matches!(shop.get(b"hinted:counter"), Err(Error::Refused { status: Status::Denied, .. })));
@@ -89,7 +104,10 @@ fn assert_serves(mut cluster: Cluster) -> Cluster {
     assert_eq!(redis.run("CONFIG GET pop-redelivery"), Reply::texts(&["pop-redelivery", "yes"]));
     cluster.nodes[leader].wait_status("read leases are on", |status| status.0["read_leases"]["promise_ms"] == 2000);
     wait_for("the popped item is back", TIMEOUT, || (redis.run("LLEN popped") == Reply::Number(1)).then_some(()));
-    assert_eq!(redis.call(&["EVAL", "return #redis.call('lindex', KEYS[1], 0)", "1", "popped"]).ok(), Some(Reply::Number(5 << 20)));
+    assert_eq!(
+        redis.call(&["EVAL", "return #redis.call('lindex', KEYS[1], 0)", "1", "popped"]).ok(),
+        Some(Reply::Number(5 << 20))
+    );
     cluster
 }
 
@@ -97,9 +115,14 @@ fn assert_serves(mut cluster: Cluster) -> Cluster {
 fn the_directories_of_0_2_0_open_whole() {
     let files = fixtures::directory("0.2.0/node.1");
     for (ending, version) in [(".log", 1), (".log", 2), (".hint", 3), (".hint", 4), (".data", 1)] {
-        assert!(files.iter().any(|(name, content)| name.ends_with(ending) && content[8] == version), "{ending}, version {version}");
+        assert!(
+            files.iter().any(|(name, content)| name.ends_with(ending) && content[8] == version),
+            "{ending}, version {version}"
+        );
     }
-    let cluster = unpacked("0.2.0/node", 3, |number| format!("127.0.0.1:{}", 8700 + number)).with_flags(&STEADY).with_flags(&TIMEOUTS);
+    let cluster = unpacked("0.2.0/node", 3, |number| format!("127.0.0.1:{}", 8700 + number))
+        .with_flags(&STEADY)
+        .with_flags(&TIMEOUTS);
     for node in &cluster.nodes {
         let checked = tool(&["check"], &node.data);
         assert_eq!(checked.code, Some(0), "{}", checked.output());
@@ -111,9 +134,12 @@ fn the_directories_of_0_2_0_open_whole() {
 #[test]
 fn the_backup_of_0_2_0_is_restored_whole() {
     let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
-    let (file, [(_, content)]) = (cluster.scratch().join("backup"), &fixtures::directory("0.2.0/backup")[..]) else { panic!("one file") };
+    let (file, [(_, content)]) = (cluster.scratch().join("backup"), &fixtures::directory("0.2.0/backup")[..]) else {
+        panic!("one file")
+    };
     std::fs::write(&file, content).expect("the scratch directory is writable");
-    let restored = run(Command::new(env!("CARGO_BIN_EXE_apexkv")).arg("restore").arg(file).args(cluster.nodes[0].arguments()));
+    let restored =
+        run(Command::new(env!("CARGO_BIN_EXE_apexkv")).arg("restore").arg(file).args(cluster.nodes[0].arguments()));
     assert_eq!(restored.code, Some(0), "{}", restored.output());
     assert_serves(cluster);
 }

@@ -26,7 +26,9 @@ fn assert_serves(cluster: &mut Cluster, name: &str) {
 fn assert_same_keys(cluster: &mut Cluster, name: &str) {
     cluster.stop_all();
     let dumps: Vec<String> = cluster.nodes.iter().map(|node| tool(&["dump"], &node.data).out).collect();
-    let acknowledged = |dump: &str| dump.lines().filter(|line| !line.starts_with("uncommitted")).map(str::to_owned).collect::<Vec<_>>();
+    let acknowledged = |dump: &str| {
+        dump.lines().filter(|line| !line.starts_with("uncommitted")).map(str::to_owned).collect::<Vec<_>>()
+    };
     assert_eq!(acknowledged(&dumps[0]).len(), fixtures::legacy_keys(name).len());
     assert!(dumps.iter().all(|dump| acknowledged(dump) == acknowledged(&dumps[0])));
 }
@@ -39,11 +41,17 @@ fn three_nodes_with_different_hints_agree_on_the_state_hash() {
     let mut client = cluster.client(TIMEOUT);
     (0..1024).for_each(|_| assert_eq!(client.delete(b"absent"), Ok(None)));
     wait_for("the same state hash on all nodes", TIMEOUT, || {
-        let hashes: Vec<_> = cluster.nodes.iter().map(|node| Some(node.status()?.0["state_hash"].clone())).collect::<Option<_>>()?;
+        let hashes: Vec<_> =
+            cluster.nodes.iter().map(|node| Some(node.status()?.0["state_hash"].clone())).collect::<Option<_>>()?;
         hashes.iter().all(|hash| hash.is_object() && *hash == hashes[0]).then_some(())
     });
     for node in &cluster.nodes {
-        assert_eq!((node.count_logged("was migrated"), node.count_logged("cannot be computed")), (1, 0), "{}", node.output());
+        assert_eq!(
+            (node.count_logged("was migrated"), node.count_logged("cannot be computed")),
+            (1, 0),
+            "{}",
+            node.output()
+        );
     }
     assert_same_keys(&mut cluster, "whole");
     assert_serves(&mut cluster, "whole");
@@ -63,7 +71,9 @@ fn a_lagging_node_gets_a_snapshot_of_migrated_files() {
 fn tools_leave_a_legacy_directory_as_it_is_and_a_restored_node_opens() {
     let mut cluster = legacy("restored", 1);
     let (data, backup) = (cluster.nodes[0].data.clone(), cluster.scratch().join("backup"));
-    for ended in [tool(&["check"], &data), tool(&["dump"], &data), tool(&["backup", &data.display().to_string()], &backup)] {
+    for ended in
+        [tool(&["check"], &data), tool(&["dump"], &data), tool(&["backup", &data.display().to_string()], &backup)]
+    {
         assert_eq!(ended.code, Some(0), "{}", ended.err);
     }
     let files = fixtures::directory("5e1ee27/restored.1");
@@ -79,7 +89,11 @@ fn reserved_keys_refuse_the_start_and_are_renamed_by_backup_and_restore() {
     let (code, said) = cluster.nodes[0].start_expecting_exit();
     assert!(code == Some(7) && said.contains("cannot be migrated"), "{said}");
     let checked = tool(&["check"], &data);
-    assert!(checked.code == Some(7) && checked.err.contains("cannot be migrated") && !checked.out.contains("OK"), "{}", checked.output());
+    assert!(
+        checked.code == Some(7) && checked.err.contains("cannot be migrated") && !checked.out.contains("OK"),
+        "{}",
+        checked.output()
+    );
     let written = tool(&["backup", &data.display().to_string()], &backup);
     assert!(written.code == Some(0) && written.err.contains("renamed keys: 3"), "{}", written.output());
 
@@ -92,7 +106,12 @@ fn reserved_keys_refuse_the_start_and_are_renamed_by_backup_and_restore() {
             .arg(file)
             .args(cluster.nodes[0].arguments())
             .arg("--request-timeout=5s"));
-        assert_eq!((restored.code, restored.err.contains("renamed keys: 3")), (Some(0), warns), "{}", restored.output());
+        assert_eq!(
+            (restored.code, restored.err.contains("renamed keys: 3")),
+            (Some(0), warns),
+            "{}",
+            restored.output()
+        );
         cluster.start_all();
         assert!(contents(&mut cluster.client(TIMEOUT)) == expected);
         cluster.stop_all();

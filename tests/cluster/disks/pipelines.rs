@@ -1,4 +1,5 @@
-//! Backups in shell pipelines: to standard output, from standard input, compressed, truncated, and verified without a restore.
+//! Backups in shell pipelines: to standard output, from standard input, compressed, truncated, and verified without a
+//! restore.
 
 use super::backups::contents;
 use crate::harness::Cluster;
@@ -20,7 +21,9 @@ fn shell(cluster: &Cluster, line: &str) -> ToolResult {
     let mut bash = Command::new("bash");
     bash.args(["-o", "pipefail", "-c", &format!("{PROGRAMS}{line}"), env!("CARGO_BIN_EXE_apexkv")]);
     bash.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-    bash.env("NODE", format!("--id {} --data-dir node-0", cluster.nodes[0].id)).current_dir(cluster.scratch()).stdin(Stdio::null());
+    bash.env("NODE", format!("--id {} --data-dir node-0", cluster.nodes[0].id))
+        .current_dir(cluster.scratch())
+        .stdin(Stdio::null());
     let output = bash.output().expect("bash can be started");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     ToolResult { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
@@ -54,21 +57,31 @@ fn a_backup_goes_through_pipes_and_is_the_same_as_a_file() {
         "apexkv backup old >(cmp - file) && wait $!",
     ] {
         let written = succeeds(&cluster, line);
-        assert!(written.out.is_empty() && written.err.contains(&format!("sha256 {sum}")), "{line}: {}", written.output());
+        assert!(
+            written.out.is_empty() && written.err.contains(&format!("sha256 {sum}")),
+            "{line}: {}",
+            written.output()
+        );
     }
-    let summary: Value = serde_json::from_str(&succeeds(&cluster, "apexkv backup -o json old - >/dev/null").err).expect("one object");
+    let summary: Value =
+        serde_json::from_str(&succeeds(&cluster, "apexkv backup -o json old - >/dev/null").err).expect("one object");
     assert_eq!((&summary["sha256"], &summary["records"]), (&sum.as_str().into(), &6.into()), "five keys and the level");
     let broken = shell(&cluster, "apexkv backup old - | head -c 1 >/dev/null");
     assert!(broken.code == Some(7) && broken.err.contains("cannot write the backup"), "{}", broken.output());
 
-    let (of_file, names) = (succeeds(&cluster, "apexkv restore file $NODE").out, succeeds(&cluster, "ls -A . node-0").out);
+    let (of_file, names) =
+        (succeeds(&cluster, "apexkv restore file $NODE").out, succeeds(&cluster, "ls -A . node-0").out);
     for line in [
         "apexkv backup old - | gzip | gzip -dc | apexkv restore - $NODE",
         "cat file | apexkv restore /dev/stdin $NODE",
         "apexkv restore - $NODE < file",
         &format!("apexkv restore <(cat file) $NODE --sha256 {sum}"),
     ] {
-        assert_eq!(succeeds(&cluster, &format!("rm -r node-0; {line}")).out, of_file, "{line} makes a member of the same cluster");
+        assert_eq!(
+            succeeds(&cluster, &format!("rm -r node-0; {line}")).out,
+            of_file,
+            "{line} makes a member of the same cluster"
+        );
         assert_eq!(succeeds(&cluster, "ls -A . node-0").out, names, "{line} leaves no other file");
     }
     cluster.start_all();
@@ -82,7 +95,10 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     let (sum, names) = (succeeds(&cluster, "sha256sum < file").out[..64].to_owned(), succeeds(&cluster, "ls -A").out);
     for line in ["apexkv check file", "cat file | apexkv check -", &format!("apexkv check file --sha256 {sum}")] {
         let text = succeeds(&cluster, line).out;
-        assert!(text.contains("keys      5\n") && text.contains(&sum) && text.ends_with("OK        a restore would work\n"), "{text}");
+        assert!(
+            text.contains("keys      5\n") && text.contains(&sum) && text.ends_with("OK        a restore would work\n"),
+            "{text}"
+        );
     }
     let report: Value = serde_json::from_str(&succeeds(&cluster, "apexkv check file -o json").out).expect("one object");
     assert_eq!((&report["ok"], &report["keys"], &report["sha256"]), (&true.into(), &5.into(), &sum.as_str().into()));
@@ -99,7 +115,11 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     ] {
         for tool in ["check -", "restore - $NODE"] {
             let refused = shell(&cluster, &format!("{input} | apexkv {tool}"));
-            assert!(refused.code == Some(7) && refused.out.is_empty() && refused.err.contains(cause), "{input}: {}", refused.output());
+            assert!(
+                refused.code == Some(7) && refused.out.is_empty() && refused.err.contains(cause),
+                "{input}: {}",
+                refused.output()
+            );
         }
     }
     assert_eq!(succeeds(&cluster, "ls -A").out, names, "nothing was made");

@@ -1,5 +1,5 @@
-//! Corrupt logs on some nodes. Entries that another node has are repaired, an entry lost everywhere makes the nodes refuse to start, and no
-//! response is ever wrong. `corruption_matrix` enumerates the combinations.
+//! Corrupt logs on some nodes. Entries that another node has are repaired, an entry lost everywhere makes the nodes
+//! refuse to start, and no response is ever wrong. `corruption_matrix` enumerates the combinations.
 
 use crate::harness::files::{find, flip_byte};
 use crate::harness::node::{Node, TIMEOUT};
@@ -35,10 +35,12 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     cluster
 }
 
-/// Whether a node's log has a closing batch, one without records, after the entry `index`. The storage format has the layout of its header.
+/// Whether a node's log has a closing batch, one without records, after the entry `index`. The storage format has the
+/// layout of its header.
 fn is_closed_after(node: &Node, index: u64) -> bool {
-    let is_closing =
-        |header: &[u8]| header.starts_with(b"AKVB") && LE::read_u32(&header[48..]) == 0 && LE::read_u64(&header[64..]) >= index;
+    let is_closing = |header: &[u8]| {
+        header.starts_with(b"AKVB") && LE::read_u32(&header[48..]) == 0 && LE::read_u64(&header[64..]) >= index
+    };
     // A segment that is being prepared may disappear.
     let mut segments = node.segments().into_iter().filter_map(|path| std::fs::read(path).ok());
     segments.any(|bytes| bytes.windows(96).step_by(16).any(is_closing))
@@ -60,7 +62,8 @@ fn assert_all_there(cluster: &Cluster) {
 }
 
 pub(crate) fn wait_repaired(cluster: &Cluster, node: usize) {
-    cluster.nodes[node].wait_status("repaired", |status| status.0["lost_to_damage"].is_null() && status.number("applied_index") > 0);
+    cluster.nodes[node]
+        .wait_status("repaired", |status| status.0["lost_to_damage"].is_null() && status.number("applied_index") > 0);
 }
 
 #[test]
@@ -68,13 +71,18 @@ fn a_corrupt_node_is_repaired_and_counts_towards_the_quorum_again() {
     let mut cluster = stopped_with_values(KEYS);
     corrupt(&cluster, 1, 17);
     cluster.nodes[1].start();
-    wait_for("it repairs its log", TIMEOUT, || cluster.nodes[1].http_get("/readyz").1.contains("[-] log: is being repaired").then_some(()));
+    wait_for("it repairs its log", TIMEOUT, || {
+        cluster.nodes[1].http_get("/readyz").1.contains("[-] log: is being repaired").then_some(())
+    });
     assert_eq!(cluster.nodes[1].http_get("/livez").0, 200, "a restart would not help");
     [0, 2].into_iter().for_each(|other| cluster.nodes[other].start());
     cluster.nodes[1].wait_ready();
     wait_repaired(&cluster, 1);
     let said = cluster.nodes[1].all_output();
-    assert!(said.contains("00000001.log") && said.contains("offset") && said.contains("has been repaired with 1 entries"), "{said}");
+    assert!(
+        said.contains("00000001.log") && said.contains("offset") && said.contains("has been repaired with 1 entries"),
+        "{said}"
+    );
     assert_all_there(&cluster);
     // With another node down, every quorum needs the repaired node.
     let (leader, _) = cluster.wait_leader();
@@ -119,11 +127,15 @@ fn a_node_that_hits_an_unreadable_page_restarts_and_is_repaired_automatically() 
     let first = &cluster.nodes[leader].segments()[0];
     std::fs::OpenOptions::new().write(true).open(first).and_then(|file| file.set_len(4096)).expect("the file is ours");
     for number in 0..24 {
-        assert!(client.get(format!("key {number}").as_bytes()).expect("the cluster works") == Some(large(number)), "key {number}");
+        assert!(
+            client.get(format!("key {number}").as_bytes()).expect("the cluster works") == Some(large(number)),
+            "key {number}"
+        );
     }
     cluster.nodes[leader].wait_logged("(SIGBUS)");
     cluster.nodes[leader].wait_logged("has been repaired with");
-    cluster.nodes[leader].wait_status("repaired", |status| status.0["damage"].is_null() && status.number("applied_index") > 0);
+    cluster.nodes[leader]
+        .wait_status("repaired", |status| status.0["damage"].is_null() && status.number("applied_index") > 0);
     assert!(cluster.nodes[leader].is_running(), "it is the same process");
 }
 
@@ -174,7 +186,9 @@ fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
         let status = node.wait_exit();
         let said = node.output();
         assert_eq!(status.code(), Some(7), "{said}");
-        for text in ["00000001.log is corrupt at offset", "no node of the cluster has a good copy", "from a copy", "backup"] {
+        for text in
+            ["00000001.log is corrupt at offset", "no node of the cluster has a good copy", "from a copy", "backup"]
+        {
             assert!(said.contains(text), "'{text}' is not in what {} said:\n{said}", node.id);
         }
     }
@@ -222,7 +236,11 @@ fn a_node_that_lost_its_log_tail_waits_until_the_others_can_do_without_it() {
     cluster.nodes[1].start();
     cluster.nodes[1].wait_logged("it waits until they can do without it");
     let status = cluster.nodes[1].wait_status("answers", |_| true);
-    assert!(status.number("applied_index") == 0 && !status.leads() && status.text("damage").contains(".log"), "{}", status.0);
+    assert!(
+        status.number("applied_index") == 0 && !status.leads() && status.text("damage").contains(".log"),
+        "{}",
+        status.0
+    );
     cluster.nodes[0].start();
     cluster.nodes[2].start();
     cluster.nodes[1].wait_logged("the whole log is quarantined");
@@ -280,7 +298,9 @@ fn a_corrupt_node_asks_members_that_joined_while_it_was_down() {
     let mut client = cluster.client(TIMEOUT);
     // The initial members are numbered in the order of their ids.
     let order = MemberRequest::Replace { number: 2, id: cluster.nodes[new].id.clone() };
-    wait_for("a member is replaced", TIMEOUT, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
+    wait_for("a member is replaced", TIMEOUT, || {
+        matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(())
+    });
     assert!(cluster.nodes[1].wait_exit().success());
     cluster.nodes[2].kill();
     cluster.nodes[0].start();

@@ -1,5 +1,5 @@
-//! Followers that fall behind the retained log get a snapshot. They end up with the same state as the leader, even if connections break or
-//! the leader changes.
+//! Followers that fall behind the retained log get a snapshot. They end up with the same state as the leader, even if
+//! connections break or the leader changes.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::proxy::{Proxies, between_all};
@@ -47,10 +47,12 @@ fn cluster() -> (Cluster, Proxies) {
 /// Sets, overwrites and deletes keys on the leader, until enough of it has succeeded.
 fn write(leader: &Node, random: &mut StdRng, round: usize, expected: &mut Expected) {
     let deadline = Instant::now() + 3 * TIMEOUT;
-    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
+    let mut pipeline =
+        Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
     let mut done = 0;
     while done < WRITES {
-        let writes: Vec<(String, Option<String>)> = (0..DEPTH).map(|number| random_write(random, round, done + number)).collect();
+        let writes: Vec<(String, Option<String>)> =
+            (0..DEPTH).map(|number| random_write(random, round, done + number)).collect();
         for (key, value) in &writes {
             match value {
                 Some(value) => pipeline.push(Request::Set, key.as_bytes(), &[value.as_bytes()]),
@@ -78,7 +80,8 @@ fn random_write(random: &mut StdRng, round: usize, number: usize) -> (String, Op
 }
 
 fn counter(node: &Node, name: &str) -> u64 {
-    node.status().map_or(0, |status| status.0["counters"][name].as_u64().unwrap_or_else(|| panic!("there is no counter {name}")))
+    node.status()
+        .map_or(0, |status| status.0["counters"][name].as_u64().unwrap_or_else(|| panic!("there is no counter {name}")))
 }
 
 /// Kills a follower, and writes until the other nodes' logs no longer hold the entry after its last one.
@@ -90,7 +93,9 @@ fn leave_behind(cluster: &mut Cluster, behind: usize, random: &mut StdRng, round
     cluster.nodes[behind].kill();
     write(&cluster.nodes[leader], random, round, expected);
     for (number, node) in cluster.nodes.iter().enumerate().filter(|(number, _)| *number != behind) {
-        node.wait_status(&format!("node {number} has compacted its log past {last}"), |status| status.number("first_index") > last + 1);
+        node.wait_status(&format!("node {number} has compacted its log past {last}"), |status| {
+            status.number("first_index") > last + 1
+        });
     }
 }
 
@@ -138,11 +143,14 @@ fn compare(cluster: &mut Cluster, expected: &Expected) {
     for (node, dump) in cluster.nodes.iter().zip(&dumps) {
         let same = |(key, value): (&String, &String)| dump.get(key).is_some_and(|(_, found)| found == value);
         let wrong = expected.iter().find(|pair| !same(*pair)).map(|(key, _)| key);
-        let found = wrong.and_then(|key| dump.get(key)).map(|(version, value)| (version, &value[..value.len().min(20)]));
+        let found =
+            wrong.and_then(|key| dump.get(key)).map(|(version, value)| (version, &value[..value.len().min(20)]));
         assert!(wrong.is_none(), "{} holds {found:?} under {wrong:?}", node.id);
         let extra = dump.keys().find(|key| !expected.contains_key(*key));
         assert!(extra.is_none(), "{} holds {extra:?}, which was deleted", node.id);
-        let versions = |dump: &BTreeMap<String, (u64, String)>| dump.iter().map(|(key, (version, _))| (key.clone(), *version)).collect();
+        let versions = |dump: &BTreeMap<String, (u64, String)>| {
+            dump.iter().map(|(key, (version, _))| (key.clone(), *version)).collect()
+        };
         let (here, there): (Vec<_>, Vec<_>) = (versions(dump), versions(&dumps[0]));
         assert_eq!(here, there, "{} and {} give the same values different versions", node.id, cluster.nodes[0].id);
     }
@@ -151,7 +159,8 @@ fn compare(cluster: &mut Cluster, expected: &Expected) {
 
 #[test]
 fn a_lagging_follower_gets_a_snapshot_although_its_connection_breaks() {
-    let rounds = std::env::var(ROUNDS_VARIABLE).map_or(crate::harness::rounds(1, 3), |rounds| rounds.parse().expect("a number of rounds"));
+    let rounds = std::env::var(ROUNDS_VARIABLE)
+        .map_or(crate::harness::rounds(1, 3), |rounds| rounds.parse().expect("a number of rounds"));
     let seed: u64 = rand::random();
     eprintln!("seed {seed}");
     let (mut random, mut expected) = (StdRng::seed_from_u64(seed), Expected::new());
@@ -176,7 +185,11 @@ fn a_lagging_follower_gets_a_snapshot_although_its_connection_breaks() {
         wait_equal(&cluster, behind);
         eprintln!("round {round}: {:?} from the break on", began.elapsed());
         assert!(cluster.nodes[behind].count_logged("resuming the snapshot") > 0, "what had arrived was sent again");
-        assert_eq!(cluster.nodes[leader].count_logged("cannot be read"), 0, "the snapshot's files were deleted during the transfer");
+        assert_eq!(
+            cluster.nodes[leader].count_logged("cannot be read"),
+            0,
+            "the snapshot's files were deleted during the transfer"
+        );
         compare(&mut cluster, &expected);
     }
 }
@@ -198,7 +211,8 @@ fn a_new_leader_offers_its_own_snapshot_when_the_old_one_dies_in_the_middle() {
     let new = &cluster.nodes[3 - leader - behind];
     assert!(said.contains(&format!("received a snapshot from {}", new.id)), "the new leader sent none");
     let left = std::fs::read_dir(&cluster.nodes[behind].data).expect("the data directory is readable");
-    let left: Vec<String> = left.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned()).collect();
+    let left: Vec<String> =
+        left.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned()).collect();
     assert!(left.iter().all(|name| !name.ends_with(".data.tmp")), "partial files remain: {left:?}");
     cluster.nodes[leader].start();
     cluster.client(TIMEOUT).set(b"key 0", b"after").expect("the cluster works");
@@ -216,6 +230,10 @@ fn a_follower_that_missed_everything_since_bootstrap_needs_one_snapshot() {
     leave_behind(&mut cluster, behind, &mut random, 0, &mut expected);
     cluster.nodes[behind].start();
     wait_equal(&cluster, behind);
-    assert_eq!(cluster.nodes[behind].count_logged("received a snapshot from"), 1, "the leader kept the log that follows the snapshot");
+    assert_eq!(
+        cluster.nodes[behind].count_logged("received a snapshot from"),
+        1,
+        "the leader kept the log that follows the snapshot"
+    );
     compare(&mut cluster, &expected);
 }

@@ -1,4 +1,5 @@
-//! Calls while the leader changes or is out of reach. Each put has a key of its own, whose version then counts how often it was applied.
+//! Calls while the leader changes or is out of reach. Each put has a key of its own, whose version then counts how
+//! often it was applied.
 
 use super::{Etcd, Refusal, attempt, below, call, named, pair, refusal, value, with};
 use crate::harness::node::{STALL_VARIABLE, TIMEOUT};
@@ -18,8 +19,8 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// Puts and reads through `nodes` before, during and after `disturb`. Checks that no read fails, that each acknowledged put was applied
-/// once, and no other twice. Returns the errors of the puts.
+/// Puts and reads through `nodes` before, during and after `disturb`. Checks that no read fails, that each acknowledged
+/// put was applied once, and no other twice. Returns the errors of the puts.
 fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etcd)) -> Vec<Refusal> {
     let (is_done, rounds) = (AtomicBool::new(false), [(); 6].map(|()| AtomicUsize::new(0)));
     let write = |writer: usize, mut client: Client| {
@@ -50,10 +51,14 @@ fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etc
         writers.into_iter().flat_map(|writer| writer.join().expect("no writer panics")).collect()
     });
     let stored = call(&mut etcd.gateway(nodes[0]), "kv/range", &with(below("put"), "keys_only", true));
-    let versions: BTreeMap<_, _> = list(&stored["kvs"]).iter().map(|key| (decode(&key["key"]), number(&key["version"]))).collect();
+    let versions: BTreeMap<_, _> =
+        list(&stored["kvs"]).iter().map(|key| (decode(&key["key"]), number(&key["version"]))).collect();
     for (key, outcome) in &outcomes {
         let version = versions.get(key.as_bytes());
-        assert!(version == Some(&1) || version.is_none() && outcome.is_err(), "{key} has version {version:?} after {outcome:?}");
+        assert!(
+            version == Some(&1) || version.is_none() && outcome.is_err(),
+            "{key} has version {version:?} after {outcome:?}"
+        );
     }
     outcomes.into_iter().filter_map(|(_, outcome)| outcome.err()).collect()
 }
@@ -100,7 +105,9 @@ fn a_write_whose_link_breaks_is_not_sent_again() {
         [true, false].into_iter().for_each(|is_blocked| links[&(follower, leader)].set_forwarding_blocked(is_blocked));
         [follower, other].iter().for_each(|node| nodes[*node].stall_syncs(false));
         assert_eq!(call.join().expect("it does not panic"), refusal(14, "request timed out"), "{path}");
-        nodes[leader].wait_status("has applied the entry", |status| status.number("applied_index") == status.number("last_index"));
+        nodes[leader].wait_status("has applied the entry", |status| {
+            status.number("applied_index") == status.number("last_index")
+        });
     }
     let mut client = etcd.gateway(follower);
     assert_eq!(call(&mut client, "kv/range", &named("key"))["kvs"][0]["version"], "1");

@@ -26,12 +26,16 @@ fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
     let first = call(&mut client, "kv/put", &pair("a", "1"));
     let status = etcd.cluster.nodes[follower].wait_status("answers", |_| true);
     let cluster_id = u64::from_str_radix(&status.text("cluster_id")[16..], 16).expect("hexadecimal");
-    let own =
-        [cluster_id, etcd.cluster.nodes[follower].member_number().into(), status.number("term")].map(|number| json!(number.to_string()));
+    let own = [cluster_id, etcd.cluster.nodes[follower].member_number().into(), status.number("term")]
+        .map(|number| json!(number.to_string()));
     assert_eq!(["cluster_id", "member_id", "raft_term"].map(|field| first["header"][field].clone()), own);
 
     let unchanged = json!([{"key": encode("a"), "target": "MOD", "mod_revision": revision(&first)}]);
-    let swap = json!({"compare": unchanged, "success": [{"request_put": pair("a", "2")}], "failure": [{"request_range": named("a")}]});
+    let swap = json!({
+        "compare": unchanged,
+        "success": [{"request_put": pair("a", "2")}],
+        "failure": [{"request_range": named("a")}],
+    });
     let second = call(&mut client, "kv/txn", &swap);
     assert_eq!(second["succeeded"], true);
     assert_eq!(value(&call(&mut client, "kv/txn", &swap)["responses"][0]["response_range"]), "2");
@@ -43,7 +47,8 @@ fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
     assert_eq!(attempt(&mut client, "kv/put", &pair("", "1")), refusal(3, "key is not provided"));
 
     let members = call(&mut client, "cluster/member/list", &json!({}));
-    let without_url: Vec<_> = list(&members["members"]).iter().filter(|member| member["clientURLs"].is_null()).collect();
+    let without_url: Vec<_> =
+        list(&members["members"]).iter().filter(|member| member["clientURLs"].is_null()).collect();
     assert!(matches!(without_url[..], [member] if member["name"] == etcd.cluster.nodes[other].id), "{members}");
 }
 
@@ -55,7 +60,9 @@ fn requests_and_replies_may_be_larger_than_the_credit_of_the_link() {
     for (at, value) in values.iter().enumerate() {
         call(&mut etcd.gateway(follower), "kv/put", &pair(&format!("large/{at}"), value));
     }
-    let values_in = |keys: &Value| list(keys).iter().map(|key| String::from_utf8(decode(&key["value"])).expect("text")).collect::<Vec<_>>();
+    let values_in = |keys: &Value| {
+        list(keys).iter().map(|key| String::from_utf8(decode(&key["value"])).expect("text")).collect::<Vec<_>>()
+    };
     for node in [leader, follower] {
         assert!(values_in(&call(&mut etcd.gateway(node), "kv/range", &below("large"))["kvs"]) == values);
     }
@@ -73,7 +80,10 @@ fn a_follower_reports_no_revision_below_one_that_it_has_passed_on() {
         let written = revision(&call(&mut writer, "kv/put", &pair("key", &round.to_string())));
         let seen = match round % 3 {
             0 => call(&mut reader, "maintenance/status", &json!({})),
-            1 => reader.stream("watch", &[json!({"create_request": named("key")})]).and_then(|mut watch| watch.receive()).expect("a watch"),
+            1 => reader
+                .stream("watch", &[json!({"create_request": named("key")})])
+                .and_then(|mut watch| watch.receive())
+                .expect("a watch"),
             _ => {
                 let read = call(&mut reader, "kv/range", &with(named("key"), "serializable", true));
                 assert_eq!(value(&read), round.to_string());
@@ -108,8 +118,10 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
         }
         etcd.cluster.nodes[node].wait_status("has measured its files", |status| status.number("disk_bytes") > 0);
         wait_for("health", TIMEOUT, || (etcd.get(node, "/health")["health"] == "true").then_some(()));
-        let (status, native) =
-            (call(&mut client, "maintenance/status", &json!({})), etcd.cluster.nodes[node].wait_status("answers", |_| true));
+        let (status, native) = (
+            call(&mut client, "maintenance/status", &json!({})),
+            etcd.cluster.nodes[node].wait_status("answers", |_| true),
+        );
         assert_eq!(number(&status["leader"]), i64::from(etcd.cluster.nodes[leader].member_number()));
         assert_eq!(
             ["raftIndex", "raftAppliedIndex", "raftTerm"].map(|field| number(&status[field])),
@@ -119,7 +131,10 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
         assert!(sizes[0] > 0 && sizes.is_sorted() && status["errors"].is_null(), "{status}");
         assert_eq!(etcd.get(node, "/version")["etcdserver"], status["version"]);
         assert!(call(&mut client, "maintenance/alarm", &json!({}))["alarms"].is_null());
-        assert!(matches!(attempt(&mut client, "maintenance/alarm", &json!({"action": "ACTIVATE", "alarm": "NOSPACE"})), Err((12, _))));
+        assert!(matches!(
+            attempt(&mut client, "maintenance/alarm", &json!({"action": "ACTIVATE", "alarm": "NOSPACE"})),
+            Err((12, _))
+        ));
     }
 }
 
@@ -127,7 +142,8 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
 fn below_feature_level_2_calls_fail_with_the_command_that_upgrades() {
     let etcd = Etcd::new(2);
     let file = etcd.cluster.scratch().join("backup");
-    let empty = BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
+    let empty =
+        BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
     empty.expect("the scratch directory is writable");
     for node in &etcd.cluster.nodes {
         let output = Command::new(&node.binary).env_clear().arg("restore").arg(&file).args(node.arguments()).output();
@@ -135,16 +151,26 @@ fn below_feature_level_2_calls_fail_with_the_command_that_upgrades() {
     }
     let etcd = etcd.start();
     let serializable = with(named("a"), "serializable", true);
-    let calls = [("kv/put", pair("a", "1")), ("kv/range", named("a")), ("kv/range", serializable), ("lease/grant", json!({"TTL": 60}))];
+    let calls = [
+        ("kv/put", pair("a", "1")),
+        ("kv/range", named("a")),
+        ("kv/range", serializable),
+        ("lease/grant", json!({"TTL": 60})),
+    ];
     for node in 0..2 {
         for (path, request) in &calls {
             let refused = attempt(&mut etcd.gateway(node), path, request);
-            assert!(matches!(&refused, Err((9, text)) if text.contains("`apexkv-client upgrade`")), "{path}: {refused:?}");
+            assert!(
+                matches!(&refused, Err((9, text)) if text.contains("`apexkv-client upgrade`")),
+                "{path}: {refused:?}"
+            );
         }
         assert_eq!(etcd.get(node, "/health")["health"], "false");
     }
     let mut admin = etcd.cluster.client(TIMEOUT);
-    wait_for("the upgrade", TIMEOUT, || matches!(admin.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(()));
+    wait_for("the upgrade", TIMEOUT, || {
+        matches!(admin.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(())
+    });
     for node in 0..2 {
         calls.iter().for_each(|(path, request)| _ = call(&mut etcd.gateway(node), path, request));
     }

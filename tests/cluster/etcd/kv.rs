@@ -16,7 +16,10 @@ fn a_delete_of_a_range_gets_its_turn_among_inserts_and_leaves_the_range_empty_at
         let reply = call(&mut client, "kv/deleterange", &delete);
         let left = call(&mut client, "kv/range", &with(below("race"), "revision", revision(&reply)));
         assert_eq!((number(&left["count"]), number(&reply["deleted"])), (0, list(&reply["prev_kvs"]).len() as i64));
-        assert!(list(&reply["prev_kvs"]).iter().all(|previous| deleted.insert(decode(&previous["key"]))), "a key is deleted twice");
+        assert!(
+            list(&reply["prev_kvs"]).iter().all(|previous| deleted.insert(decode(&previous["key"]))),
+            "a key is deleted twice"
+        );
         number(&reply["deleted"])
     };
     let inserted: usize = std::thread::scope(|scope| {
@@ -42,7 +45,8 @@ fn a_delete_of_a_range_gets_its_turn_among_inserts_and_leaves_the_range_empty_at
 #[test]
 fn the_counters_of_a_key_survive_a_restart_and_stay_hidden_from_native_clients() {
     let mut etcd = Etcd::started(1);
-    let [first, _, third] = ["1", "2", "3"].map(|text| revision(&call(&mut etcd.gateway(0), "kv/put", &pair("key", text))));
+    let [first, _, third] =
+        ["1", "2", "3"].map(|text| revision(&call(&mut etcd.gateway(0), "kv/put", &pair("key", text))));
     etcd.cluster.stop_all();
     let etcd = etcd.start();
     let read = || {

@@ -16,12 +16,20 @@ fn a_lease_is_granted_inspected_and_revoked_with_its_keys() {
     // More keys than one page of the list.
     let keys: Vec<String> = (0..300).map(|number| format!("leased/{number:03}")).collect();
     for chunk in keys.rchunks(100) {
-        let puts: Vec<Value> = chunk.iter().map(|key| json!({"request_put": with(pair(key, "1"), "lease", id)})).collect();
+        let puts: Vec<Value> =
+            chunk.iter().map(|key| json!({"request_put": with(pair(key, "1"), "lease", id)})).collect();
         call(&mut client, "kv/txn", &json!({"success": puts}));
     }
     let described = call(&mut client, "lease/timetolive", &json!({"ID": id, "keys": true}));
-    assert!((500..=600).contains(&number(&described["TTL"])) && described["grantedTTL"] == "600" && number(&described["ID"]) == id);
-    assert_eq!(list(&described["keys"]).iter().map(decode).collect::<Vec<_>>(), keys.iter().map(String::as_bytes).collect::<Vec<_>>());
+    assert!(
+        (500..=600).contains(&number(&described["TTL"]))
+            && described["grantedTTL"] == "600"
+            && number(&described["ID"]) == id
+    );
+    assert_eq!(
+        list(&described["keys"]).iter().map(decode).collect::<Vec<_>>(),
+        keys.iter().map(String::as_bytes).collect::<Vec<_>>()
+    );
     assert!(call(&mut client, "lease/timetolive", &json!({"ID": id}))["keys"].is_null());
     assert_eq!(call(&mut client, "lease/leases", &json!({}))["leases"], json!([{"ID": id.to_string()}]));
 
@@ -33,9 +41,15 @@ fn a_lease_is_granted_inspected_and_revoked_with_its_keys() {
         assert!(call(&mut client, "lease/keepalive", &json!({"ID": id}))["TTL"].is_null());
     }
     assert!(call(&mut client, "lease/leases", &json!({}))["leases"].is_null());
-    assert_eq!(attempt(&mut client, "lease/grant", &json!({"TTL": 9_000_000_001_i64})), refusal(11, "too large lease TTL"));
+    assert_eq!(
+        attempt(&mut client, "lease/grant", &json!({"TTL": 9_000_000_001_i64})),
+        refusal(11, "too large lease TTL")
+    );
     assert_eq!(call(&mut client, "lease/grant", &json!({"TTL": 9_000_000_000_i64}))["TTL"], "9000000000");
-    assert!(matches!(attempt(&mut client, "lease/grant", &json!({"TTL": 5, "ID": -1})), Err((3, text)) if text.contains("positive")));
+    assert!(matches!(
+        attempt(&mut client, "lease/grant", &json!({"TTL": 5, "ID": -1})),
+        Err((3, text)) if text.contains("positive")
+    ));
 }
 
 #[test]
@@ -47,11 +61,15 @@ fn of_concurrent_grants_of_one_id_one_succeeds_and_the_id_is_free_after_a_revoke
             std::thread::spawn(move || attempt(&mut client, "lease/grant", &json!({"TTL": 100 + node, "ID": 7})))
         };
         let grants: Vec<_> = (0..9).map(grant).collect();
-        let (won, lost): (Vec<_>, Vec<_>) = grants.into_iter().map(|grant| grant.join().expect("no panic")).partition(Result::is_ok);
+        let (won, lost): (Vec<_>, Vec<_>) =
+            grants.into_iter().map(|grant| grant.join().expect("no panic")).partition(Result::is_ok);
         assert_eq!(lost, vec![refusal(9, "lease already exists"); 8]);
         let (mut client, won) = (etcd.gateway(0), won[0].clone().expect("it is a reply"));
         let described = call(&mut client, "lease/timetolive", &json!({"ID": 7, "keys": true}));
-        assert_eq!((&won["ID"], &described["grantedTTL"], &described["keys"]), (&json!("7"), &won["TTL"], &Value::Null));
+        assert_eq!(
+            (&won["ID"], &described["grantedTTL"], &described["keys"]),
+            (&json!("7"), &won["TTL"], &Value::Null)
+        );
         call(&mut client, "kv/put", &with(pair("key", "1"), "lease", 7));
         call(&mut client, "lease/revoke", &json!({"ID": 7}));
     }
@@ -66,12 +84,16 @@ fn one_stream_renews_many_leases_and_replies_in_order() {
     let granted: Vec<i64> = (1..=400).filter(|id| ttl(*id) > 0).collect();
     granted.iter().for_each(|id| _ = call(&mut client, "lease/grant", &json!({"TTL": ttl(*id), "ID": id})));
     assert_eq!(
-        list(&call(&mut client, "lease/leases", &json!({}))["leases"]).iter().map(|lease| number(&lease["ID"])).collect::<Vec<_>>(),
+        list(&call(&mut client, "lease/leases", &json!({}))["leases"])
+            .iter()
+            .map(|lease| number(&lease["ID"]))
+            .collect::<Vec<_>>(),
         granted
     );
     let ids: Vec<i64> = (1..=150).chain([1; 10]).collect();
-    let mut stream =
-        client.stream("lease/keepalive", &ids.iter().map(|id| json!({"ID": id})).collect::<Vec<_>>()).expect("the port is open");
+    let mut stream = client
+        .stream("lease/keepalive", &ids.iter().map(|id| json!({"ID": id})).collect::<Vec<_>>())
+        .expect("the port is open");
     for id in ids {
         let reply = stream.receive().expect("a reply for each request");
         assert_eq!((number(&reply["ID"]), number(&reply["TTL"])), (id, ttl(id)));

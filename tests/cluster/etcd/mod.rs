@@ -36,7 +36,8 @@ impl Etcd {
     /// Creates nodes with a stable leader and long timeouts, without starting them.
     fn new(count: usize) -> Etcd {
         let mut cluster = Cluster::new(count).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
-        let addresses: Vec<String> = (0..count).map(|number| format!("127.0.0.1:{}", cluster.spare_port(number))).collect();
+        let addresses: Vec<String> =
+            (0..count).map(|number| format!("127.0.0.1:{}", cluster.spare_port(number))).collect();
         for (node, address) in cluster.nodes.iter_mut().zip(&addresses) {
             node.flags.extend(["--listen-etcd".to_owned(), address.clone()]);
         }
@@ -72,14 +73,19 @@ impl Etcd {
 
 /// Sends one HTTP request, and returns the body of the response.
 fn exchange(mut stream: impl Read + Write, line: &str, headers: &str, body: &str) -> Value {
-    let request =
-        format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
     stream.write_all(request.as_bytes()).expect("the connection is open");
     let mut response = Vec::new();
     // Ignore errors: TLS may end without a closing message, and a missing body is noticed below.
     let _ = stream.read_to_end(&mut response);
     let response = String::from_utf8_lossy(&response);
-    response.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_else(|| panic!("{line}: {response}"))
+    response
+        .split_once("\r\n\r\n")
+        .and_then(|(_, body)| serde_json::from_str(body).ok())
+        .unwrap_or_else(|| panic!("{line}: {response}"))
 }
 
 /// Makes a call that the server answers, with a reply or with an error.

@@ -1,4 +1,5 @@
-//! The port itself: real sockets, TLS, the connection limit and stopping. The unit tests of the transport cover the protocols.
+//! The port itself: real sockets, TLS, the connection limit and stopping. The unit tests of the transport cover the
+//! protocols.
 
 use super::{Etcd, call, named, pair, value};
 use crate::harness::node::TIMEOUT;
@@ -31,7 +32,13 @@ fn send_grpc(stream: &mut impl Write, path: &str, message: &[u8]) {
     // From HPACK's static table: POST, http, and the names `:path` and `content-type`.
     let block = [&[0x83, 0x86, 0x04, path.len() as u8], path.as_bytes(), b"\x0f\x10\x10application/grpc"].concat();
     let data = [&[0, 0, 0, 0, message.len() as u8], message].concat();
-    let frames = [OPENING, &[0, 0, block.len() as u8, 1, 4, 0, 0, 0, 1], &block, &[0, 0, data.len() as u8, DATA, 1, 0, 0, 0, 1], &data];
+    let frames = [
+        OPENING,
+        &[0, 0, block.len() as u8, 1, 4, 0, 0, 0, 1],
+        &block,
+        &[0, 0, data.len() as u8, DATA, 1, 0, 0, 0, 1],
+        &data,
+    ];
     stream.write_all(&frames.concat()).expect("the connection is open");
 }
 
@@ -54,7 +61,9 @@ fn refusals(etcd: &Etcd) -> [String; 2] {
     send_grpc(&mut socket, "/etcdserverpb.KV/Put", b"\x0a\x01k");
     let goaway = next_frame(&mut socket, GOAWAY);
     assert_eq!(goaway[..4], [0; 4], "no stream was processed");
-    let Err(Error::Status { code: 14, message }) = etcd.gateway(0).call("kv/put", &named("k")) else { panic!("it is not refused") };
+    let Err(Error::Status { code: 14, message }) = etcd.gateway(0).call("kv/put", &named("k")) else {
+        panic!("it is not refused")
+    };
     [String::from_utf8_lossy(&goaway[8..]).into_owned(), message]
 }
 
@@ -119,7 +128,9 @@ fn the_connection_limit_covers_both_ports() {
     let etcd = etcd.start();
     let mut others: Vec<_> = (0..4).map(|_| etcd.gateway(0)).collect();
     // The connections that waited for the node may still be closing.
-    others.iter_mut().for_each(|other| wait_for("a slot", TIMEOUT, || other.call("maintenance/status", &json!({})).ok().map(drop)));
+    others
+        .iter_mut()
+        .for_each(|other| wait_for("a slot", TIMEOUT, || other.call("maintenance/status", &json!({})).ok().map(drop)));
     assert!(refusals(&etcd).iter().all(|text| text.contains("--max-connections")));
     assert!(etcd.cluster.nodes[0].status().is_none(), "the client port is full too");
     others.pop();
@@ -133,9 +144,11 @@ fn tls_offers_both_versions_of_http_and_plain_clients_learn_why_they_are_refused
     let etcd = etcd.start();
     assert!(refusals(&etcd).iter().all(|text| text.contains("TLS only")));
     let handshake = |offered: &[&[u8]]| {
-        let mut config = client_config(&CaBundle::read(&etcd.cluster.scratch().join("certs")).expect("the CA"), None).expect("valid");
+        let mut config = client_config(&CaBundle::read(&etcd.cluster.scratch().join("certs")).expect("the CA"), None)
+            .expect("valid");
         config.alpn_protocols = offered.iter().map(|name| name.to_vec()).collect();
-        let session = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a host name")).expect("valid");
+        let session =
+            ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a host name")).expect("valid");
         let mut stream = StreamOwned::new(session, connect(&etcd));
         stream.conn.complete_io(&mut stream.sock).expect("a handshake");
         stream

@@ -1,4 +1,5 @@
-//! Tokens, certificates and permissions. The calls go to a follower, so the leader decides with the identity from the link.
+//! Tokens, certificates and permissions. The calls go to a follower, so the leader decides with the identity from the
+//! link.
 
 use super::{Etcd, attempt, below, call, exchange, named, pair, refusal, revision, value, with};
 use crate::harness::node::TIMEOUT;
@@ -45,7 +46,8 @@ fn login(name: &str, secret: &str) -> Value {
 }
 
 fn token(etcd: &Etcd, node: usize, name: &str) -> String {
-    let reply = call(&mut etcd.gateway(node), "auth/authenticate", &login(name, if name == "root" { ROOT } else { SECRET }));
+    let reply =
+        call(&mut etcd.gateway(node), "auth/authenticate", &login(name, if name == "root" { ROOT } else { SECRET }));
     assert!(revision(&reply) > 0, "{reply}");
     reply["token"].as_str().expect("a token").to_owned()
 }
@@ -59,7 +61,10 @@ fn a_cluster_without_users_refuses_logins_and_ignores_tokens() {
     let etcd = Etcd::started(3);
     for node in 0..3 {
         let mut client = etcd.gateway(node).with_header("Authorization", "left.over");
-        assert_eq!(attempt(&mut client, "auth/authenticate", &login("ann", SECRET)), refusal(9, "authentication is not enabled"));
+        assert_eq!(
+            attempt(&mut client, "auth/authenticate", &login("ann", SECRET)),
+            refusal(9, "authentication is not enabled")
+        );
         call(&mut client, "kv/put", &pair("a", "1"));
     }
 }
@@ -86,10 +91,13 @@ fn a_token_works_on_every_node_until_its_secret_is_replaced() {
         );
     }
 
-    let (mut open, mut admin) = (etcd.gateway(follower).with_header("Authorization", &token), etcd.cluster.client(TIMEOUT));
+    let (mut open, mut admin) =
+        (etcd.gateway(follower).with_header("Authorization", &token), etcd.cluster.client(TIMEOUT));
     call(&mut open, "kv/range", &named("a"));
     let version = admin.users().expect("root may")[0].version;
-    admin.put_user("ann", version, &User { secrets: vec![Hash::of(b"another secret")], ..user(&[("read-write", "")]) }).expect("root may");
+    admin
+        .put_user("ann", version, &User { secrets: vec![Hash::of(b"another secret")], ..user(&[("read-write", "")]) })
+        .expect("root may");
     for (path, request) in &calls {
         assert_eq!(attempt(&mut open, path, request), refusal(16, "invalid auth token"), "{path}");
     }
@@ -105,13 +113,22 @@ fn three_wrong_secrets_close_the_connection() {
         assert_eq!(attempt(&mut etcd.gateway(follower), "auth/authenticate", &wrong), refusal(3, WRONG_LOGIN));
     }
     let post = |path: &str, header: String, body: Value| {
-        format!("POST /v3/{path} HTTP/1.1\r\nHost: localhost\r\n{header}Content-Length: {}\r\n\r\n{body}", body.to_string().len())
+        format!(
+            "POST /v3/{path} HTTP/1.1\r\nHost: localhost\r\n{header}Content-Length: {}\r\n\r\n{body}",
+            body.to_string().len()
+        )
     };
-    let logins: String = (0..3).map(|guess| post("auth/authenticate", String::new(), login("ann", &guess.to_string()))).collect();
-    let tokens: String = (0..3).map(|guess| post("kv/range", format!("Authorization: {guess}\r\n"), named("a"))).collect();
+    let logins: String =
+        (0..3).map(|guess| post("auth/authenticate", String::new(), login("ann", &guess.to_string()))).collect();
+    let tokens: String =
+        (0..3).map(|guess| post("kv/range", format!("Authorization: {guess}\r\n"), named("a"))).collect();
     for (guesses, error) in [(logins, WRONG_LOGIN), (tokens, "invalid auth token")] {
-        let (mut stream, mut responses) = (TcpStream::connect(&etcd.addresses[follower]).expect("the port is open"), String::new());
-        stream.set_read_timeout(Some(TIMEOUT)).and_then(|()| stream.write_all(guesses.as_bytes())).expect("the connection is open");
+        let (mut stream, mut responses) =
+            (TcpStream::connect(&etcd.addresses[follower]).expect("the port is open"), String::new());
+        stream
+            .set_read_timeout(Some(TIMEOUT))
+            .and_then(|()| stream.write_all(guesses.as_bytes()))
+            .expect("the connection is open");
         stream.read_to_string(&mut responses).expect("the node closes the connection");
         assert!(responses.split("HTTP/1.1 ").filter(|response| response.contains(error)).count() >= 2, "{responses}");
     }
@@ -121,9 +138,13 @@ fn three_wrong_secrets_close_the_connection() {
 fn a_stranger_learns_only_how_to_find_the_nodes() {
     let (etcd, follower) = protected(&[("ann", user(&[]))]);
     for (mut client, is_user) in [(etcd.gateway(follower), false), (logged_in(&etcd, follower, "ann"), true)] {
-        let (status, members) = (call(&mut client, "maintenance/status", &json!({})), call(&mut client, "cluster/member/list", &json!({})));
+        let (status, members) =
+            (call(&mut client, "maintenance/status", &json!({})), call(&mut client, "cluster/member/list", &json!({})));
         assert!(status["leader"].is_string() && status["raftIndex"].is_string() == is_user, "{status}");
-        let own = list(&members["members"]).iter().find(|member| member["ID"] == status["header"]["member_id"]).expect("it is a member");
+        let own = list(&members["members"])
+            .iter()
+            .find(|member| member["ID"] == status["header"]["member_id"])
+            .expect("it is a member");
         assert!(own["clientURLs"].is_array() && own["peerURLs"].is_array() == is_user, "{members}");
     }
 }
@@ -153,7 +174,11 @@ fn each_kv_call_needs_its_permissions() {
             let (key, request) = (format!("{folder}/a"), request(folder));
             call(&mut root, "kv/put", &pair(&key, "1"));
             let (outcome, is_allowed) = (attempt(&mut ann, path, &request).map(drop), allowed.contains(&folder));
-            assert_eq!(outcome, if is_allowed { Ok(()) } else { refusal(7, "permission denied") }, "{path} in {folder}: {request}");
+            assert_eq!(
+                outcome,
+                if is_allowed { Ok(()) } else { refusal(7, "permission denied") },
+                "{path} in {folder}: {request}"
+            );
             assert!(is_allowed || value(&call(&mut root, "kv/range", &named(&key))) == "1");
         }
     }
@@ -163,20 +188,28 @@ fn each_kv_call_needs_its_permissions() {
 fn a_watch_needs_the_permission_to_read_its_range() {
     let (etcd, follower) = protected(&[("ann", user(&[("read", "r/")]))]);
     let ann = logged_in(&etcd, follower, "ann");
-    let open =
-        |client: &Client, folder| client.stream("watch", &[json!({"create_request": below(folder)})]).and_then(|mut watch| watch.receive());
+    let open = |client: &Client, folder| {
+        client.stream("watch", &[json!({"create_request": below(folder)})]).and_then(|mut watch| watch.receive())
+    };
     assert!(open(&ann, "r").expect("a reply")["canceled"].is_null());
-    for (client, folder, reason) in [(&ann, "x", "permission denied"), (&etcd.gateway(follower), "r", "user name is empty")] {
+    for (client, folder, reason) in
+        [(&ann, "x", "permission denied"), (&etcd.gateway(follower), "r", "user name is empty")]
+    {
         let reply = open(client, folder).expect("a reply");
-        assert!(reply["canceled"] == true && reply["cancel_reason"].as_str().is_some_and(|text| text.ends_with(reason)), "{reply}");
+        assert!(
+            reply["canceled"] == true && reply["cancel_reason"].as_str().is_some_and(|text| text.ends_with(reason)),
+            "{reply}"
+        );
     }
 }
 
 #[test]
 fn a_lease_belongs_to_its_user() {
-    let users = [("ann", user(&[("read-write", "ann/")])), ("bob", user(&[("write", "bob/")])), ("eve", user(&[("read", "")]))];
+    let users =
+        [("ann", user(&[("read-write", "ann/")])), ("bob", user(&[("write", "bob/")])), ("eve", user(&[("read", "")]))];
     let (etcd, follower) = protected(&users);
-    let [mut root, mut ann, mut bob, mut eve] = ["root", "ann", "bob", "eve"].map(|name| logged_in(&etcd, follower, name));
+    let [mut root, mut ann, mut bob, mut eve] =
+        ["root", "ann", "bob", "eve"].map(|name| logged_in(&etcd, follower, name));
     let denied = refusal(7, "permission denied");
     for id in [0, 3] {
         assert_eq!(attempt(&mut eve, "lease/grant", &json!({"TTL": 600, "ID": id})), denied);
@@ -184,7 +217,8 @@ fn a_lease_belongs_to_its_user() {
     call(&mut ann, "lease/grant", &json!({"TTL": 600, "ID": 1}));
     call(&mut bob, "lease/grant", &json!({"TTL": 600, "ID": 2}));
     call(&mut ann, "kv/put", &with(pair("ann/a", "1"), "lease", 1));
-    let listed = [&mut root, &mut ann, &mut eve].map(|client| call(client, "lease/leases", &json!({}))["leases"].take());
+    let listed =
+        [&mut root, &mut ann, &mut eve].map(|client| call(client, "lease/leases", &json!({}))["leases"].take());
     assert_eq!(listed, [json!([{"ID": "1"}, {"ID": "2"}]), json!([{"ID": "1"}]), Value::Null]);
 
     let with_keys = json!({"ID": 1, "keys": true});
@@ -205,32 +239,42 @@ fn over_tls_a_certificate_names_the_user_unless_a_token_does() {
     let (etcd, folder) = (etcd.start(), |etcd: &Etcd| etcd.cluster.scratch().join("certs"));
     let made = tool(&["certs", "user", "ann", "--dir"], &folder(&etcd));
     assert_eq!(made.code, Some(0), "{}", made.err);
-    let users = [("ann", User { secrets: Vec::new(), ..user(&[("read-write", "ann/")]) }), ("bob", user(&[("read-write", "bob/")]))];
+    let users = [
+        ("ann", User { secrets: Vec::new(), ..user(&[("read-write", "ann/")]) }),
+        ("bob", user(&[("read-write", "bob/")])),
+    ];
     users.iter().for_each(|(name, user)| _ = etcd.cluster.client(TIMEOUT).put_user(name, 0, user).expect("root may"));
     let (anonymous, ann, follower) = (folder(&etcd), folder(&etcd).join("ann"), etcd.roles()[1]);
     let post = |folder: &Path, headers: &str, path: &str, request: Value| {
         let own = CertificateAndKey::read_user(folder).expect("it is readable");
-        let config = client_config(&CaBundle::read(folder).expect("the CA is there"), own.as_ref()).expect("the files fit together");
-        let session = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a host name")).expect("a valid configuration");
+        let config = client_config(&CaBundle::read(folder).expect("the CA is there"), own.as_ref())
+            .expect("the files fit together");
+        let session = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a host name"))
+            .expect("a valid configuration");
         let socket = TcpStream::connect(&etcd.addresses[follower]).expect("the port is open");
         exchange(StreamOwned::new(session, socket), &format!("POST /v3/{path}"), headers, &request.to_string())
     };
-    let codes =
-        |folder: &Path, headers: &str| ["ann/a", "bob/a"].map(|key| post(folder, headers, "kv/put", pair(key, "1"))["code"].as_i64());
+    let codes = |folder: &Path, headers: &str| {
+        ["ann/a", "bob/a"].map(|key| post(folder, headers, "kv/put", pair(key, "1"))["code"].as_i64())
+    };
     assert_eq!(codes(&anonymous, ""), [Some(3), Some(3)]);
     assert_eq!(codes(&ann, ""), [None, Some(7)]);
     let reply = post(&anonymous, "", "auth/authenticate", login("bob", SECRET));
     let token = format!("Authorization: {}\r\n", reply["token"].as_str().expect("a token"));
     assert_eq!([codes(&anonymous, &token), codes(&ann, &token)], [[Some(7), None]; 2]);
-    let is_secure = |member: &Value| member["clientURLs"][0].as_str().is_some_and(|url| url.starts_with("https://127.0.0.1:"));
+    let is_secure =
+        |member: &Value| member["clientURLs"][0].as_str().is_some_and(|url| url.starts_with("https://127.0.0.1:"));
     let members = || post(&ann, "", "cluster/member/list", json!({}))["members"].take();
-    wait_for("all URLs", TIMEOUT, || (list(&members()).iter().filter(|member| is_secure(member)).count() == 3).then_some(()));
+    wait_for("all URLs", TIMEOUT, || {
+        (list(&members()).iter().filter(|member| is_secure(member)).count() == 3).then_some(())
+    });
 }
 
 #[test]
 fn a_revoked_permission_cancels_a_quiet_watch() {
     let (etcd, follower) = protected(&[("ann", user(&[("read-write", "a/")]))]);
-    let mut watch = logged_in(&etcd, follower, "ann").stream("watch", &[json!({"create_request": below("a")})]).expect("a stream");
+    let mut watch =
+        logged_in(&etcd, follower, "ann").stream("watch", &[json!({"create_request": below("a")})]).expect("a stream");
     assert_eq!(watch.receive().expect("a reply")["canceled"], Value::Null);
     let mut admin = etcd.cluster.client(TIMEOUT);
     let version = admin.users().expect("root may")[0].version;

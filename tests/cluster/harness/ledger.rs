@@ -12,7 +12,8 @@ use std::time::Duration;
 /// Number of threads in a [`Load`].
 pub(crate) const WRITERS: usize = 4;
 const KEYS_PER_WRITER: u64 = 200;
-/// One write in this many is a plain SET. The others are compare-and-set, because a SET would hide the loss of the previous write.
+/// One write in this many is a plain SET. The others are compare-and-set, because a SET would hide the loss of the
+/// previous write.
 const PLAIN_EVERY: u64 = 4;
 
 /// One write of a key, in the order of sending.
@@ -34,8 +35,8 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Sends one write, records its outcome, and returns whether it was acknowledged. A write that had no effect is not recorded. Most
-    /// writes are conditional on the key's version, if that is known.
+    /// Sends one write, records its outcome, and returns whether it was acknowledged. A write that had no effect is not
+    /// recorded. Most writes are conditional on the key's version, if that is known.
     pub(crate) fn set(&mut self, client: &mut Client, key: &[u8], value: Vec<u8>) -> bool {
         // An earlier ledger may have written a key that is new here.
         let outcome = match self.version(key) {
@@ -56,7 +57,11 @@ impl Ledger {
             }
             Err(Error::Unavailable { .. }) => false,
             Err(Error::Conflict { current }) => {
-                panic!("{} has version {current}, after version {} was acknowledged", key.escape_ascii(), self.version(key))
+                panic!(
+                    "{} has version {current}, after version {} was acknowledged",
+                    key.escape_ascii(),
+                    self.version(key)
+                )
             }
             Err(error) => panic!("{}: a write ended with {error}", key.escape_ascii()),
         }
@@ -89,8 +94,8 @@ impl Ledger {
         })
     }
 
-    /// Reads every key back. Each must hold the last acknowledged value at exactly its version, or the value of a later write with an
-    /// unknown outcome at a higher version.
+    /// Reads every key back. Each must hold the last acknowledged value at exactly its version, or the value of a later
+    /// write with an unknown outcome at a higher version.
     pub(crate) fn verify(&self, client: &mut Client) {
         for (key, attempts) in &self.keys {
             let name = key.escape_ascii();
@@ -103,7 +108,8 @@ impl Ledger {
             };
             let candidates = &attempts[last.unwrap_or(0)..];
             let explained = candidates.iter().any(|attempt| {
-                attempt.value == value && attempt.version.map_or(version > acknowledged, |acknowledged| acknowledged == version)
+                attempt.value == value
+                    && attempt.version.map_or(version > acknowledged, |acknowledged| acknowledged == version)
             });
             assert!(
                 explained,
@@ -132,7 +138,8 @@ impl Load {
     pub(crate) fn with_length(cluster: &Cluster, length: usize) -> Load {
         let (stop, acknowledged) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let threads = (0..WRITERS).map(|writer| {
-            let (stop, acknowledged, mut client) = (stop.clone(), acknowledged.clone(), cluster.client(Duration::from_secs(5)));
+            let (stop, acknowledged, mut client) =
+                (stop.clone(), acknowledged.clone(), cluster.client(Duration::from_secs(5)));
             thread::spawn(move || {
                 let mut ledger = Ledger::default();
                 for number in 0_u64.. {
@@ -153,7 +160,9 @@ impl Load {
     /// Waits until `count` further writes have been acknowledged.
     pub(crate) fn wait_progress(&self, count: u64) {
         let before = self.acknowledged.load(Ordering::SeqCst);
-        wait_for("writes are acknowledged", TIMEOUT, || (self.acknowledged.load(Ordering::SeqCst) >= before + count).then_some(()));
+        wait_for("writes are acknowledged", TIMEOUT, || {
+            (self.acknowledged.load(Ordering::SeqCst) >= before + count).then_some(())
+        });
     }
 
     /// Tells each thread to exit after its current write.

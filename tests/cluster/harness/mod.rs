@@ -1,4 +1,5 @@
-//! A cluster of real processes in its own scratch directory. When a test fails, every node's log is printed. No process outlives its test.
+//! A cluster of real processes in its own scratch directory. When a test fails, every node's log is printed. No process
+//! outlives its test.
 //!
 //! | file | provides |
 //! |---|---|
@@ -78,7 +79,8 @@ impl Cluster {
         let ids: Vec<String> = (0..count).map(|number| format!("127.0.0.1:{}", ports.peer(number))).collect();
         let node = |number: usize| {
             let peers = ids.iter().filter(|id| **id != ids[number]).cloned().collect();
-            let (data, output) = (scratch.path().join(format!("node-{number}")), scratch.path().join(format!("node-{number}.stderr")));
+            let (data, output) =
+                (scratch.path().join(format!("node-{number}")), scratch.path().join(format!("node-{number}.stderr")));
             let mut node = Node::new(ports.peer(number), peers, data, output);
             node.flags = ["--segment-bytes", "1MiB", "--retain-log-bytes", "256MiB"].map(str::to_owned).to_vec();
             node
@@ -132,7 +134,8 @@ impl Cluster {
         number
     }
 
-    /// Creates certificates with the binary `program`. From their next start, the nodes use TLS and their clients log in as root.
+    /// Creates certificates with the binary `program`. From their next start, the nodes use TLS and their clients log
+    /// in as root.
     pub(crate) fn certify(&mut self, program: &Path) {
         let folder = self.scratch().join("certs");
         let ids = self.nodes.iter().map(|node| &node.id);
@@ -157,10 +160,14 @@ impl Cluster {
 
     /// Starts all nodes and waits for a leader, and until a new cluster has upgraded itself.
     pub(crate) fn start_all(&mut self) {
-        let is_new =
-            self.nodes.iter().all(|node| !node.data.join("cluster").exists() && node.binary == Path::new(env!("CARGO_BIN_EXE_apexkv")));
+        let is_new = self
+            .nodes
+            .iter()
+            .all(|node| !node.data.join("cluster").exists() && node.binary == Path::new(env!("CARGO_BIN_EXE_apexkv")));
         self.nodes.iter_mut().for_each(Node::start);
-        wait_for("the upgrade of a new cluster", TIMEOUT, || (self.wait_leader().1.0["feature_level"] == 2 || !is_new).then_some(()));
+        wait_for("the upgrade of a new cluster", TIMEOUT, || {
+            (self.wait_leader().1.0["feature_level"] == 2 || !is_new).then_some(())
+        });
     }
 
     /// Stops all nodes with SIGTERM at the same time.
@@ -183,11 +190,13 @@ impl Cluster {
             // A node of another cluster has terms of its own.
             let members = statuses.iter().flatten().filter(|status| status.0["cluster_id"] == leader.0["cluster_id"]);
             let term = members.map(|status| status.number("term")).max();
-            let follows = |status: &&NodeStatus| Some(status.number("term")) == term && status.text("leader") == address;
+            let follows =
+                |status: &&NodeStatus| Some(status.number("term")) == term && status.text("leader") == address;
             statuses.iter().flatten().filter(follows).count() > self.nodes.len() / 2
         };
         let number = (0..self.nodes.len()).find(|number| {
-            let leader = statuses[*number].as_ref().filter(|status| status.leads() && status.number("commit_index") > 0);
+            let leader =
+                statuses[*number].as_ref().filter(|status| status.leads() && status.number("commit_index") > 0);
             leader.is_some_and(|leader| agree(leader, self.nodes[*number].advertised()))
         })?;
         statuses.into_iter().nth(number).flatten().map(|status| (number, status))
@@ -196,11 +205,13 @@ impl Cluster {
     /// Waits until one of these nodes is the leader of a later term than that of `before`.
     pub(crate) fn wait_new_leader(&self, among: &[usize], before: &NodeStatus) {
         let leads = |status: NodeStatus| status.leads() && status.number("term") > before.number("term");
-        wait_for("another leader", TIMEOUT, || among.iter().find(|number| self.nodes[**number].status().is_some_and(leads)));
+        wait_for("another leader", TIMEOUT, || {
+            among.iter().find(|number| self.nodes[**number].status().is_some_and(leads))
+        });
     }
 
-    /// Transfers leadership to this node and waits until it leads. A leader accepts the request only after leading for two election
-    /// timeouts.
+    /// Transfers leadership to this node and waits until it leads. A leader accepts the request only after leading for
+    /// two election timeouts.
     pub(crate) fn transfer_to(&self, number: usize) {
         let (mut client, order) = (self.client(TIMEOUT), MemberRequest::Transfer(self.nodes[number].member_number()));
         let mut repeat_at = Instant::now();
@@ -228,7 +239,8 @@ impl Cluster {
 
     /// A client that knows all nodes, and sends each write at most once. It stores nothing but the test's keys.
     pub(crate) fn client_without_session(&self, timeout: Duration) -> Client {
-        let builder = Client::builder().endpoints(self.nodes.iter().map(|node| node.client_address.clone())).timeout(timeout);
+        let builder =
+            Client::builder().endpoints(self.nodes.iter().map(|node| node.client_address.clone())).timeout(timeout);
         self.nodes[0].settings(builder.exactly_once(false)).build().expect("the settings are valid")
     }
 

@@ -1,4 +1,5 @@
-//! One server process: its command line, data directory and standard error, and the operations that tests perform on it.
+//! One server process: its command line, data directory and standard error, and the operations that tests perform on
+//! it.
 
 use crate::harness::redis::Redis;
 use crate::harness::wait_for;
@@ -97,7 +98,11 @@ impl Node {
         self.output_before = self.all_output().len();
         let stderr = match &self.sink {
             Some(sink) => sink.try_clone().expect("a descriptor is free"),
-            None => OpenOptions::new().create(true).append(true).open(&self.output).expect("the scratch directory is writable"),
+            None => OpenOptions::new()
+                .create(true)
+                .append(true)
+                .open(&self.output)
+                .expect("the scratch directory is writable"),
         };
         let mut command = self.command();
         let injected_bug = std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number));
@@ -117,7 +122,8 @@ impl Node {
     fn command(&self) -> Command {
         let files = self.open_files.map(|limit| format!("ulimit -n {limit} && "));
         // Shells disagree on the option letter.
-        let threads = self.threads.map(|limit| format!("{{ ulimit -u {limit} 2>/dev/null || ulimit -p {limit}; }} && "));
+        let threads =
+            self.threads.map(|limit| format!("{{ ulimit -u {limit} 2>/dev/null || ulimit -p {limit}; }} && "));
         let limits: String = files.into_iter().chain(threads).collect();
         let mut command = if limits.is_empty() {
             Command::new(&self.binary)
@@ -153,14 +159,17 @@ impl Node {
         self.child.as_mut().is_some_and(|child| child.try_wait().expect("a child can be waited for").is_none())
     }
 
-    /// Sends a signal. After SIGSTOP, waits until all threads have stopped, because a thread that is still running could respond.
+    /// Sends a signal. After SIGSTOP, waits until all threads have stopped, because a thread that is still running
+    /// could respond.
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(self.pid(), signal).expect("the process is ours and not waited for yet");
         if signal == Signal::STOP {
             wait_for("all threads have stopped", TIMEOUT, || {
-                let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_nonzero())).expect("the process is running");
+                let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_nonzero()))
+                    .expect("the process is running");
                 let is_stopped = |stat: String| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with('T'));
-                let mut states = threads.map(|thread| std::fs::read_to_string(thread.expect("a folder").path().join("stat")));
+                let mut states =
+                    threads.map(|thread| std::fs::read_to_string(thread.expect("a folder").path().join("stat")));
                 states.all(|stat| stat.is_ok_and(is_stopped)).then_some(())
             });
         }
@@ -240,13 +249,15 @@ impl Node {
         wait_for(&format!("{}: {what}", self.id), TIMEOUT, || self.status().filter(&wanted))
     }
 
-    /// Sends a GET request to its admin port, as the status page does. Returns the status code and body, or code 0 without a response.
+    /// Sends a GET request to its admin port, as the status page does. Returns the status code and body, or code 0
+    /// without a response.
     pub(crate) fn http_get(&self, path: &str) -> (u16, String) {
         let (host, port) = self.id.rsplit_once(':').expect("the id has a port");
         let port = port.parse::<u16>().expect("a number") + 2000;
         let mut answer = String::new();
         let asked = TcpStream::connect((host, port)).and_then(|mut stream| {
-            stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-ApexKV-Page: 1\r\n\r\n").as_bytes())?;
+            stream
+                .write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-ApexKV-Page: 1\r\n\r\n").as_bytes())?;
             stream.read_to_string(&mut answer)
         });
         match (asked, answer.split_once("\r\n\r\n")) {
@@ -257,7 +268,9 @@ impl Node {
 
     /// Waits until `/readyz` returns 200.
     pub(crate) fn wait_ready(&self) {
-        wait_for(&format!("{} is ready", self.id), TIMEOUT, || (self.http_get("/readyz?wait=20s").0 == 200).then_some(()));
+        wait_for(&format!("{} is ready", self.id), TIMEOUT, || {
+            (self.http_get("/readyz?wait=20s").0 == 200).then_some(())
+        });
     }
 
     /// A connection for raw requests.
@@ -275,12 +288,14 @@ impl Node {
     pub(crate) fn member_number(&self) -> u32 {
         let status = self.wait_status("is a member", |status| status.0["members"].is_array());
         let own = status.0["members"].as_array().into_iter().flatten().rfind(|member| member["id"] == self.id.as_str());
-        own.and_then(|member| member["number"].as_u64()).unwrap_or_else(|| panic!("{} is no member: {}", self.id, status.0)) as u32
+        own.and_then(|member| member["number"].as_u64())
+            .unwrap_or_else(|| panic!("{} is no member: {}", self.id, status.0)) as u32
     }
 
     /// Returns the CPU time that it has used, in ticks of 10 ms.
     pub(crate) fn cpu_ticks(&self) -> u64 {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid().as_raw_nonzero())).expect("the process is running");
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid().as_raw_nonzero()))
+            .expect("the process is running");
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         // These are fields 14 and 15 of the line. The first two fields come before the closing parenthesis.
         [11, 12].iter().map(|at| fields[*at].parse::<u64>().expect("a number of ticks")).sum()
@@ -288,7 +303,8 @@ impl Node {
 
     /// Returns its resident anonymous memory in bytes, which excludes mapped files.
     pub(crate) fn anonymous_bytes(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid().as_raw_nonzero())).expect("the process is running");
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid().as_raw_nonzero()))
+            .expect("the process is running");
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux tells");
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number of kilobytes") << 10
     }
@@ -297,14 +313,16 @@ impl Node {
     pub(crate) fn segments(&self) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(&self.data).expect("the data directory is readable");
         let paths = entries.map(|entry| entry.expect("the data directory is readable").path());
-        let mut found: Vec<PathBuf> = paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")).collect();
+        let mut found: Vec<PathBuf> =
+            paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")).collect();
         found.sort();
         found
     }
 
     /// Stalls or resumes the fsyncs of this node's log, by creating or removing the file named in its environment.
     pub(crate) fn stall_syncs(&self, stalled: bool) {
-        let (_, name) = self.environment.iter().find(|(name, _)| name == STALL_VARIABLE).expect("the node was given a stall file");
+        let (_, name) =
+            self.environment.iter().find(|(name, _)| name == STALL_VARIABLE).expect("the node was given a stall file");
         if stalled {
             File::create(name).expect("the scratch directory is writable");
         } else {

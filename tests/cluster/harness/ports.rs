@@ -1,5 +1,5 @@
-//! Allocates ports that collide neither with other tests in this process nor with other test processes. Also limits the number of
-//! concurrent clusters, because a node starved of CPU looks like a dead one.
+//! Allocates ports that collide neither with other tests in this process nor with other test processes. Also limits the
+//! number of concurrent clusters, because a node starved of CPU looks like a dead one.
 
 use parking_lot::{Condvar, Mutex};
 use std::net::{TcpListener, UdpSocket};
@@ -41,7 +41,8 @@ impl Drop for ClusterPermit {
 /// Ten peer ports, with their client and admin ports.
 pub(crate) struct PortBlock {
     first: u16,
-    /// Acts as a cross-process lock on the block, even while its nodes are down. Nothing else uses UDP ports with these numbers.
+    /// Acts as a cross-process lock on the block, even while its nodes are down. Nothing else uses UDP ports with these
+    /// numbers.
     _claim: UdpSocket,
 }
 

@@ -1,4 +1,5 @@
-//! A link between two nodes that a test can partition, heal and throttle: a proxy that one node dials instead of the other.
+//! A link between two nodes that a test can partition, heal and throttle: a proxy that one node dials instead of the
+//! other.
 
 use crate::harness::Cluster;
 use parking_lot::Mutex;

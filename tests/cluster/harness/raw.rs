@@ -1,4 +1,5 @@
-//! A client of the native protocol that sends exactly the frames that a test asks for, and shows the status byte of each response.
+//! A client of the native protocol that sends exactly the frames that a test asks for, and shows the status byte of
+//! each response.
 
 use crate::harness::node::{Node, TIMEOUT};
 use apexkv_client::protocol::{self, EXTENDED, EXTENDED_RESPONSE_HEADER, Extension, ResponseHeader};
@@ -59,7 +60,8 @@ impl RawClient {
     }
 }
 
-/// Returns the value of a TXN that checks versions, sets keys to `1` with these TTL fields, and reads keys without their values.
+/// Returns the value of a TXN that checks versions, sets keys to `1` with these TTL fields, and reads keys without
+/// their values.
 pub(crate) fn txn(checks: &[(&str, u64)], sets: &[(&str, u64)], reads: &[&str]) -> Vec<u8> {
     let mut value = [checks.len(), sets.len(), reads.len(), 0].map(|count| (count as u16).to_le_bytes()).concat();
     let length = |key: &str| (key.len() as u32).to_le_bytes();

@@ -13,10 +13,13 @@ pub(crate) use apexkv_kit::redis::{Redis, Reply, is_closed};
 
 /// `folder` has the CA, and may have the certificate of a user.
 pub(crate) fn open_tls(address: &str, folder: &Path) -> io::Result<StreamOwned<ClientConnection, TcpStream>> {
-    let (authorities, own) =
-        (CaBundle::read(folder).expect("the CA is there"), CertificateAndKey::read_user(folder).expect("it is readable"));
+    let (authorities, own) = (
+        CaBundle::read(folder).expect("the CA is there"),
+        CertificateAndKey::read_user(folder).expect("it is readable"),
+    );
     let config = Arc::new(client_config(&authorities, own.as_ref()).expect("the files fit together"));
-    let session = ClientConnection::new(config, "localhost".try_into().expect("a host name")).map_err(io::Error::other)?;
+    let session =
+        ClientConnection::new(config, "localhost".try_into().expect("a host name")).map_err(io::Error::other)?;
     Ok(StreamOwned::new(session, open_socket(address)?))
 }
 

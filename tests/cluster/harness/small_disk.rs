@@ -1,5 +1,5 @@
-//! A file system of a few megabytes for one node, which a test can fill and free. If this process may not mount one, the free space is only
-//! simulated; with `APEXKV_SMALL_DISKS=mounted` that is an error.
+//! A file system of a few megabytes for one node, which a test can fill and free. If this process may not mount one,
+//! the free space is only simulated; with `APEXKV_SMALL_DISKS=mounted` that is an error.
 
 use crate::harness::node::Node;
 use std::fs::File;
@@ -32,7 +32,10 @@ impl SmallDisk {
             return SmallDisk::Mounted(path.to_path_buf());
         }
         let is_required = std::env::var_os(REQUIRE_VARIABLE).is_some_and(|value| value == "mounted");
-        assert!(!is_required, "a file system cannot be mounted here: run this as root, or under `unshare --map-root-user --mount`");
+        assert!(
+            !is_required,
+            "a file system cannot be mounted here: run this as root, or under `unshare --map-root-user --mount`"
+        );
         eprintln!("no file system can be mounted here: the full disk of {} is only simulated", node.id);
         let file = path.join("free-bytes");
         std::fs::write(&file, bytes.to_string()).expect("the scratch directory is writable");
@@ -75,7 +78,9 @@ impl SmallDisk {
     /// Takes `bytes` of the free space.
     pub(crate) fn take(&self, bytes: u64) {
         match self {
-            SmallDisk::Mounted(path) => std::fs::write(path.join("ballast"), vec![0; bytes as usize]).expect("there is enough space"),
+            SmallDisk::Mounted(path) => {
+                std::fs::write(path.join("ballast"), vec![0; bytes as usize]).expect("there is enough space")
+            }
             SmallDisk::Simulated(file) => {
                 let free: u64 = std::fs::read_to_string(file).expect("the file is ours").parse().expect("a number");
                 std::fs::write(file, (free - bytes).to_string()).expect("the file is ours");

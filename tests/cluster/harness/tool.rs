@@ -25,7 +25,8 @@ pub(crate) fn tool(arguments: &[&str], dir: &Path) -> ToolResult {
 /// Runs a command that starts a tool.
 pub(crate) fn run(command: &mut Command) -> ToolResult {
     // Tools must ignore the server's environment variables, even invalid ones.
-    let command = command.env_clear().env("APEXKV_REQUEST_TIMEOUT", "wrong").env("APEXKV_ID", "wrong").stdin(Stdio::null());
+    let command =
+        command.env_clear().env("APEXKV_REQUEST_TIMEOUT", "wrong").env("APEXKV_ID", "wrong").stdin(Stdio::null());
     let output = command.output().expect("the binary can be started");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     ToolResult { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }

@@ -24,9 +24,13 @@ fn nothing_acknowledged_is_lost_while_twenty_leaders_are_killed() {
         load.wait_progress(20);
     }
     let ledgers = load.finish();
-    let (acknowledged, unknown) = ledgers.iter().fold((0, 0), |(sum, open), ledger| (sum + ledger.acknowledged, open + ledger.unknown));
+    let (acknowledged, unknown) =
+        ledgers.iter().fold((0, 0), |(sum, open), ledger| (sum + ledger.acknowledged, open + ledger.unknown));
     assert!(acknowledged > 500, "only {acknowledged} writes were acknowledged");
-    assert!(unknown <= 20 * WRITERS as u64 * 2, "{unknown} writes have an unknown outcome; a kill leaves at most one per writer");
+    assert!(
+        unknown <= 20 * WRITERS as u64 * 2,
+        "{unknown} writes have an unknown outcome; a kill leaves at most one per writer"
+    );
     verify(&cluster, &ledgers);
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
@@ -53,7 +57,11 @@ fn receive_value(connection: &mut apexkv_client::Connection) -> Option<Vec<u8>> 
     match connection.receive(Instant::now() + TIMEOUT) {
         Ok(response) if response.status == Status::Ok => Some(response.payload.to_vec()),
         Ok(response) => {
-            assert!(matches!(response.status, Status::NotLeader | Status::Busy), "a read was answered {:?}", response.status);
+            assert!(
+                matches!(response.status, Status::NotLeader | Status::Busy),
+                "a read was answered {:?}",
+                response.status
+            );
             None
         }
         Err(error) => {
@@ -81,7 +89,8 @@ fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
         cluster.nodes[old].signal(Signal::STOP);
         cluster.wait_new_leader(&others, &status);
         cluster.client_of(&others, TIMEOUT).set(b"key", &fresh).expect("a majority is up");
-        // These requests queue in the paused leader's sockets, one of them after a write, and are the first thing it sees on waking.
+        // These requests queue in the paused leader's sockets, one of them after a write, and are the first thing it
+        // sees on waking.
         during.request(Command::Get, b"key", &[], deadline).expect("an open connection");
         during.request(Command::Set, b"other", &[b"value"], deadline).expect("an open connection");
         during.request(Command::Get, b"key", &[], deadline).expect("an open connection");

@@ -1,5 +1,5 @@
-//! Redis clients and subscribers on all nodes while the leader changes. A planned leadership transfer causes no errors, and closes only the
-//! connections of a node that stops. A crash closes all subscribers, and applies no write twice.
+//! Redis clients and subscribers on all nodes while the leader changes. A planned leadership transfer causes no errors,
+//! and closes only the connections of a node that stops. A crash closes all subscribers, and applies no write twice.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed};
@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-/// What the clients of each node repeat, each as one pipeline. `@` is the client's name and key, `#` the number of the round.
+/// What the clients of each node repeat, each as one pipeline. `@` is the client's name and key, `#` the number of the
+/// round.
 const WORKLOADS: [&[&str]; 6] = [
     &["INCR @"],
     &["SET @ #"],
@@ -51,7 +52,13 @@ impl ClientRecord {
                 Some(Reply::List(results)) => results,
                 other => commands
                     .iter()
-                    .map(|_| Reply::Error(if let Some(Reply::Error(text)) = &other { text.clone() } else { format!("{other:?}") }))
+                    .map(|_| {
+                        Reply::Error(if let Some(Reply::Error(text)) = &other {
+                            text.clone()
+                        } else {
+                            format!("{other:?}")
+                        })
+                    })
                     .collect(),
             };
         }
@@ -64,7 +71,9 @@ impl ClientRecord {
                 (["INCR", _], Reply::Number(sum)) => self.sums.push(sum),
                 (["PUBLISH", _, message], Reply::Number(_)) => self.messages.push((*message).to_owned()),
                 (["GET", "absent"], reply) => assert_eq!(reply, Reply::Nil),
-                (["GET", _], reply) => assert!(self.errors.len() > errors || reply == Reply::Text(round.to_string()), "{round}: {reply:?}"),
+                (["GET", _], reply) => {
+                    assert!(self.errors.len() > errors || reply == Reply::Text(round.to_string()), "{round}: {reply:?}")
+                }
                 (["SET", ..], reply) => assert_eq!(reply, Reply::ok()),
                 (["DEL", _], Reply::Number(count)) => assert!(count == 1 || !self.errors.is_empty()),
                 (_, reply) => panic!("{command} was answered {reply:?}"),
@@ -76,7 +85,9 @@ impl ClientRecord {
     /// Asserts that every acknowledged INCR took effect once, and each with an unknown outcome at most once.
     fn assert_counted_once(&self, redis: &mut Redis) {
         let Some(last) = self.sums.last() else { return };
-        let Reply::Number(total) = redis.run(&format!("INCRBY {} 0", self.name)) else { panic!("the counter is a number") };
+        let Reply::Number(total) = redis.run(&format!("INCRBY {} 0", self.name)) else {
+            panic!("the counter is a number")
+        };
         let acknowledged = self.sums.len() as i64;
         assert!(self.sums.is_sorted_by(|a, b| a < b) && *last <= total, "{}: {total} after {:?}", self.name, self.sums);
         let possible = acknowledged..=acknowledged + self.unknown;
@@ -87,7 +98,8 @@ impl ClientRecord {
 fn work(mut redis: Redis, workload: &[&str], seen: &Mutex<ClientRecord>, stop: &AtomicBool) {
     let name = seen.lock().name.clone();
     for round in (0..).take_while(|_| !stop.load(SeqCst)) {
-        let commands: Vec<String> = workload.iter().map(|command| command.replace('@', &name).replace('#', &round.to_string())).collect();
+        let commands: Vec<String> =
+            workload.iter().map(|command| command.replace('@', &name).replace('#', &round.to_string())).collect();
         match redis.send(&commands).and_then(|()| commands.iter().map(|_| redis.receive()).collect()) {
             Ok(replies) => seen.lock().note_round(&commands, replies, round),
             Err(error) => {
@@ -129,7 +141,8 @@ struct RedisLoad {
 
 impl RedisLoad {
     fn start(nodes: &[Node]) -> RedisLoad {
-        let mut load = RedisLoad { workers: Vec::new(), subscribers: Vec::new(), threads: Vec::new(), stop: Arc::default() };
+        let mut load =
+            RedisLoad { workers: Vec::new(), subscribers: Vec::new(), threads: Vec::new(), stop: Arc::default() };
         let seen = |node: usize, kind: &str| {
             Arc::new(Mutex::new(ClientRecord { name: format!("node{node}:{kind}"), node, ..ClientRecord::default() }))
         };
@@ -141,7 +154,8 @@ impl RedisLoad {
         }
         for (number, node) in nodes.iter().enumerate() {
             for (kind, workload) in WORKLOADS.into_iter().enumerate() {
-                let (redis, seen, stop) = (node.redis(), seen(number, &format!("workload{kind}")), Arc::clone(&load.stop));
+                let (redis, seen, stop) =
+                    (node.redis(), seen(number, &format!("workload{kind}")), Arc::clone(&load.stop));
                 load.workers.push(Arc::clone(&seen));
                 load.threads.push(thread::spawn(move || work(redis, workload, &seen, &stop)));
             }
@@ -158,7 +172,8 @@ impl RedisLoad {
     fn wait_progress(&self) {
         let goals: Vec<usize> = self.all().map(|seen| seen.lock().rounds + 20).collect();
         for (seen, goal) in self.all().zip(goals) {
-            let (name, is_served) = (seen.lock().name.clone(), |seen: &ClientRecord| seen.rounds >= goal || seen.ended.is_some());
+            let (name, is_served) =
+                (seen.lock().name.clone(), |seen: &ClientRecord| seen.rounds >= goal || seen.ended.is_some());
             wait_for(&format!("{name} is served"), TIMEOUT, || is_served(&seen.lock()).then_some(()));
         }
     }
@@ -168,7 +183,8 @@ impl RedisLoad {
     fn assert_undisturbed(&self, stopped: Option<usize>) {
         let disturbed = |seen: &ClientRecord| {
             let is_disturbed = !seen.errors.is_empty() || (seen.ended.is_some() && Some(seen.node) != stopped);
-            is_disturbed.then(|| format!("{}: first error {:?}, ended {:?}", seen.name, seen.errors.first(), seen.ended))
+            is_disturbed
+                .then(|| format!("{}: first error {:?}, ended {:?}", seen.name, seen.errors.first(), seen.ended))
         };
         let disturbed: Vec<String> = self.all().filter_map(|seen| disturbed(&seen.lock())).collect();
         assert!(disturbed.is_empty(), "{disturbed:#?}");
@@ -187,7 +203,10 @@ impl RedisLoad {
                 let is_complete = |seen: &ClientRecord| seen.ended.is_some() || seen.messages.contains(last);
                 wait_for(&format!("{last} arrives"), TIMEOUT, || is_complete(&subscriber.lock()).then_some(()));
                 let subscriber = subscriber.lock();
-                let numbers = subscriber.messages.iter().filter_map(|message| message.strip_prefix(&worker.name)?.strip_prefix('='));
+                let numbers = subscriber
+                    .messages
+                    .iter()
+                    .filter_map(|message| message.strip_prefix(&worker.name)?.strip_prefix('='));
                 let wrong = numbers.enumerate().find(|(expected, number)| expected.to_string() != *number);
                 assert_eq!(wrong, None, "{} expects and receives from {}", subscriber.name, worker.name);
             }
@@ -220,11 +239,20 @@ fn a_crash_of_the_leader_closes_the_subscribers_and_applies_no_write_twice() {
     cluster.nodes[leader].kill();
     load.wait_progress();
     for subscriber in &load.subscribers {
-        wait_for("the subscriber is closed", TIMEOUT, || subscriber.lock().ended.as_ref().is_some_and(is_closed).then_some(()));
+        wait_for("the subscriber is closed", TIMEOUT, || {
+            subscriber.lock().ended.as_ref().is_some_and(is_closed).then_some(())
+        });
     }
     load.finish(&cluster.nodes[(leader + 1) % 3]);
     for worker in load.workers.iter().map(|worker| worker.lock()).filter(|worker| worker.node != leader) {
-        let is_expected = |error: &String| ["UNKNOWN ", "NOLEADER ", "EXECABORT "].iter().any(|code| error.starts_with(code));
-        assert!(worker.ended.is_none() && worker.errors.iter().all(is_expected), "{}: {:?} {:?}", worker.name, worker.ended, worker.errors);
+        let is_expected =
+            |error: &String| ["UNKNOWN ", "NOLEADER ", "EXECABORT "].iter().any(|code| error.starts_with(code));
+        assert!(
+            worker.ended.is_none() && worker.errors.iter().all(is_expected),
+            "{}: {:?} {:?}",
+            worker.name,
+            worker.ended,
+            worker.errors
+        );
     }
 }

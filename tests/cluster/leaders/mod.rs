@@ -1,5 +1,5 @@
-//! Leaders that crash, freeze, or temporarily lose their links or disks, under load. No acknowledged write is lost, and no client reads a
-//! stale value.
+//! Leaders that crash, freeze, or temporarily lose their links or disks, under load. No acknowledged write is lost, and
+//! no client reads a stale value.
 //!
 //! | file | covers |
 //! |---|---|

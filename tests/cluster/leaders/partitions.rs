@@ -7,8 +7,8 @@ use apexkv_client::Error;
 use apexkv_client::protocol::{Command, Status};
 use std::time::{Duration, Instant};
 
-/// Starts three nodes whose links go through proxies. With the long election timeout, an isolated leader takes a while to step down, but
-/// the other nodes replace it immediately because their links break.
+/// Starts three nodes whose links go through proxies. With the long election timeout, an isolated leader takes a while
+/// to step down, but the other nodes replace it immediately because their links break.
 fn partitionable_cluster() -> (Cluster, Proxies) {
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "2s"]);
     let links = between_all(&mut cluster);
@@ -42,7 +42,11 @@ fn a_deposed_leader_that_does_not_know_it_yet_serves_no_stale_read() {
         connection.request(Command::Get, b"key", &[], deadline).expect("an open connection");
         let answer = connection.receive(deadline).expect("an isolated node answers its clients");
         let said = answer.payload.escape_ascii().to_string();
-        assert!(matches!(answer.status, Status::NotLeader | Status::Busy), "a deposed leader answered {:?} '{said}'", answer.status);
+        assert!(
+            matches!(answer.status, Status::NotLeader | Status::Busy),
+            "a deposed leader answered {:?} '{said}'",
+            answer.status
+        );
         match cluster.nodes[old].client(Duration::from_millis(500)).set(b"key", b"lost") {
             Err(Error::Unavailable { .. } | Error::Unknown { .. }) => {}
             other => panic!("a write without a majority ended with {other:?}"),

@@ -1,4 +1,5 @@
-//! Maintenance without writes: every node frees the space of deleted values, and restarts do not stop keys from expiring.
+//! Maintenance without writes: every node frees the space of deleted values, and restarts do not stop keys from
+//! expiring.
 
 use crate::harness::node::TIMEOUT;
 use crate::harness::{Cluster, wait_for};
@@ -29,11 +30,16 @@ fn a_clean_restart_keeps_all_the_time_that_a_key_has_used() {
     let hour = Duration::from_secs(3600);
     let set = Instant::now();
     cluster.client(TIMEOUT).set_for(b"lock", b"1", hour).expect("written");
-    let left = |cluster: &Cluster| cluster.client(TIMEOUT).state(b"lock").expect("an answer").life.expect("it has a TTL");
+    let left =
+        |cluster: &Cluster| cluster.client(TIMEOUT).state(b"lock").expect("an answer").life.expect("it has a TTL");
     let goal = hour - Duration::from_millis(1_500);
     wait_for("time passes", TIMEOUT, || (left(&cluster) <= goal).then_some(()));
     cluster.stop_all();
     cluster.start_all();
     let after = left(&cluster);
-    assert!(after <= goal + Duration::from_millis(10) && after + set.elapsed() >= hour, "{after:?} are left after {:?}", set.elapsed());
+    assert!(
+        after <= goal + Duration::from_millis(10) && after + set.elapsed() >= hour,
+        "{after:?} are left after {:?}",
+        set.elapsed()
+    );
 }

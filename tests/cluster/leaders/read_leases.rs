@@ -9,7 +9,9 @@ use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
 fn switch(client: &mut Client, command: impl Fn(&mut Client) -> Result<MemberProgress, Error>) {
-    wait_for("the setting", TIMEOUT, || matches!(command(client).expect("the command is valid"), MemberProgress::Done(_)).then_some(()));
+    wait_for("the setting", TIMEOUT, || {
+        matches!(command(client).expect("the command is valid"), MemberProgress::Done(_)).then_some(())
+    });
 }
 
 fn lease_reads(node: &Node) -> u64 {
@@ -52,7 +54,8 @@ fn read_leases_serve_all_reads_and_no_stale_one() {
     assert_uses_lease(&cluster, "a PUBLISH", |leader| at(leader).run("PUBLISH news hello") == Reply::Number(0));
     assert_uses_lease(&cluster, "a transaction", |leader| at(leader).transact(&["GET key"]) == Reply::texts(&["old"]));
 
-    // The read is the first thing that the paused leader sees on waking, while its Raft thread has not withdrawn the lease.
+    // The read is the first thing that the paused leader sees on waking, while its Raft thread has not withdrawn the
+    // lease.
     let old = wait_holder(&cluster);
     let (others, status) = ([(old + 1) % 3, (old + 2) % 3], cluster.nodes[old].wait_status("a status", |_| true));
     let mut connection = cluster.nodes[old].connect();

@@ -1,5 +1,5 @@
-//! Redis clients of followers, while the leader is killed, paused or stopped. Their connections never break, and their replies are
-//! consistent.
+//! Redis clients of followers, while the leader is killed, paused or stopped. Their connections never break, and their
+//! replies are consistent.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
@@ -76,15 +76,19 @@ fn count_through(fault: Signal, flags: &[&str]) -> IncrOutcomes {
     let mut all = IncrOutcomes::default();
     for _ in 0..3 {
         let (leader, _) = cluster.wait_leader();
-        let others: Vec<String> = (0..3).filter(|node| *node != leader).map(|node| cluster.nodes[node].client_address.clone()).collect();
+        let others: Vec<String> =
+            (0..3).filter(|node| *node != leader).map(|node| cluster.nodes[node].client_address.clone()).collect();
         let (acknowledged, stop) = (AtomicU64::new(0), AtomicBool::new(false));
         let outcomes: Vec<IncrOutcomes> = thread::scope(|scope| {
             let (acknowledged, stop) = (&acknowledged, &stop);
-            let clients: Vec<_> = others.iter().cycle().take(6).map(|node| scope.spawn(move || add(node, acknowledged, stop))).collect();
+            let clients: Vec<_> =
+                others.iter().cycle().take(6).map(|node| scope.spawn(move || add(node, acknowledged, stop))).collect();
             let progress = |what: &str| {
                 let goal = acknowledged.load(SeqCst) + 50;
                 // A client that has panicked makes no progress, so stop waiting.
-                wait_for(what, TIMEOUT, || (acknowledged.load(SeqCst) > goal || clients.iter().any(|it| it.is_finished())).then_some(()));
+                wait_for(what, TIMEOUT, || {
+                    (acknowledged.load(SeqCst) > goal || clients.iter().any(|it| it.is_finished())).then_some(())
+                });
             };
             progress("clients count");
             cluster.nodes[leader].signal(fault);
@@ -130,6 +134,9 @@ fn clients_at_followers_count_through_pauses_of_the_leader() {
 #[test]
 fn clients_at_followers_notice_nothing_of_a_leader_that_is_asked_to_stop() {
     // A slow machine must cause neither an election nor a timeout.
-    let outcomes = count_through(Signal::TERM, &["--election-timeout", "2s", "--redis-timeout", "60s", "--request-timeout", "60s"]);
+    let outcomes = count_through(
+        Signal::TERM,
+        &["--election-timeout", "2s", "--redis-timeout", "60s", "--request-timeout", "60s"],
+    );
     assert_eq!((outcomes.unknown, outcomes.refused), (0, 0), "additions with an unknown outcome, and refused ones");
 }

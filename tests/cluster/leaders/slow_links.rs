@@ -1,5 +1,5 @@
-//! Slow links, on which a value takes seconds to replicate. No leader is deposed, no value is sent twice, and every write gets a correct
-//! response.
+//! Slow links, on which a value takes seconds to replicate. No leader is deposed, no value is sent twice, and every
+//! write gets a correct response.
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::TIMEOUT;
@@ -44,7 +44,9 @@ fn a_value_that_takes_seconds_to_replicate_deposes_no_leader() {
         }
     });
     let mut client = cluster.client(TIMEOUT);
-    wait_for("a small write is acknowledged again", 2 * TIMEOUT, || small.set(&mut client, b"after", b"small".to_vec()).then_some(()));
+    wait_for("a small write is acknowledged again", 2 * TIMEOUT, || {
+        small.set(&mut client, b"after", b"small".to_vec()).then_some(())
+    });
     large.verify(&mut client);
     small.verify(&mut client);
     let (leader_after, after) = cluster.wait_leader();
@@ -52,6 +54,9 @@ fn a_value_that_takes_seconds_to_replicate_deposes_no_leader() {
     cluster.wait_caught_up(leader);
     for (_, proxy) in links.iter().filter(|((from, _), _)| *from == leader) {
         let carried = proxy.carried();
-        assert!(carried < 2 * LARGE_BYTES as u64, "{carried} bytes were carried to a follower: the large values were sent again");
+        assert!(
+            carried < 2 * LARGE_BYTES as u64,
+            "{carried} bytes were carried to a follower: the large values were sent again"
+        );
     }
 }

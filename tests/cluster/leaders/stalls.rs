@@ -1,5 +1,5 @@
-//! Disks that hang for seconds. A majority without the hung disk still commits. The leader stays even if its own disk hangs, and serves
-//! from memory.
+//! Disks that hang for seconds. A majority without the hung disk still commits. The leader stays even if its own disk
+//! hangs, and serves from memory.
 
 use crate::harness::Cluster;
 use crate::harness::node::{NodeStatus, STALL_VARIABLE, TIMEOUT};
@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 /// How long a disk hangs: longer than these clusters' election timeouts, but far shorter than `--disk-stall-handover`.
 const HUNG: Duration = Duration::from_millis(4000);
-/// Pause between writes, so that all writes during a stall fit into a small segment on any machine. Once the segments preallocated before
-/// the stall are full, a leader correctly responds BUSY.
+/// Pause between writes, so that all writes during a stall fit into a small segment on any machine. Once the segments
+/// preallocated before the stall are full, a leader correctly responds BUSY.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Three nodes whose syncs can be stalled.
 fn stallable_cluster(election_timeout: &str, handover: &str) -> Cluster {
-    let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", election_timeout, "--disk-stall-handover", handover]);
+    let mut cluster =
+        Cluster::new(3).with_flags(&["--election-timeout", election_timeout, "--disk-stall-handover", handover]);
     let scratch = cluster.scratch().to_path_buf();
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
         node.environment.push((STALL_VARIABLE.to_owned(), scratch.join(format!("stall-{number}")).into()));
@@ -22,8 +23,8 @@ fn stallable_cluster(election_timeout: &str, handover: &str) -> Cluster {
     cluster
 }
 
-/// The election timeout is long enough that a busy machine is not mistaken for a dead leader, and short enough that a leader that stopped
-/// sending heartbeats during the stall would be deposed.
+/// The election timeout is long enough that a busy machine is not mistaken for a dead leader, and short enough that a
+/// leader that stopped sending heartbeats during the stall would be deposed.
 fn patient_cluster() -> Cluster {
     stallable_cluster("1500ms", "10m")
 }
@@ -45,7 +46,10 @@ fn serve_while_stalled(cluster: &Cluster, stalled: usize) {
         let value = format!("value {number}").repeat(50).into_bytes();
         let version = client.set(b"key", &value).unwrap_or_else(|error| {
             let statuses: Vec<_> = cluster.nodes.iter().map(|node| node.status()).collect();
-            panic!("write {number} after {:?} failed although a majority has a working disk: {error}; {statuses:?}", began.elapsed())
+            panic!(
+                "write {number} after {:?} failed although a majority has a working disk: {error}; {statuses:?}",
+                began.elapsed()
+            )
         });
         assert_eq!(client.get_versioned(b"key").expect("the leader serves"), Some((version, value)), "write {number}");
         number += 1;

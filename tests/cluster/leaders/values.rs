@@ -34,7 +34,10 @@ fn a_counter_keeps_every_acknowledged_addition_over_failovers() {
     }
     let value = cluster.client(TIMEOUT).get(b"counter").expect("an answer").expect("it is there");
     let value: u64 = String::from_utf8_lossy(&value).parse().expect("a number");
-    assert!((done..=done + unknown).contains(&value), "{value} after {done} acknowledged and {unknown} unknown additions");
+    assert!(
+        (done..=done + unknown).contains(&value),
+        "{value} after {done} acknowledged and {unknown} unknown additions"
+    );
     assert!(done >= 900, "only {done} additions were acknowledged");
 }
 
@@ -52,10 +55,16 @@ fn a_value_with_a_ttl_survives_a_failover_and_a_restart_and_then_expires() {
     cluster.nodes[leader].wait_ready();
     cluster.stop_all();
     cluster.start_all();
-    wait_for("the value expires", TIMEOUT + Duration::from_secs(20), || client.get(b"short").expect("an answer").is_none().then_some(()));
+    wait_for("the value expires", TIMEOUT + Duration::from_secs(20), || {
+        client.get(b"short").expect("an answer").is_none().then_some(())
+    });
     assert!(set.elapsed() >= ttl, "it expired after {:?}", set.elapsed());
     let left = client.state(b"long").expect("an answer").life.expect("it has a TTL");
-    assert!(left + set.elapsed() >= hour && left <= hour + Duration::from_secs(11), "{left:?} are left after {:?}", set.elapsed());
+    assert!(
+        left + set.elapsed() >= hour && left <= hour + Duration::from_secs(11),
+        "{left:?} are left after {:?}",
+        set.elapsed()
+    );
 }
 
 #[test]
@@ -74,7 +83,9 @@ fn assert_last_node_serves_stale_reads(choose: fn(usize) -> usize) {
     let mut writer = cluster.client(TIMEOUT);
     writer.transact(&Transaction::new().set(b"a", b"1").set(b"b", b"2")).expect("written");
     for node in &cluster.nodes {
-        let value = wait_for("the node has new data", TIMEOUT, || node.client(TIMEOUT).get_recent(b"a", Duration::from_secs(1)).ok()?);
+        let value = wait_for("the node has new data", TIMEOUT, || {
+            node.client(TIMEOUT).get_recent(b"a", Duration::from_secs(1)).ok()?
+        });
         assert_eq!(value.1, b"1");
     }
     let left = choose(cluster.wait_leader().0);
@@ -84,12 +95,18 @@ fn assert_last_node_serves_stale_reads(choose: fn(usize) -> usize) {
     let left: &Node = &cluster.nodes[left];
     let value = left.client(TIMEOUT).get_recent(b"b", Duration::from_secs(3600)).expect("an answer without a leader");
     assert_eq!(value.expect("it is there").1, b"2");
-    wait_for("the data is old", TIMEOUT, || match left.client(Duration::from_millis(50)).get_recent(b"b", Duration::from_millis(500)) {
-        Ok(_) => None,
-        Err(Error::Unavailable { attempts, .. }) if matches!(attempts[..], [FailedAttempt { failure: Failure::Busy(_), .. }]) => Some(()),
-        // The request timed out.
-        Err(Error::Unavailable { .. }) => None,
-        Err(error) => panic!("{error}"),
+    wait_for("the data is old", TIMEOUT, || {
+        match left.client(Duration::from_millis(50)).get_recent(b"b", Duration::from_millis(500)) {
+            Ok(_) => None,
+            Err(Error::Unavailable { attempts, .. })
+                if matches!(attempts[..], [FailedAttempt { failure: Failure::Busy(_), .. }]) =>
+            {
+                Some(())
+            }
+            // The request timed out.
+            Err(Error::Unavailable { .. }) => None,
+            Err(error) => panic!("{error}"),
+        }
     });
 }
 

@@ -39,7 +39,10 @@ fn start_in_order(order: &[usize]) -> Cluster {
         }
         for waiting in &order[..at] {
             cluster.nodes[*waiting].wait_logged("not bootstrapped yet, waiting for");
-            assert!(is_empty(&cluster.nodes[*waiting].wait_status("answers", |_| true)), "two nodes of three do not bootstrap");
+            assert!(
+                is_empty(&cluster.nodes[*waiting].wait_status("answers", |_| true)),
+                "two nodes of three do not bootstrap"
+            );
         }
         cluster.nodes[*number].start();
     }

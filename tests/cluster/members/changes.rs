@@ -1,4 +1,5 @@
-//! Membership changes: dead machines are replaced by starting empty ones, clusters grow and shrink, and no acknowledged write is lost.
+//! Membership changes: dead machines are replaced by starting empty ones, clusters grow and shrink, and no acknowledged
+//! write is lost.
 
 use crate::harness::ledger::{Load, verify};
 use crate::harness::node::{Node, NodeStatus, TIMEOUT};
@@ -27,8 +28,10 @@ pub(super) fn order(cluster: &Cluster, order: &MemberRequest) -> Result<String, 
 /// Adds these nodes as members, and waits until they are voters.
 pub(crate) fn add(cluster: &Cluster, numbers: &[usize]) {
     let mut client = cluster.client(TIMEOUT);
-    let orders: Vec<MemberRequest> =
-        numbers.iter().map(|number| MemberRequest::Add { id: cluster.nodes[*number].id.clone(), learner: false }).collect();
+    let orders: Vec<MemberRequest> = numbers
+        .iter()
+        .map(|number| MemberRequest::Add { id: cluster.nodes[*number].id.clone(), learner: false })
+        .collect();
     let is_done = |progress| matches!(progress, Ok(MemberProgress::Done(_)));
     // Each addition waits for the others, so repeat all commands until all are done.
     wait_for(&format!("{orders:?} are carried out"), REPLACEMENT_TIMEOUT, || {

@@ -1,5 +1,5 @@
-//! Clusters whose CA also certifies other services. A certificate without a node URI gets neither data nor membership unless an admin adds
-//! it, but nodes with such certificates still work.
+//! Clusters whose CA also certifies other services. A certificate without a node URI gets neither data nor membership
+//! unless an admin adds it, but nodes with such certificates still work.
 
 use super::changes::{lose_disk, members, number_of, order, wait_replaced};
 use crate::harness::node::{Node, TIMEOUT};
@@ -51,7 +51,8 @@ impl Company {
         std::fs::create_dir_all(&folder).expect("the scratch directory is writable");
         let files = [("ca.crt", self.issuer.pem()), ("tls.crt", certificate.pem()), ("tls.key", key.serialize_pem())];
         for (file, text) in files.into_iter().chain([("root.secret", ROOT_SECRET.to_owned())]) {
-            apexkv_client::backup_file::replace_file(&folder.join(file), &text).expect("the scratch directory is writable");
+            apexkv_client::backup_file::replace_file(&folder.join(file), &text)
+                .expect("the scratch directory is writable");
         }
         folder
     }
@@ -78,13 +79,14 @@ fn started(count: usize, has_uris: bool) -> (Cluster, Company) {
 fn wait_join_request(cluster: &Cluster, leader: usize, node: usize) -> String {
     wait_for("the leader lists the join request", TIMEOUT, || {
         let status = cluster.nodes[leader].status()?;
-        let request = members(&status, &cluster.nodes[node].id).into_iter().find(|member| member["state"] == "applicant")?;
+        let request =
+            members(&status, &cluster.nodes[node].id).into_iter().find(|member| member["state"] == "applicant")?;
         request["reason"].as_str().map(str::to_owned)
     })
 }
 
-/// Starts a node that has its URI and joins automatically, and waits until it has caught up. By then the leader has considered and skipped
-/// all earlier join requests.
+/// Starts a node that has its URI and joins automatically, and waits until it has caught up. By then the leader has
+/// considered and skipped all earlier join requests.
 fn join_with_uri(cluster: &mut Cluster, company: &Company) {
     let number = cluster.add_node();
     let node = &mut cluster.nodes[number];
@@ -106,7 +108,11 @@ fn a_certificate_without_the_uri_joins_only_by_an_order() {
     cluster.nodes[other].wait_logged(&format!("tls.crt lacks the URI apexkv://node/{id}"));
     cluster.nodes[other].wait_logged(&format!("so an admin must approve it: apexkv-client member add {id} --learner"));
     let mut doctor = Command::new(&cluster.nodes[other].binary);
-    doctor.arg("doctor").args(cluster.nodes[other].arguments()).env_clear().envs(cluster.nodes[other].environment.clone());
+    doctor
+        .arg("doctor")
+        .args(cluster.nodes[other].arguments())
+        .env_clear()
+        .envs(cluster.nodes[other].environment.clone());
     let report = String::from_utf8(doctor.output().expect("the binary can be started").stdout).expect("text");
     assert!(report.lines().any(|line| line.starts_with("[!] TLS: ") && line.contains("lacks the URI")), "{report}");
     wait_join_request(&cluster, 0, other);
@@ -142,7 +148,9 @@ fn a_certificate_without_the_uri_replaces_a_dead_member_only_by_an_order() {
     lose_disk(&mut cluster.nodes[dead]);
     cluster.nodes[dead].start();
     cluster.nodes[dead].wait_logged("so an admin must approve it: apexkv-client member replace");
-    wait_for("the old disk is overdue", TIMEOUT, || wait_join_request(&cluster, leader, dead).contains("member replace").then_some(()));
+    wait_for("the old disk is overdue", TIMEOUT, || {
+        wait_join_request(&cluster, leader, dead).contains("member replace").then_some(())
+    });
     join_with_uri(&mut cluster, &company);
     assert!(wait_join_request(&cluster, leader, dead).contains("member replace"));
     order(&cluster, &MemberRequest::Replace { number, id: String::new() }).expect("an admin may replace it");
@@ -151,7 +159,8 @@ fn a_certificate_without_the_uri_replaces_a_dead_member_only_by_an_order() {
 
 /// Sends a command with the certificate of a folder.
 fn redis(node: &Node, folder: &Path, command: &str) -> Reply {
-    let (authorities, own) = (CaBundle::read(folder).expect("a CA"), CertificateAndKey::read(folder).expect("a certificate"));
+    let (authorities, own) =
+        (CaBundle::read(folder).expect("a CA"), CertificateAndKey::read(folder).expect("a certificate"));
     let config = Arc::new(client_config(&authorities, Some(&own)).expect("valid files"));
     let session = ClientConnection::new(config, "127.0.0.1".try_into().expect("an address")).expect("valid settings");
     let socket = open_socket(&node.client_address).expect("the node listens");
@@ -172,7 +181,10 @@ fn members_without_the_uri_act_for_users_and_other_services_on_their_host_do_not
             }
             wait_for("the user is served", TIMEOUT, || (redis(node, &shop, "SET k v") == Reply::ok()).then_some(()));
             let refusal = redis(node, &web, "APEXKV RELAY 2 shop");
-            assert!(matches!(&refusal, Reply::Error(text) if text.contains("only a node speaks for other clients")), "{refusal:?}");
+            assert!(
+                matches!(&refusal, Reply::Error(text) if text.contains("only a node speaks for other clients")),
+                "{refusal:?}"
+            );
         }
     }
 }
@@ -180,8 +192,9 @@ fn members_without_the_uri_act_for_users_and_other_services_on_their_host_do_not
 /// Greets the peer port of `node` with the certificate of a folder.
 fn greet_with(folder: &Path, node: &Node, hello: Hello) -> Result<Hello, HandshakeError> {
     let tls = NodeTls::open(folder, &hello.id, Mode::Require, &Arc::default()).expect("valid files");
-    let stream =
-        wait_for("the node listens", TIMEOUT, || Stream::dial(&node.id, &node.id, Some(&tls), &Timing::default(), |_| Ok(())).ok());
+    let stream = wait_for("the node listens", TIMEOUT, || {
+        Stream::dial(&node.id, &node.id, Some(&tls), &Timing::default(), |_| Ok(())).ok()
+    });
     greet(&stream, hello, &node.id, TIMEOUT)
 }
 

@@ -1,5 +1,5 @@
-//! Nodes with wiped, foreign, copied or rolled-back directories. None of them counts towards a quorum, both sides log why, and the cluster
-//! keeps working.
+//! Nodes with wiped, foreign, copied or rolled-back directories. None of them counts towards a quorum, both sides log
+//! why, and the cluster keeps working.
 
 use crate::harness::files::copy_directory;
 use crate::harness::node::{Node, TIMEOUT};
@@ -16,8 +16,14 @@ fn assert_does_not_count(cluster: &mut Cluster, outsider: usize) {
     client.set(b"beside an outsider", b"value").expect("two of three are up");
     let (leader, status) = cluster.wait_leader();
     assert!(members.contains(&leader), "the outsider leads");
-    let peer = status.0["peers"].as_array().and_then(|peers| peers.iter().find(|peer| peer["id"] == cluster.nodes[outsider].id.as_str()));
-    assert_eq!(peer.map(|peer| &peer["alive"]), Some(&serde_json::Value::Bool(false)), "the outsider counts as alive: {status:?}");
+    let peer = status.0["peers"]
+        .as_array()
+        .and_then(|peers| peers.iter().find(|peer| peer["id"] == cluster.nodes[outsider].id.as_str()));
+    assert_eq!(
+        peer.map(|peer| &peer["alive"]),
+        Some(&serde_json::Value::Bool(false)),
+        "the outsider counts as alive: {status:?}"
+    );
 
     members.retain(|number| *number != leader);
     for down in [members[0], leader] {
@@ -48,7 +54,9 @@ fn a_wiped_node_waits_for_an_order_and_the_others_go_on() {
         // A node writes at most one such line a second.
         let expected = format!("asks to become a member: {} is a member of cluster", node.id);
         let others = || cluster.nodes.iter().filter(|other| other.id != node.id);
-        wait_for("the others tell of the wiped node", TIMEOUT, || others().any(|other| other.count_logged(&expected) > 0).then_some(()));
+        wait_for("the others tell of the wiped node", TIMEOUT, || {
+            others().any(|other| other.count_logged(&expected) > 0).then_some(())
+        });
         assert_does_not_count(&mut cluster, wiped);
         let status = cluster.nodes[wiped].wait_status("answers", |_| true);
         assert_eq!((status.number("keys"), status.number("last_index")), (0, 0), "the wiped node took something in");
@@ -120,8 +128,8 @@ fn a_node_of_another_cluster_is_refused_and_both_say_why() {
     assert_does_not_count(&mut cluster, 2);
 }
 
-/// Copies the directory of a stopped follower, lets the original acknowledge more writes, and then swaps in the copy. Returns the node's
-/// number and the original directory.
+/// Copies the directory of a stopped follower, lets the original acknowledge more writes, and then swaps in the copy.
+/// Returns the node's number and the original directory.
 fn swap_in_old_copy(cluster: &mut Cluster) -> (usize, PathBuf) {
     let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"before the copy").expect("the cluster works");
@@ -145,7 +153,8 @@ fn an_old_copy_of_a_directory_is_refused_and_the_original_is_welcome() {
     cluster.nodes[copied].start();
     let id = cluster.nodes[copied].id.clone();
     for number in (0..3).filter(|number| *number != copied) {
-        cluster.nodes[number].wait_logged(&format!("a peer is refused: {id} runs on an old copy of its data directory"));
+        cluster.nodes[number]
+            .wait_logged(&format!("a peer is refused: {id} runs on an old copy of its data directory"));
     }
     cluster.nodes[copied].wait_logged("it refuses this node");
     assert_does_not_count(&mut cluster, copied);
@@ -158,8 +167,8 @@ fn an_old_copy_of_a_directory_is_refused_and_the_original_is_welcome() {
     cluster.wait_caught_up(cluster.wait_leader().0);
 }
 
-/// After some starts, the copy's boot counter passes the original's. The leader still refuses it, because the copy lacks acknowledged
-/// entries.
+/// After some starts, the copy's boot counter passes the original's. The leader still refuses it, because the copy
+/// lacks acknowledged entries.
 #[test]
 fn an_old_copy_that_is_started_often_is_refused_for_what_it_forgot() {
     let mut cluster = Cluster::steady(3);
@@ -191,7 +200,8 @@ fn an_old_copy_that_is_started_often_is_refused_for_what_it_forgot() {
 fn twin(cluster: &Cluster, number: usize) -> Node {
     let member = &cluster.nodes[number];
     let port = cluster.spare_port(0);
-    let mut twin = Node::new(port, member.peers.clone(), cluster.scratch().join("twin"), cluster.scratch().join("twin.stderr"));
+    let mut twin =
+        Node::new(port, member.peers.clone(), cluster.scratch().join("twin"), cluster.scratch().join("twin.stderr"));
     let listen = [("--listen-peer", port), ("--listen-client", port + 1000), ("--listen-admin", port + 2000)];
     twin.flags = listen.iter().flat_map(|(flag, port)| [(*flag).to_owned(), format!("127.0.0.1:{port}")]).collect();
     twin.id.clone_from(&member.id);
@@ -213,7 +223,10 @@ fn a_second_node_with_the_id_of_a_member_stays_out() {
             other => panic!("a node outside the cluster answered {other:?}"),
         }
         let status = twin.wait_status("answers", |_| true);
-        assert!(!status.leads() && status.number("last_index") == 0, "a node outside the cluster took something in: {status:?}");
+        assert!(
+            !status.leads() && status.number("last_index") == 0,
+            "a node outside the cluster took something in: {status:?}"
+        );
         twin.stop();
         std::fs::remove_dir_all(&twin.data).expect("the scratch directory is writable");
     }
@@ -266,13 +279,16 @@ fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {
     cluster.nodes[0].data = copy;
     cluster.nodes[0].peers = vec![cluster.nodes[1].id.clone()];
     let (code, said) = cluster.nodes[0].start_expecting_exit();
-    assert!(code == Some(7) && said.contains("is an old copy") && said.contains("knows later members"), "{code:?}: {said}");
+    assert!(
+        code == Some(7) && said.contains("is an old copy") && said.contains("knows later members"),
+        "{code:?}: {said}"
+    );
     let found = cluster.client_of(&[1, 2], TIMEOUT).get(b"key").expect("two of three are up");
     assert_eq!(found, Some(b"value".to_vec()));
 }
 
-/// A member is silent, and a process at another address asks to replace it under its id. A cluster without TLS on one machine replaces dead
-/// members automatically, so only the address check protects the data.
+/// A member is silent, and a process at another address asks to replace it under its id. A cluster without TLS on one
+/// machine replaces dead members automatically, so only the address check protects the data.
 #[test]
 fn a_node_at_another_address_does_not_replace_a_dead_member() {
     let mut cluster = Cluster::steady(3).with_flags(&["--replace-after", "500ms"]);
@@ -288,7 +304,8 @@ fn a_node_at_another_address_does_not_replace_a_dead_member() {
         let members = status.0["members"].as_array().cloned().unwrap_or_default();
         members.into_iter().filter(|member| member["id"] == id.as_str()).collect::<Vec<_>>()
     };
-    let is_long_silent = |cluster: &Cluster| listed(cluster).iter().any(|member| member["heard_ms"].as_u64() > Some(4_000));
+    let is_long_silent =
+        |cluster: &Cluster| listed(cluster).iter().any(|member| member["heard_ms"].as_u64() > Some(4_000));
     wait_for("the leader has missed the member for long", TIMEOUT, || is_long_silent(&cluster).then_some(()));
     twin.wait_logged("with another disk");
     assert_eq!(listed(&cluster).len(), 1, "the twin is neither a join request nor a member");

@@ -1,4 +1,5 @@
-//! The feature level of real clusters: new ones have level 2, restored ones that of their backup, and no way of losing data loses it.
+//! The feature level of real clusters: new ones have level 2, restored ones that of their backup, and no way of losing
+//! data loses it.
 
 use crate::harness::files::flip_byte;
 use crate::harness::node::{Node, TIMEOUT};
@@ -14,7 +15,13 @@ use std::time::Duration;
 
 fn restore(file: &Path, node: &Node) {
     let mut command = Command::new(&node.binary);
-    let output = command.env_clear().arg("restore").arg(file).args(node.arguments()).output().expect("the binary can be started");
+    let output = command
+        .env_clear()
+        .arg("restore")
+        .arg(file)
+        .args(node.arguments())
+        .output()
+        .expect("the binary can be started");
     assert!(output.status.success(), "{output:?}");
 }
 
@@ -57,7 +64,8 @@ fn the_first_write_of_a_new_cluster_follows_its_upgrade() {
 fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
     let mut cluster = Cluster::new(2);
     let (online, offline) = (cluster.scratch().join("online"), cluster.scratch().join("offline"));
-    let empty = BackupFile::create(&online, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
+    let empty =
+        BackupFile::create(&online, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
     empty.expect("the scratch directory is writable");
     cluster.nodes.iter().for_each(|node| restore(&online, node));
     cluster.start_all();
@@ -66,10 +74,17 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
     cluster.nodes.iter().for_each(|node| wait_level(node, 1));
     back_up(&mut client, &online);
     assert_format(&online, 2, 1);
-    assert!(client.record_backup(Duration::ZERO).is_err_and(|error| error.to_string().contains("apexkv-client upgrade")));
-    assert!(!cluster.nodes[0].http_get("/metrics").1.contains("last_backup"), "it must not look as if it never had a backup");
+    assert!(
+        client.record_backup(Duration::ZERO).is_err_and(|error| error.to_string().contains("apexkv-client upgrade"))
+    );
+    assert!(
+        !cluster.nodes[0].http_get("/metrics").1.contains("last_backup"),
+        "it must not look as if it never had a backup"
+    );
 
-    wait_for("the upgrade", TIMEOUT, || matches!(client.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(()));
+    wait_for("the upgrade", TIMEOUT, || {
+        matches!(client.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(())
+    });
     cluster.nodes.iter().for_each(|node| node.wait_logged("the cluster is at feature level 2"));
     back_up(&mut client, &online);
     assert_format(&online, 3, 2);
@@ -84,8 +99,11 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
         assert_eq!(checked_level(&node.data), 2);
     }
     // The level has no log entry here. After its quarantine, this node can only get it back with a snapshot.
-    let files = std::fs::read_dir(&cluster.nodes[1].data).expect("it is ours").map(|entry| entry.expect("it is ours").path());
-    files.filter(|path| path.extension().is_some_and(|extension| extension == "data")).for_each(|path| flip_byte(&path, 20));
+    let files =
+        std::fs::read_dir(&cluster.nodes[1].data).expect("it is ours").map(|entry| entry.expect("it is ours").path());
+    files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "data"))
+        .for_each(|path| flip_byte(&path, 20));
     cluster.start_all();
     assert_eq!(cluster.client(TIMEOUT).get(b"key"), Ok(Some(b"value".to_vec())));
     cluster.nodes.iter().for_each(|node| wait_level(node, 2));

@@ -8,19 +8,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 /// Files for Prometheus and Grafana.
-const DEPLOYED: [(&str, &str); 2] =
-    [("alerts.yaml", include_str!("../../../src/deploy/alerts.yaml")), ("grafana.json", include_str!("../../../src/deploy/grafana.json"))];
+const DEPLOYED: [(&str, &str); 2] = [
+    ("alerts.yaml", include_str!("../../../src/deploy/alerts.yaml")),
+    ("grafana.json", include_str!("../../../src/deploy/grafana.json")),
+];
 
 #[test]
 fn the_dashboard_shows_one_cluster_as_it_is_now() {
     let dashboard: Value = serde_json::from_str(DEPLOYED[1].1).expect("JSON");
     let cluster = &dashboard["templating"]["list"][1];
-    assert!(cluster["name"] == "cluster" && cluster["includeAll"] == false && cluster["multi"] == false, "panels would mix clusters");
+    assert!(
+        cluster["name"] == "cluster" && cluster["includeAll"] == false && cluster["multi"] == false,
+        "panels would mix clusters"
+    );
     for panel in dashboard["panels"].as_array().expect("a list") {
         for target in panel["targets"].as_array().expect("a list") {
             let query = target["expr"].as_str().expect("a text");
-            assert!(query.split('{').skip(1).all(|labels| labels.starts_with("cluster=~\"$cluster\"")) && query.contains('{'), "{query}");
-            assert!(panel["type"] != "stat" || target["instant"] == true, "{query} would show the last value of a dead cluster");
+            assert!(
+                query.split('{').skip(1).all(|labels| labels.starts_with("cluster=~\"$cluster\""))
+                    && query.contains('{'),
+                "{query}"
+            );
+            assert!(
+                panel["type"] != "stat" || target["instant"] == true,
+                "{query} would show the last value of a dead cluster"
+            );
         }
     }
 }
@@ -72,8 +84,12 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
     assert!(text.ends_with('\n') && !text.contains("\n\n"), "each line ends with a line feed");
     let (mut families, mut lines) = (BTreeMap::new(), text.lines().peekable());
     while let Some(line) = lines.next() {
-        let (name, help) = line.strip_prefix("# HELP ").and_then(|rest| rest.split_once(' ')).expect("a family begins with its help text");
-        let kind = lines.next().and_then(|line| line.strip_prefix(&format!("# TYPE {name} "))).expect("the type follows");
+        let (name, help) = line
+            .strip_prefix("# HELP ")
+            .and_then(|rest| rest.split_once(' '))
+            .expect("a family begins with its help text");
+        let kind =
+            lines.next().and_then(|line| line.strip_prefix(&format!("# TYPE {name} "))).expect("the type follows");
         assert!(!help.is_empty() && (name.starts_with("apexkv_") || name.starts_with("process_")), "{line}");
         assert_eq!(kind == "counter", name.ends_with("_total"), "{name} is a {kind}");
         let (mut samples, mut bucket) = (Vec::new(), (0.0, 0.0));
@@ -85,7 +101,10 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
                 let bound = labels.rsplit_once("le=\"").expect("a bucket has a bound").1.trim_end_matches("\"}");
                 let bound = if bound == "+Inf" { f64::INFINITY } else { bound.parse().expect("a number") };
                 // A new label set starts after the previous one's `+Inf` bucket.
-                assert!(bucket.0 == f64::INFINITY || (bound > bucket.0 && value >= bucket.1), "{line} after {bucket:?}");
+                assert!(
+                    bucket.0 == f64::INFINITY || (bound > bucket.0 && value >= bucket.1),
+                    "{line} after {bucket:?}"
+                );
                 bucket = (bound, value);
             } else if metric == format!("{name}_count") {
                 assert_eq!(bucket, (f64::INFINITY, value), "{line}");
@@ -138,10 +157,12 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
     assert_eq!(families["apexkv_raft_peer_up"].len(), 2);
     for (file, text) in DEPLOYED {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        let names: BTreeSet<&str> = words.filter(|word| word.starts_with("apexkv_") || word.starts_with("process_")).collect();
+        let names: BTreeSet<&str> =
+            words.filter(|word| word.starts_with("apexkv_") || word.starts_with("process_")).collect();
         assert!(names.len() > 10, "{file}: {names:?}");
         for name in names {
-            let family = ["_bucket", "_sum", "_count"].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
+            let family =
+                ["_bucket", "_sum", "_count"].iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name);
             assert!(families.contains_key(family), "{file} asks for {name}, which no node has");
         }
     }
@@ -155,11 +176,13 @@ fn every_node_shows_the_whole_cluster() {
         let view = || serde_json::from_str::<Value>(&node.http_get("/cluster").1).ok().filter(|view| wanted(view));
         wait_for(&format!("{} shows {what}", node.id), TIMEOUT, view)
     };
-    let count =
-        |view: &Value, field: &str| view["nodes"].as_array().map_or(0, |nodes| nodes.iter().filter(|node| node[field] == true).count());
+    let count = |view: &Value, field: &str| {
+        view["nodes"].as_array().map_or(0, |nodes| nodes.iter().filter(|node| node[field] == true).count())
+    };
     for node in &cluster.nodes {
-        let view =
-            wait_view(node, "three nodes", &|view| ["up", "live"].iter().all(|field| count(view, field) == 3) && count(view, "leads") == 1);
+        let view = wait_view(node, "three nodes", &|view| {
+            ["up", "live"].iter().all(|field| count(view, field) == 3) && count(view, "leads") == 1
+        });
         assert!(view["needed"] == 2 && view["id"] == node.id.as_str(), "{view}");
     }
     let served = |row: &Value| row[1].as_u64() > Some(0) && row[3].as_u64() > Some(0);
@@ -172,12 +195,17 @@ fn every_node_shows_the_whole_cluster() {
     cluster.nodes[0].kill();
     let view = wait_view(&cluster.nodes[1], "that a node is away", &|view| count(view, "up") == 2);
     assert!(view["nodes"][0]["away_ms"].as_u64() >= Some(3000) && view["nodes"][0]["up"] == false, "{view}");
-    assert!(view["nodes"][0]["live"] == false && view["nodes"][0]["ready"] == false, "its last stats must be ignored: {view}");
+    assert!(
+        view["nodes"][0]["live"] == false && view["nodes"][0]["ready"] == false,
+        "its last stats must be ignored: {view}"
+    );
     let metrics = wait_for("no further node may fail", TIMEOUT, || {
         Some(cluster.nodes[2].http_get("/metrics").1).filter(|text| text.contains("\napexkv_cluster_quorum_margin 0\n"))
     });
-    let round_trip =
-        metrics.lines().find(|line| line.starts_with("apexkv_peer_round_trip_seconds{")).and_then(|line| line.rsplit(' ').next());
+    let round_trip = metrics
+        .lines()
+        .find(|line| line.starts_with("apexkv_peer_round_trip_seconds{"))
+        .and_then(|line| line.rsplit(' ').next());
     let seconds: f64 = round_trip.expect("a round trip was measured").parse().expect("a number");
     assert!(seconds > 0.0 && seconds < 1.0, "{seconds}");
 }

@@ -35,7 +35,12 @@ fn a_follower_shows_collections_ttls_and_the_other_admin_ports() {
 
     let items = |query: &str| -> Value {
         let view = get(follower, &format!("/browse/value?key={query}"));
-        view["value"]["items"].as_array().expect("a list").iter().map(|item| json!([item["label"], item["values"]])).collect()
+        view["value"]["items"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|item| json!([item["label"], item["values"]]))
+            .collect()
     };
     assert_eq!(items("large:list&at=1998"), json!([[null, ["999"]], [null, ["m999"]]]));
     assert_eq!(items("large:zset&at=999"), json!([["999", ["m999"]]]));
@@ -47,7 +52,12 @@ fn a_follower_shows_collections_ttls_and_the_other_admin_ports() {
     assert_eq!(items("stream"), json!([["7-1", ["job", "mail"]]]));
 
     let queues = || -> Value {
-        get(follower, "/browse/queues")["rows"].as_array().expect("a list").iter().map(|row| json!([row["key"], row["size"]])).collect()
+        get(follower, "/browse/queues")["rows"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|row| json!([row["key"], row["size"]]))
+            .collect()
     };
     assert_eq!(queues(), json!([["huge", 2], ["large:list", 2000], ["large:zset", 1000], ["stream", 1], ["zset", 2]]));
     assert_eq!(redis.run("DEL huge large:list large:zset zset"), Reply::Number(4));
@@ -58,6 +68,8 @@ fn a_follower_shows_collections_ttls_and_the_other_admin_ports() {
         let (host, port) = node.id.rsplit_once(':').expect("the id has a port");
         let url = format!("http://{host}:{}", port.parse::<u16>().expect("a number") + 2000);
         let is_it = |seen: &Value| seen["id"] == node.id && seen["admin_url"] == url;
-        wait_for("the admin URL", TIMEOUT, || get(follower, "/cluster")["nodes"].as_array()?.iter().any(is_it).then_some(()));
+        wait_for("the admin URL", TIMEOUT, || {
+            get(follower, "/cluster")["nodes"].as_array()?.iter().any(is_it).then_some(())
+        });
     }
 }

@@ -8,13 +8,24 @@ use std::process::{Command, Stdio};
 /// Runs `doctor` for a node, checks the report's format and the exit code, and returns the report.
 pub(super) fn run_doctor(node: &Node) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
-    let output = command.env_clear().arg("doctor").args(node.arguments()).stdin(Stdio::null()).output().expect("the binary can be started");
+    let output = command
+        .env_clear()
+        .arg("doctor")
+        .args(node.arguments())
+        .stdin(Stdio::null())
+        .output()
+        .expect("the binary can be started");
     let said = String::from_utf8(output.stdout).expect("text");
     let (findings, verdict) = said.trim_end().rsplit_once('\n').expect("findings and a verdict");
     assert!(findings.lines().all(|line| ["[+] ", "[!] ", "[-] "].iter().any(|mark| line.starts_with(mark))), "{said}");
     assert!(verdict.ends_with('.') && !verdict.starts_with('['), "{said}");
     // The exit code is not fixed, because the disk's speed depends on the machine.
-    assert_eq!(output.status.code(), Some(i32::from(said.contains("[-] "))), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        output.status.code(),
+        Some(i32::from(said.contains("[-] "))),
+        "{said}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     said
 }
 
@@ -22,8 +33,13 @@ pub(super) fn run_doctor(node: &Node) -> String {
 fn wrong_usage_is_no_finding() {
     let wrong = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
-        let output =
-            command.env_clear().env("APEXKV_REQUEST_TIMEOUT", "5").arg("doctor").args(arguments).output().expect("it can be started");
+        let output = command
+            .env_clear()
+            .env("APEXKV_REQUEST_TIMEOUT", "5")
+            .arg("doctor")
+            .args(arguments)
+            .output()
+            .expect("it can be started");
         assert_eq!((output.status.code(), output.stdout.len()), (Some(2), 0), "{arguments:?}");
         String::from_utf8(output.stderr).expect("text")
     };
@@ -45,7 +61,10 @@ fn before_the_first_start_it_names_what_is_missing_and_makes_nothing() {
     let ports = format!("[+] ports: {} and ", node.id.rsplit(':').next().expect("a port"));
     let away = format!("[!] {} is not reachable", cluster.nodes[1].id);
     let silent = format!("[!] {} does not answer as a node (no answer in time)", cluster.nodes[2].id);
-    assert_says(&said, &[&ports.replace(" and ", ", "), "will be created in", "syncs per second", "[+] memory: ", &away, &silent]);
+    assert_says(
+        &said,
+        &[&ports.replace(" and ", ", "), "will be created in", "syncs per second", "[+] memory: ", &away, &silent],
+    );
     assert_eq!(std::fs::read_dir(cluster.scratch()).expect("it is ours").count(), 0, "nothing was made");
 }
 
@@ -74,8 +93,10 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     let another = cluster.scratch().join("another");
     let node = &mut cluster.nodes[0];
     let taken = TcpListener::bind(&node.client_address).expect("the port is free");
-    let other =
-        format!("[-] ports: another process listens on {}: stop it, or choose another port with --listen-client", node.client_address);
+    let other = format!(
+        "[-] ports: another process listens on {}: stop it, or choose another port with --listen-client",
+        node.client_address
+    );
     assert_says(&run_doctor(node), &[&other]);
     drop(taken);
 
@@ -84,8 +105,14 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     node.flags.extend(["--listen-redis", &port, "--tls-dir", "absent"].map(str::to_owned));
     node.peers.push("127.0.0.1:1".to_owned());
     let said = run_doctor(node);
-    assert_says(&said, &[&format!("{port}: stop it, or choose another port with --listen-redis"), "[-] TLS: ", "absent"]);
-    assert!(said.contains("; the other nodes are tested once this is fixed") && !said.contains("127.0.0.1:1 is"), "{said}");
+    assert_says(
+        &said,
+        &[&format!("{port}: stop it, or choose another port with --listen-redis"), "[-] TLS: ", "absent"],
+    );
+    assert!(
+        said.contains("; the other nodes are tested once this is fixed") && !said.contains("127.0.0.1:1 is"),
+        "{said}"
+    );
     node.peers.clear();
     node.flags.truncate(flags);
     node.flags.extend(["--root-secret-file", "absent"].map(str::to_owned));
@@ -100,5 +127,8 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     node.data = data;
 
     node.flags.extend(["--heartbeat-interval", "9s"].map(str::to_owned));
-    assert_says(&run_doctor(node), &["[-] settings: --election-timeout 1s must be at least twice --heartbeat-interval"]);
+    assert_says(
+        &run_doctor(node),
+        &["[-] settings: --election-timeout 1s must be at least twice --heartbeat-interval"],
+    );
 }

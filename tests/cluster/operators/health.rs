@@ -1,4 +1,5 @@
-//! What `/readyz?failure-tolerance`, INFO, the Sentinel port and the service manager report while nodes crash, freeze and recover.
+//! What `/readyz?failure-tolerance`, INFO, the Sentinel port and the service manager report while nodes crash, freeze
+//! and recover.
 
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
@@ -22,7 +23,11 @@ fn assert_none_may_fail(nodes: [&Node; 2], culprit: &str) {
         for node in nodes {
             threads.spawn(move || {
                 let (code, text) = node.http_get(ONE_MAY_FAIL);
-                assert!(code == 503 && text.contains("[-] failure-tolerance: ") && text.contains(culprit), "{}: {code} {text}", node.id);
+                assert!(
+                    code == 503 && text.contains("[-] failure-tolerance: ") && text.contains(culprit),
+                    "{}: {code} {text}",
+                    node.id
+                );
             });
         }
     });
@@ -36,7 +41,10 @@ fn no_node_may_fail_from_the_moment_that_one_is_dead_or_frozen() {
     let id = cluster.nodes[victim].id.clone();
     cluster.nodes.iter().for_each(wait_until_one_may_fail);
     let (code, text) = cluster.nodes[leader].http_get("/readyz?failure-tolerance=2");
-    assert!(code == 503 && text.ends_with("[-] failure-tolerance: with 3 voters at most 1 may fail, not 2\n"), "{text}");
+    assert!(
+        code == 503 && text.ends_with("[-] failure-tolerance: with 3 voters at most 1 may fail, not 2\n"),
+        "{text}"
+    );
 
     // A frozen node's links stay open, and its last stats look healthy.
     cluster.nodes[victim].signal(Signal::STOP);
@@ -97,7 +105,13 @@ impl JsonRedis {
     /// What `SENTINEL REPLICAS` says of a node.
     fn replica(&mut self, address: &str) -> Value {
         let replicas = self.call("SENTINEL REPLICAS apexkv");
-        replicas.as_array().into_iter().flatten().map(fields).find(|replica| replica["name"] == address).unwrap_or_default()
+        replicas
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(fields)
+            .find(|replica| replica["name"] == address)
+            .unwrap_or_default()
     }
 }
 
@@ -128,7 +142,8 @@ fn redis_clients_learn_which_replicas_are_down() {
     let (leader, status) = cluster.wait_leader();
     let (follower, victim) = ((leader + 1) % 3, (leader + 2) % 3);
     let [master, address] = [leader, victim].map(|node| cluster.nodes[node].client_address.clone());
-    let (mut data, mut asked) = (JsonRedis::connect(&master), [leader, follower].map(|node| JsonRedis::connect(&sentinels[node])));
+    let (mut data, mut asked) =
+        (JsonRedis::connect(&master), [leader, follower].map(|node| JsonRedis::connect(&sentinels[node])));
     let mut expect = |flags: &str, link: &str, online: usize| {
         for sentinel in &mut asked {
             wait_for(&format!("the replica is {flags}"), TIMEOUT, || {
@@ -136,11 +151,14 @@ fn redis_clients_learn_which_replicas_are_down() {
                 (replica["flags"] == flags && replica["master-link-status"] == link).then_some(())
             });
             let verdict = format!("OK {} usable Sentinels. ", online + 1);
-            wait_for(&verdict, TIMEOUT, || sentinel.text("SENTINEL CKQUORUM apexkv").starts_with(&verdict).then_some(()));
+            wait_for(&verdict, TIMEOUT, || {
+                sentinel.text("SENTINEL CKQUORUM apexkv").starts_with(&verdict).then_some(())
+            });
         }
         wait_for("INFO and ROLE list the replicas that are online", TIMEOUT, || {
             let (info, role) = (data.text("INFO replication"), data.call("ROLE"));
-            let counted = info.contains(&format!("connected_slaves:{online}\r\n")) && info.matches("state=online").count() == online;
+            let counted = info.contains(&format!("connected_slaves:{online}\r\n"))
+                && info.matches("state=online").count() == online;
             (counted && role[2].as_array().map(Vec::len) == Some(online)).then_some(())
         });
     };
@@ -153,7 +171,10 @@ fn redis_clients_learn_which_replicas_are_down() {
     assert_eq!(events.read(), json!(["pmessage", "[-+]sdown", "+sdown", event]));
     let frozen = JsonRedis::connect(&sentinels[follower]).replica(&address);
     let silence: u64 = frozen["last-ok-ping-reply"].as_str().and_then(|text| text.parse().ok()).expect("milliseconds");
-    assert!(silence >= 3000 && frozen["flags"].as_str().is_some_and(|flags| flags.starts_with("s_down,slave")), "{frozen}");
+    assert!(
+        silence >= 3000 && frozen["flags"].as_str().is_some_and(|flags| flags.starts_with("s_down,slave")),
+        "{frozen}"
+    );
     let info = JsonRedis::connect(&master).text("INFO replication");
     assert!(info.contains("connected_slaves:1\r\n"), "{info}");
 
@@ -168,7 +189,9 @@ fn redis_clients_learn_which_replicas_are_down() {
     assert!(data.text("INFO server").contains(&format!("run_id:{}\r\n", described["runid"].as_str().expect("a text"))));
 
     [leader, victim].into_iter().for_each(|node| cluster.nodes[node].kill());
-    wait_for("no quorum", TIMEOUT, || asked[1].text("SENTINEL CKQUORUM apexkv").starts_with("-NOQUORUM 1 usable").then_some(()));
+    wait_for("no quorum", TIMEOUT, || {
+        asked[1].text("SENTINEL CKQUORUM apexkv").starts_with("-NOQUORUM 1 usable").then_some(())
+    });
     let mut alone = JsonRedis::connect(&cluster.nodes[follower].client_address);
     wait_for("the link is down", TIMEOUT, || alone.text("INFO").contains("master_link_status:down\r\n").then_some(()));
 }

@@ -1,4 +1,5 @@
-//! Settings from all sources: their precedence, one config file for all nodes, and a file that changes while a node runs.
+//! Settings from all sources: their precedence, one config file for all nodes, and a file that changes while a node
+//! runs.
 
 use crate::harness::Cluster;
 use crate::harness::files::set_mode;
@@ -24,14 +25,27 @@ fn listed(flags: &[&str], environment: &[(String, &str)]) -> Vec<String> {
 
 #[test]
 fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
-    // One row per kind of value: name, default line, and the values from file, environment and flag, each as given and as printed.
+    // One row per kind of value: name, default line, and the values from file, environment and flag, each as given and
+    // as printed.
     type Given<'a> = (&'a str, &'a str);
     let table: [(&str, &str, Given<'_>, Given<'_>, Given<'_>); 9] = [
         ("id", "id = \"a:1\" # flag", ("\"b:2\"", "\"b:2\""), ("c:3", "\"c:3\""), ("a:1", "\"a:1\"")),
         ("data-dir", "data-dir = \"data/a-1\" # default", ("\"x\"", "\"x\""), ("y", "\"y\""), ("z", "\"z\"")),
-        ("peers", "# peers # not set", ("[\"d:1\", \"e:1\"]", "[\"d:1\",\"e:1\"]"), ("f:1,g:1", "[\"f:1\",\"g:1\"]"), ("h:1", "[\"h:1\"]")),
+        (
+            "peers",
+            "# peers # not set",
+            ("[\"d:1\", \"e:1\"]", "[\"d:1\",\"e:1\"]"),
+            ("f:1,g:1", "[\"f:1\",\"g:1\"]"),
+            ("h:1", "[\"h:1\"]"),
+        ),
         ("max-connections", "max-connections = 10000 # default", ("7", "7"), ("8", "8"), ("9", "9")),
-        ("max-value-bytes", "max-value-bytes = \"16MiB\" # default", ("1_024", "1024"), ("2MiB", "\"2MiB\""), ("3MB", "\"3MB\"")),
+        (
+            "max-value-bytes",
+            "max-value-bytes = \"16MiB\" # default",
+            ("1_024", "1024"),
+            ("2MiB", "\"2MiB\""),
+            ("3MB", "\"3MB\""),
+        ),
         (
             "segment-bytes",
             "# segment-bytes # default: 64MiB, less on a small disk",
@@ -39,13 +53,32 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
             ("4MiB", "\"4MiB\""),
             ("8MiB", "\"8MiB\""),
         ),
-        ("redis-role", "redis-role = \"raft\" # default", ("\"master\"", "\"master\""), ("raft", "\"raft\""), ("master", "\"master\"")),
-        ("request-timeout", "request-timeout = \"5s\" # default", ("\"1s\"", "\"1s\""), ("2s", "\"2s\""), ("3s", "\"3s\"")),
-        ("log-level", "log-level = \"info\" # default", ("\"warn\"", "\"warn\""), ("error", "\"error\""), ("debug", "\"debug\"")),
+        (
+            "redis-role",
+            "redis-role = \"raft\" # default",
+            ("\"master\"", "\"master\""),
+            ("raft", "\"raft\""),
+            ("master", "\"master\""),
+        ),
+        (
+            "request-timeout",
+            "request-timeout = \"5s\" # default",
+            ("\"1s\"", "\"1s\""),
+            ("2s", "\"2s\""),
+            ("3s", "\"3s\""),
+        ),
+        (
+            "log-level",
+            "log-level = \"info\" # default",
+            ("\"warn\"", "\"warn\""),
+            ("error", "\"error\""),
+            ("debug", "\"debug\""),
+        ),
     ];
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let path = scratch.path().join("apexkv.toml");
-    std::fs::write(&path, table.map(|(name, _, file, _, _)| format!("{name} = {}\n", file.0)).concat()).expect("writable");
+    std::fs::write(&path, table.map(|(name, _, file, _, _)| format!("{name} = {}\n", file.0)).concat())
+        .expect("writable");
     let config = ["--config", path.to_str().expect("UTF-8")];
     let variable = |name: &str| format!("APEXKV_{}", name.replace('-', "_").to_uppercase());
     let environment = table.map(|(name, _, _, environment, _)| (variable(name), environment.0));
@@ -67,7 +100,9 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
     }
     // The printed list is itself a valid config file.
     std::fs::write(&path, flag.join("\n")).expect("writable");
-    let values = |lines: &[String]| lines.iter().filter_map(|line| Some(line.split_once(" # ")?.0.to_owned())).collect::<Vec<_>>();
+    let values = |lines: &[String]| {
+        lines.iter().filter_map(|line| Some(line.split_once(" # ")?.0.to_owned())).collect::<Vec<_>>()
+    };
     assert_eq!(values(&listed(&config, &[])), values(&flag));
 }
 
@@ -82,8 +117,14 @@ fn a_wrong_setting_is_refused_with_its_location() {
         assert_eq!(output.status.code(), Some(2), "{said}");
         assert!(said.contains(expected), "'{expected}' is not in: {said}");
     };
-    refused("id = \"a:1\"\npears = [\"b:1\"]\n", "apexkv.toml line 2: there is no setting `pears`; did you mean `peers`?");
-    refused("id = \"a:1\"\nelection-timeout = \"60ms\"\n", "apexkv.toml line 2: --election-timeout 60ms must be at least twice");
+    refused(
+        "id = \"a:1\"\npears = [\"b:1\"]\n",
+        "apexkv.toml line 2: there is no setting `pears`; did you mean `peers`?",
+    );
+    refused(
+        "id = \"a:1\"\nelection-timeout = \"60ms\"\n",
+        "apexkv.toml line 2: --election-timeout 60ms must be at least twice",
+    );
     std::fs::remove_file(&path).expect("it was written");
     let output = check(&["--config", path.to_str().expect("UTF-8")], &[]);
     assert_eq!(output.status.code(), Some(2));
@@ -102,7 +143,8 @@ fn one_file_bootstraps_a_cluster_and_later_starts_need_no_id() {
     write(
         &path,
         &format!(
-            "# All nodes of the cluster.\npeers = [{}]\nlisten = \"0.0.0.0\"\ninsecure = true\nsegment-bytes = \"1MiB\"\n",
+            "# All nodes of the cluster.\npeers = [{}]\nlisten = \"0.0.0.0\"\ninsecure = true\nsegment-bytes = \
+             \"1MiB\"\n",
             all.join(", ")
         ),
     );
@@ -151,11 +193,16 @@ fn check_config_refuses_what_a_start_refuses_and_changes_nothing() {
     let mut cluster = Cluster::started(1);
     let scratch = cluster.scratch().to_path_buf();
     let checked = |arguments: Vec<std::ffi::OsString>| {
-        let output = Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(arguments).arg("--check-config").output();
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(arguments).arg("--check-config").output();
         let output = output.expect("the server binary can be started");
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
-    assert_eq!(checked(cluster.nodes[0].arguments()), (Some(0), String::new()), "the running node uses its ports and its directory");
+    assert_eq!(
+        checked(cluster.nodes[0].arguments()),
+        (Some(0), String::new()),
+        "the running node uses its ports and its directory"
+    );
     cluster.stop_all();
     let other = format!("127.0.0.1:{}", cluster.spare_port(0));
     let node = &mut cluster.nodes[0];
@@ -176,12 +223,16 @@ fn check_config_refuses_what_a_start_refuses_and_changes_nothing() {
         (&other, used.display().to_string(), &[], "belongs to"),
     ];
     for (id, data, flags, cause) in cases {
-        (node.id, node.data, node.flags) = (id.to_owned(), data.into(), flags.iter().map(|flag| (*flag).to_owned()).collect());
+        (node.id, node.data, node.flags) =
+            (id.to_owned(), data.into(), flags.iter().map(|flag| (*flag).to_owned()).collect());
         let existed = node.data.exists();
         let (code, said) = checked(node.arguments());
         assert_eq!(node.data.exists(), existed, "{flags:?}");
         let (start_code, start_said) = node.start_expecting_exit();
-        assert!(code == start_code && said.contains(cause) && start_said.contains(cause), "{code:?}: {said}\n{start_code:?}: {start_said}");
+        assert!(
+            code == start_code && said.contains(cause) && start_said.contains(cause),
+            "{code:?}: {said}\n{start_code:?}: {start_said}"
+        );
     }
 }
 
@@ -197,8 +248,16 @@ fn an_empty_switch_in_the_environment_overrides_the_file() {
 
 #[test]
 fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
-    let variables = |all: &[(&str, &'static str)]| all.iter().map(|(name, value)| (format!("APEXKV_{name}"), *value)).collect::<Vec<_>>();
-    let clean = [("ID", "localhost:1"), ("PEERS", "localhost:2,localhost:3"), ("INSECURE", "false"), ("SLOW", "0"), ("DATA_DIR", "kv")];
+    let variables = |all: &[(&str, &'static str)]| {
+        all.iter().map(|(name, value)| (format!("APEXKV_{name}"), *value)).collect::<Vec<_>>()
+    };
+    let clean = [
+        ("ID", "localhost:1"),
+        ("PEERS", "localhost:2,localhost:3"),
+        ("INSECURE", "false"),
+        ("SLOW", "0"),
+        ("DATA_DIR", "kv"),
+    ];
     let typed = [
         ("ID", "http://localhost:1\r"),
         ("PEERS", "\"localhost:2, localhost:3,\"\r"),
@@ -222,7 +281,10 @@ fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
         ("PEER", "localhost:2", 0, "did you mean APEXKV_PEERS?"),
     ] {
         let output = check(&["--id", "localhost:2001"], &variables(&[(name, value)]));
-        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(cause), "{name}: {output:?}");
+        assert!(
+            output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(cause),
+            "{name}: {output:?}"
+        );
     }
     let (client, kubernetes) =
         (["ENDPOINTS", "USER", "SECRET", "SECRET_FILE", "TIMEOUT", "OUTPUT"], ["PORT", "SERVICE_HOST", "SERVICE_PORT"]);
@@ -238,7 +300,11 @@ fn a_file_from_windows_is_read_and_a_tilde_is_the_home_directory_unless_such_a_f
     let data_dir = |bytes: &[u8]| {
         std::fs::write(scratch.path().join("apexkv.toml"), bytes).expect("writable");
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
-        command.env_clear().env("HOME", scratch.path()).current_dir(scratch.path()).args(["--config=~/apexkv.toml", "--check-config"]);
+        command
+            .env_clear()
+            .env("HOME", scratch.path())
+            .current_dir(scratch.path())
+            .args(["--config=~/apexkv.toml", "--check-config"]);
         let output = command.output().expect("the server binary can be started");
         let (list, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         let path = list.lines().find_map(|line| line.strip_prefix("data-dir = \"")?.split('"').next());
@@ -280,7 +346,10 @@ fn tools_read_paths_and_variables_as_the_server_does() {
     assert!(home.path().join("certs/b-1/node.pem").exists() && !home.path().join("~").exists(), "{output:?}");
     let output = run(&["dump", "~/missing"]);
     let said = String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
-    assert!(output.status.code() == Some(7) && said.contains(&home.path().join("missing").display().to_string()), "{output:?}");
+    assert!(
+        output.status.code() == Some(7) && said.contains(&home.path().join("missing").display().to_string()),
+        "{output:?}"
+    );
 }
 
 #[test]
@@ -296,7 +365,11 @@ fn a_client_port_among_the_peers_is_named() {
 fn the_redis_role_is_documented_and_master_is_refused_with_sentinel() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let print = |args: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(args).output().expect("the binary can be started");
+        let output = Command::new(env!("CARGO_BIN_EXE_apexkv"))
+            .env_clear()
+            .args(args)
+            .output()
+            .expect("the binary can be started");
         String::from_utf8(output.stdout).expect("text")
     };
     for args in [&["--help"][..], &["doctor", "--help"], &["restore", "--help"], &["completions", "bash"]] {
@@ -304,10 +377,15 @@ fn the_redis_role_is_documented_and_master_is_refused_with_sentinel() {
     }
     assert!(print(&["deploy", "config"]).contains("\n#redis-role = \"master\"\n"));
     print(&["man", scratch.path().to_str().expect("a path in UTF-8")]);
-    assert!(std::fs::read_to_string(scratch.path().join("apexkv.1")).expect("a man page").contains("APEXKV_REDIS_ROLE"));
+    assert!(
+        std::fs::read_to_string(scratch.path().join("apexkv.1")).expect("a man page").contains("APEXKV_REDIS_ROLE")
+    );
 
     let output = check(&["--id", "a:1", "--listen-sentinel", "a:26379"], &[("APEXKV_REDIS_ROLE".to_owned(), "master")]);
     let said = String::from_utf8_lossy(&output.stderr);
     let cause = "APEXKV_REDIS_ROLE in the environment: --redis-role master cannot be combined with --listen-sentinel";
-    assert!(output.status.code() == Some(2) && said.contains(cause) && said.contains("remove one of the two"), "{said}");
+    assert!(
+        output.status.code() == Some(2) && said.contains(cause) && said.contains("remove one of the two"),
+        "{said}"
+    );
 }

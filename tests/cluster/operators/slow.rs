@@ -30,8 +30,15 @@ fn a_write_that_waits_for_the_disk_says_so() {
     node.wait_logged("to app/…: ");
     let listed: Value = serde_json::from_str(&node.http_get("/slow").1).expect("JSON");
     let slow = &listed[0];
-    assert_eq!((&slow["kind"], &slow["key"], &slow["failure"]), (&"write".into(), &"app/…".into(), &Value::Null), "{listed}");
-    assert!(slow["own_disk_ms"].as_u64() >= Some(300) && slow["took_ms"].as_u64() >= slow["own_disk_ms"].as_u64(), "{listed}");
+    assert_eq!(
+        (&slow["kind"], &slow["key"], &slow["failure"]),
+        (&"write".into(), &"app/…".into(), &Value::Null),
+        "{listed}"
+    );
+    assert!(
+        slow["own_disk_ms"].as_u64() >= Some(300) && slow["took_ms"].as_u64() >= slow["own_disk_ms"].as_u64(),
+        "{listed}"
+    );
     assert!(!node.output().contains("secret"), "{}", node.output());
 
     let mut redis = node.redis();
@@ -59,7 +66,9 @@ fn a_read_that_waits_for_a_majority_says_so() {
     wait_for("the read has arrived", TIMEOUT, || {
         let metrics = node.http_get("/metrics").1;
         let mut lines = metrics.lines();
-        lines.any(|line| line.starts_with("apexkv_requests_total{command=\"get\"} ") && !line.ends_with(" 0")).then_some(())
+        lines
+            .any(|line| line.starts_with("apexkv_requests_total{command=\"get\"} ") && !line.ends_with(" 0"))
+            .then_some(())
     });
     let arrived = Instant::now();
     wait_for("the read has waited for long", TIMEOUT, || (arrived.elapsed() > 2 * SLOW).then_some(()));

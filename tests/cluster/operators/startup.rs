@@ -89,7 +89,8 @@ fn a_directory_that_another_process_uses_ends_with_exit_code_7_and_leaves_the_fi
     let cluster = Cluster::started(1);
     let first = &cluster.nodes[0];
     cluster.client(TIMEOUT).set(b"key", b"value").expect("the node works");
-    let mut second = Node::new(cluster.spare_port(0), Vec::new(), first.data.clone(), cluster.scratch().join("second.stderr"));
+    let mut second =
+        Node::new(cluster.spare_port(0), Vec::new(), first.data.clone(), cluster.scratch().join("second.stderr"));
     let directory = first.data.display().to_string();
     assert_refused(&mut second, 7, &[&directory, "in use by another process", "--data-dir"]);
     assert_eq!(cluster.client(TIMEOUT).get(b"key").expect("the node works"), Some(b"value".to_vec()));
@@ -100,7 +101,8 @@ fn a_directory_of_another_node_ends_with_exit_code_7_and_both_names() {
     let mut cluster = Cluster::started(1);
     cluster.stop_all();
     let first = &cluster.nodes[0];
-    let mut second = Node::new(cluster.spare_port(0), Vec::new(), first.data.clone(), cluster.scratch().join("second.stderr"));
+    let mut second =
+        Node::new(cluster.spare_port(0), Vec::new(), first.data.clone(), cluster.scratch().join("second.stderr"));
     assert_refused(&mut second, 7, &[&first.id, &cluster.nodes[0].data.display().to_string(), "--data-dir"]);
     cluster.start_all();
 }
@@ -134,7 +136,8 @@ fn a_directory_that_cannot_be_used_ends_with_exit_code_7_and_its_name() {
 /// The unprivileged uid to use when the tests run as root.
 const UNPRIVILEGED: u32 = 65534;
 
-/// Returns the same node, run as an unprivileged user if the tests run as root, because root can write to any directory.
+/// Returns the same node, run as an unprivileged user if the tests run as root, because root can write to any
+/// directory.
 fn unprivileged(node: &Node, scratch: &Path) -> Node {
     let mut limited = Node::new(1, Vec::new(), node.data.clone(), scratch.join("limited.stderr"));
     limited.id.clone_from(&node.id);
@@ -156,7 +159,9 @@ pub(crate) fn fill_and_stop(mut cluster: Cluster) -> Cluster {
     cluster.start_all();
     let mut client = cluster.client_without_session(TIMEOUT);
     for number in 0..20 {
-        client.set(format!("key {number}").as_bytes(), format!("needle {number} ").repeat(40).as_bytes()).expect("the node works");
+        client
+            .set(format!("key {number}").as_bytes(), format!("needle {number} ").repeat(40).as_bytes())
+            .expect("the node works");
     }
     cluster.stop_all();
     cluster
@@ -177,7 +182,10 @@ fn a_corrupt_value_ends_with_exit_code_7_and_file_and_offset() {
         let named = said.rsplit("offset ").next().and_then(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
         let named: u64 = named.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("no offset in: {said}"));
         assert!(said.contains(&name), "the corrupt file {name} is not named: {said}");
-        assert!(named <= offset && offset - named < 64 << 10, "offset {named} is named, the corruption is at {offset}: {said}");
+        assert!(
+            named <= offset && offset - named < 64 << 10,
+            "offset {named} is named, the corruption is at {offset}: {said}"
+        );
         flip_byte(&segment, offset);
     }
     // The failed starts did not truncate anything.

@@ -53,13 +53,16 @@ fn a_follower_without_a_leader_stops_immediately() {
     cluster.nodes[rest].stop();
 }
 
-/// With an election timeout of many seconds, a successor campaigns without a pre-vote only if the leader has told it to.
+/// With an election timeout of many seconds, a successor campaigns without a pre-vote only if the leader has told it
+/// to.
 #[test]
 fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "5s"]);
     // The first election has to wait for the long timeout.
     cluster.nodes.iter_mut().for_each(|node| node.start());
-    wait_for("the first leader", Duration::from_secs(60), || cluster.client(Duration::from_secs(5)).set(b"key", b"first").ok());
+    wait_for("the first leader", Duration::from_secs(60), || {
+        cluster.client(Duration::from_secs(5)).set(b"key", b"first").ok()
+    });
     // A leader eventually stops even if the transfer is slow, so such rounds are not counted.
     let (mut round, mut handovers) = (0, 0);
     while handovers < 3 {
@@ -78,7 +81,8 @@ fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
         });
         assert_eq!(client.get(b"key").expect("the successor serves"), Some(value));
         let term = cluster.nodes[new].wait_status("leads", |status| status.leads()).number("term");
-        // The old leader's connections break when it exits. The other follower may take that for a crash and win an election first.
+        // The old leader's connections break when it exits. The other follower may take that for a crash and win an
+        // election first.
         let elections = term - before.number("term");
         assert!((1..=2).contains(&elections), "{elections} elections for one handover");
         let status = cluster.nodes[old].wait_exit();

@@ -16,7 +16,9 @@ use std::process::Command;
 
 /// The content and the modification time of every file.
 fn content(dir: &Path) -> BTreeMap<String, (Vec<u8>, std::time::SystemTime)> {
-    let entries = std::fs::read_dir(dir).expect("the directory is ours").map(|entry| entry.expect("the directory is ours").path());
+    let entries = std::fs::read_dir(dir)
+        .expect("the directory is ours")
+        .map(|entry| entry.expect("the directory is ours").path());
     let state = |path: &Path| {
         let modified = path.metadata().and_then(|metadata| metadata.modified()).expect("the file is ours");
         (std::fs::read(path).expect("the file is ours"), modified)
@@ -34,8 +36,10 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
     let mut client = cluster.client_without_session(TIMEOUT);
     let odd: &[u8] = b"tab\tbackslash\\line\n\x1b[31m";
     let long = "é".repeat(300_000);
-    let pairs: [(&[u8], &[u8]); 5] = [(b"a", b""), (b"b", b"\xff\xfe\xfd"), (b"c", long.as_bytes()), (b"\xc3", b"latin"), (odd, odd)];
-    let mut versions: Vec<u64> = pairs.iter().map(|(key, value)| client.set(key, value).expect("the node works")).collect();
+    let pairs: [(&[u8], &[u8]); 5] =
+        [(b"a", b""), (b"b", b"\xff\xfe\xfd"), (b"c", long.as_bytes()), (b"\xc3", b"latin"), (odd, odd)];
+    let mut versions: Vec<u64> =
+        pairs.iter().map(|(key, value)| client.set(key, value).expect("the node works")).collect();
     versions[0] = client.compare_and_set(b"a", versions[0], b"").expect("there is no other writer");
     client.set(b"gone", b"x").expect("the node works");
     client.delete(b"gone").expect("the node works");
@@ -46,9 +50,18 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
     let checked = tool(&["check"], &dir);
     assert_eq!(checked.code, Some(0), "{}{}", checked.out, checked.err);
     assert!(checked.out.contains(&cluster.nodes[0].id) && checked.out.contains("keys      5\n"), "{}", checked.out);
-    assert!(checked.out.ends_with("OK        a start would work\n") && checked.err.is_empty(), "{}{}", checked.out, checked.err);
+    assert!(
+        checked.out.ends_with("OK        a start would work\n") && checked.err.is_empty(),
+        "{}{}",
+        checked.out,
+        checked.err
+    );
     let summary = &json_lines(&tool(&["check", "-o", "json"], &dir).out)[0];
-    assert_eq!((&summary["ok"], &summary["keys"], &summary["entries"]), (&true.into(), &5.into(), &10.into()), "{summary}");
+    assert_eq!(
+        (&summary["ok"], &summary["keys"], &summary["entries"]),
+        (&true.into(), &5.into(), &10.into()),
+        "{summary}"
+    );
 
     let dumped = tool(&["dump", "-o", "json"], &dir);
     assert_eq!((dumped.code, dumped.err.as_str()), (Some(0), ""));
@@ -57,14 +70,21 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
         serde_json::json!({"key": "a", "version": versions[0], "value": ""}),
         serde_json::json!({"key": "b", "version": versions[1], "value_base64": "//79"}),
         serde_json::json!({"key": "c", "version": versions[2], "value": long}),
-        serde_json::json!({"key": String::from_utf8_lossy(odd), "version": versions[4], "value": String::from_utf8_lossy(odd)}),
+        serde_json::json!({
+            "key": String::from_utf8_lossy(odd),
+            "version": versions[4],
+            "value": String::from_utf8_lossy(odd),
+        }),
         serde_json::json!({"key_base64": "ww==", "version": versions[3], "value": "latin"}),
     ];
     assert!(keys == expected, "{}", dumped.out);
     let text = tool(&["dump", "--keys"], &dir).out;
     let escaped = "tab\\tbackslash\\\\line\\n\\x1b[31m";
     assert!(text.starts_with(&format!("a\t{}\t\nb\t{}\t\\xff\\xfe\\xfd\nc\t", versions[0], versions[1])), "{text}");
-    assert!(text.ends_with(&format!("\n{escaped}\t{}\t{escaped}\n\\xc3\t{}\tlatin\n", versions[4], versions[3])), "{text}");
+    assert!(
+        text.ends_with(&format!("\n{escaped}\t{}\t{escaped}\n\\xc3\t{}\tlatin\n", versions[4], versions[3])),
+        "{text}"
+    );
 
     let log = json_lines(&tool(&["dump", "--log", "--output", "json"], &dir).out);
     let operations: Vec<&str> = log.iter().map(|entry| entry["operation"].as_str().unwrap_or("-")).collect();
@@ -91,7 +111,11 @@ fn a_running_node_is_left_alone() {
         let refused = tool(arguments, &node.data);
         let pid = node.pid().as_raw_nonzero().to_string();
         assert_eq!((refused.code, refused.out.as_str()), (Some(7), ""));
-        assert!(refused.err.contains("running node") && refused.err.contains(&pid) && refused.err.lines().count() == 1, "{}", refused.err);
+        assert!(
+            refused.err.contains("running node") && refused.err.contains(&pid) && refused.err.lines().count() == 1,
+            "{}",
+            refused.err
+        );
     }
     cluster.client(TIMEOUT).set(b"key", b"value").expect("the node works");
 }
@@ -103,8 +127,12 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
     let segment = node.segments().into_iter().next().expect("a log");
     let name = segment.file_name().expect("it has a name").to_string_lossy().into_owned();
     let bytes = std::fs::read(&segment).expect("the file is ours");
-    let at =
-        |number| bytes.windows(9).position(|window| window == format!("needle {number} ").as_bytes()).expect("it is in the segment") as u64;
+    let at = |number| {
+        bytes
+            .windows(9)
+            .position(|window| window == format!("needle {number} ").as_bytes())
+            .expect("it is in the segment") as u64
+    };
     flip_byte(&segment, at(3));
     flip_byte(&segment, at(7));
     let checked = tool(&["check"], &node.data);
@@ -115,12 +143,20 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
     for number in [3, 7] {
         // The record's header, operation and key precede the value.
         let start = at(number) - 32 - 9 - 5;
-        assert!(corruption.iter().any(|one| one["file"] == *name && one["offset"] == start), "entry of needle {number}: {corruption:?}");
+        assert!(
+            corruption.iter().any(|one| one["file"] == *name && one["offset"] == start),
+            "entry of needle {number}: {corruption:?}"
+        );
     }
     let dumped = tool(&["dump"], &node.data);
     assert_eq!((dumped.code, dumped.out.as_str()), (Some(7), ""), "the state is not known");
     let dumped = tool(&["dump", "--log"], &node.data);
-    assert_eq!((dumped.code, dumped.out.lines().count()), (Some(7), 5), "the entries before the corruption: {}", dumped.out);
+    assert_eq!(
+        (dumped.code, dumped.out.lines().count()),
+        (Some(7), 5),
+        "the entries before the corruption: {}",
+        dumped.out
+    );
     for file in ["identity", "cluster", "hardstate", "marks", "manifest"] {
         let (path, area) = (node.data.join(file), node.data.join(file).metadata().expect("it is there").len() / 4);
         let flip_pair = || [0, 2].iter().for_each(|copy| flip_byte(&path, copy * area + 50));
@@ -135,7 +171,8 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
 
     // A changed byte after the last batch is treated as a torn write.
     let summary = json_lines(&tool(&["check", "-o", "json"], &node.data).out).remove(0);
-    let (tail, end) = (summary["open_file"].as_str().expect("a name"), summary["open_offset"].as_u64().expect("an offset"));
+    let (tail, end) =
+        (summary["open_file"].as_str().expect("a name"), summary["open_offset"].as_u64().expect("an offset"));
     flip_byte(&node.data.join(tail), end + 1);
     let checked = tool(&["check"], &node.data);
     assert_eq!(checked.code, Some(0), "{}{}", checked.out, checked.err);
@@ -148,7 +185,8 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
 fn wrong_usage_missing_permissions_and_wrong_directories_are_distinguished() {
     let cluster = fill_and_stop(Cluster::public(1));
     let (dir, scratch) = (&cluster.nodes[0].data, cluster.scratch());
-    for wrong in [&["check", "--fast"][..], &["check", "-o", "xml"], &["dump", "--keys", "--log"], &["check", "second"]] {
+    for wrong in [&["check", "--fast"][..], &["check", "-o", "xml"], &["dump", "--keys", "--log"], &["check", "second"]]
+    {
         let ended = tool(wrong, dir);
         assert_eq!((ended.code, ended.out.as_str()), (Some(2), ""), "{wrong:?}: {}", ended.err);
     }
@@ -160,7 +198,12 @@ fn wrong_usage_missing_permissions_and_wrong_directories_are_distinguished() {
     let empty = scratch.join("empty");
     std::fs::create_dir(&empty).expect("the scratch directory is writable");
     let ended = tool(&["check"], &empty);
-    assert!(ended.code == Some(0) && ended.out.contains("no node has used this directory"), "{}{}", ended.out, ended.err);
+    assert!(
+        ended.code == Some(0) && ended.out.contains("no node has used this directory"),
+        "{}{}",
+        ended.out,
+        ended.err
+    );
     assert_eq!(tool(&["dump"], &empty).code, Some(7));
     assert_eq!(std::fs::read_dir(&empty).expect("it is ours").count(), 0, "nothing was made");
 
@@ -195,7 +238,11 @@ fn read_permission_is_enough_and_a_broken_pipe_is_not_an_error() {
     set_mode(data, 0o500);
     let checked = tool(&["check"], data);
     assert_eq!(checked.code, Some(0), "{}{}", checked.out, checked.err);
-    let shell = format!("'{}' dump --log '{}' | head -n 1; exit ${{PIPESTATUS[0]}}", env!("CARGO_BIN_EXE_apexkv"), data.display());
+    let shell = format!(
+        "'{}' dump --log '{}' | head -n 1; exit ${{PIPESTATUS[0]}}",
+        env!("CARGO_BIN_EXE_apexkv"),
+        data.display()
+    );
     let ended = run(Command::new("/bin/bash").args(["-c", &shell]));
     assert_eq!((ended.code, ended.out.lines().count(), ended.err.as_str()), (Some(0), 1, ""));
     set_mode(data, 0o700);

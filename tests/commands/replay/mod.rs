@@ -29,7 +29,8 @@ pub(crate) fn path_of(name: &str) -> PathBuf {
 
 /// Returns the lines of a recording with their numbers, except for comments and empty lines.
 pub(crate) fn lines_of(path: &Path) -> Vec<(usize, String)> {
-    let text = std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}; `make record` writes it", path.display()));
+    let text = std::fs::read_to_string(path)
+        .unwrap_or_else(|error| panic!("{}: {error}; `make record` writes it", path.display()));
     let lines = (1..).zip(text.lines().map(str::to_owned));
     lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).collect()
 }
@@ -67,7 +68,11 @@ impl Round {
         let mut round = Round { path: path.to_owned(), groups: Vec::new() };
         let mut lines = lines.iter();
         while let Some((number, line)) = lines.next() {
-            let added = if line.starts_with('[') { round.add_group(line) } else { round.add_command(*number, line, lines.next()) };
+            let added = if line.starts_with('[') {
+                round.add_group(line)
+            } else {
+                round.add_command(*number, line, lines.next())
+            };
             assert!(added.is_some(), "{}:{number}: this is neither a group nor a command with a reply", path.display());
         }
         round
@@ -99,7 +104,11 @@ impl Round {
         for (group, expectations) in &self.groups {
             for (Expectation { line, command, reply }, actual) in expectations.iter().zip(session.run(group)) {
                 let path = self.path.display();
-                assert!(agrees(reply, &actual), "{path}:{line}: {} {command}\nRedis:  {reply}\nApexKV: {actual}", group.heading());
+                assert!(
+                    agrees(reply, &actual),
+                    "{path}:{line}: {} {command}\nRedis:  {reply}\nApexKV: {actual}",
+                    group.heading()
+                );
             }
         }
     }

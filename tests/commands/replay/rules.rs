@@ -1,5 +1,5 @@
-//! What Redis leaves unspecified about a reply. A rule removes that, from the reply of Redis when it is recorded and from ApexKV's when it
-//! is replayed, so the rest must be equal. No rule keeps a time, so a recording does not age.
+//! What Redis leaves unspecified about a reply. A rule removes that, from the reply of Redis when it is recorded and
+//! from ApexKV's when it is replayed, so the rest must be equal. No rule keeps a time, so a recording does not age.
 
 use apexkv_kit::resp::{Args, Value};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -69,7 +69,9 @@ impl Rule {
                 _ => reply,
             },
             Rule::Page(width) => page(args, reply, width),
-            Rule::Sample(width) if is_sample(args, &reply, &without_negative_zero(&replies[at + 1]), width) => shape(&reply),
+            Rule::Sample(width) if is_sample(args, &reply, &without_negative_zero(&replies[at + 1]), width) => {
+                shape(&reply)
+            }
             Rule::Sample(_) => reply,
             Rule::Pop => shape(&reply),
             Rule::WithPopped => with_popped(reply, &replies[at - 1]),
@@ -103,7 +105,8 @@ fn without_negative_zero(reply: &Value) -> Value {
     }
 }
 
-/// Removes the known differences in what a script returns: ApexKV returns a set as an array, and clamps 2^63, where Redis overflows.
+/// Removes the known differences in what a script returns: ApexKV returns a set as an array, and clamps 2^63, where
+/// Redis overflows.
 pub(super) fn from_script(reply: &Value) -> Value {
     match reply {
         Value::Aggregate('~', items) => Value::Aggregate('*', items.iter().map(from_script).collect()),
@@ -129,7 +132,8 @@ fn with_exponent(item: &Value) -> Value {
     }
 }
 
-/// Whether the reply to a command of the form `key [count [WITHVALUES]]` has only members, and repeats one only for a negative count.
+/// Whether the reply to a command of the form `key [count [WITHVALUES]]` has only members, and repeats one only for a
+/// negative count.
 fn is_sample(args: &Args, reply: &Value, members: &Value, width: usize) -> bool {
     let members = members.leaves();
     let sample = reply.leaves();

@@ -24,7 +24,8 @@ pub(crate) enum Mode {
     Pipeline,
     Multi,
     Script,
-    /// Each command is the start of a scan, which is followed to its end. Redis repeats no member while nothing changes.
+    /// Each command is the start of a scan, which is followed to its end. Redis repeats no member while nothing
+    /// changes.
     Scan,
 }
 
@@ -106,7 +107,8 @@ fn run_script(connection: &mut Redis, version: u8, commands: &[Args]) -> Vec<Val
     }
 }
 
-/// Returns an error for each command of a transaction or script that has failed as a whole. The last one has the reason.
+/// Returns an error for each command of a transaction or script that has failed as a whole. The last one has the
+/// reason.
 fn refused(mut notes: Vec<String>, reason: &Value) -> Vec<Value> {
     if let Some(last) = notes.last_mut() {
         *last += &format!(", then {}", show(reason));

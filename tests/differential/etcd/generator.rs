@@ -35,7 +35,13 @@ impl Generator {
     }
 
     /// Sets a field in one of so many cases.
-    fn maybe<T: Into<Value>>(&mut self, cases: usize, request: &mut Value, field: &str, value: impl FnOnce(&mut Generator) -> T) {
+    fn maybe<T: Into<Value>>(
+        &mut self,
+        cases: usize,
+        request: &mut Value,
+        field: &str,
+        value: impl FnOnce(&mut Generator) -> T,
+    ) {
         if self.one_in(cases) {
             request[field] = value(self).into();
         }
@@ -79,15 +85,20 @@ impl Generator {
             46..84 => ("kv/txn", self.txn(current, DEPTH)),
             84..90 => {
                 // Long enough for none to expire. Without an id, each side chooses one.
-                let (id, ttl) =
-                    (if self.one_in(30) { 0 } else { self.lease() }, self.pick(&[86_400, 90_000, 9_000_000_000, 9_000_000_001_i64]));
+                let (id, ttl) = (
+                    if self.one_in(30) { 0 } else { self.lease() },
+                    self.pick(&[86_400, 90_000, 9_000_000_000, 9_000_000_001_i64]),
+                );
                 ("lease/grant", json!({"ID": id, "TTL": ttl}))
             }
             90..92 => ("lease/revoke", json!({"ID": self.below(5)})),
             92..94 => ("lease/keepalive", json!({"ID": self.below(5)})),
             94..98 => ("lease/timetolive", json!({"ID": self.below(5), "keys": !self.one_in(3)})),
             98 => ("lease/leases", json!({})),
-            _ => ("kv/compaction", json!({"revision": if self.compacted > 0 && self.one_in(2) { self.compacted } else { current + 5 }})),
+            _ => (
+                "kv/compaction",
+                json!({"revision": if self.compacted > 0 && self.one_in(2) { self.compacted } else { current + 5 }}),
+            ),
         }
     }
 
@@ -146,7 +157,8 @@ impl Generator {
 
     fn txn(&mut self, current: i64, depth: usize) -> Value {
         let compares: Value = (0..self.below(3)).map(|_| self.compare(current)).collect();
-        let [success, failure] = [(); 2].map(|()| (0..self.below(2 + depth)).map(|_| self.operation(current, depth)).collect::<Value>());
+        let [success, failure] =
+            [(); 2].map(|()| (0..self.below(2 + depth)).map(|_| self.operation(current, depth)).collect::<Value>());
         // Only at the top: the sides count the operations of nested transactions differently.
         match if depth == DEPTH { self.below(100) } else { 2 } {
             0 => json!({"compare": vec![self.compare(current); self.pick(&[128, 129])]}),

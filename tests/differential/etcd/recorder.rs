@@ -17,7 +17,9 @@ pub(super) fn record(seed: u64, round_count: usize) -> String {
         generator: Generator::new(seed),
         revision: 1,
         counts: Counts::default(),
-        text: format!("# Random calls from the seed {seed}, with the replies of etcd 3.4. `make record` writes this file.\n"),
+        text: format!(
+            "# Random calls from the seed {seed}, with the replies of etcd 3.4. `make record` writes this file.\n"
+        ),
     };
     for round in 0..round_count {
         recorder.round(round % 8 == 1);
@@ -81,7 +83,8 @@ impl Recorder {
 
     fn random_call(&mut self) {
         let (method, request) = self.generator.call(self.revision);
-        // etcd overlooks a put within a deletion that has no end or is in a nested transaction, and then writes the key twice.
+        // etcd overlooks a put within a deletion that has no end or is in a nested transaction, and then writes the key
+        // twice.
         let text = request.to_string();
         let may_overlook = text.contains(r#""range_end":"AA==""#) || text.contains("request_txn");
         if !(may_overlook && puts_within_deletion(&request)) {
@@ -126,7 +129,8 @@ fn puts_within_deletion(txn: &Value) -> bool {
             let others = branch[..at].iter().chain(&branch[at + 1..]);
             let deletions: Vec<&Value> = others.flat_map(|other| requests_in(other, "request_delete_range")).collect();
             let is_deleted = |put: &Value| deletions.iter().any(|deletion| contains(deletion, &decode(&put["key"])));
-            requests_in(operation, "request_put").into_iter().any(is_deleted) || puts_within_deletion(&operation["request_txn"])
+            requests_in(operation, "request_put").into_iter().any(is_deleted)
+                || puts_within_deletion(&operation["request_txn"])
         })
     })
 }

@@ -11,8 +11,11 @@ use apexkv_kit::resp::Value;
 pub(crate) fn record(recorder: &mut Recorder, role: Role) {
     recorder.use_connection(2, role);
     for database in DATABASES {
-        let overview =
-            [Case::new(args!["SELECT", database]), Case::new(args!["KEYS *"]).checked(Rule::Unordered(1)), Case::new(args!["DBSIZE"])];
+        let overview = [
+            Case::new(args!["SELECT", database]),
+            Case::new(args!["KEYS *"]).checked(Rule::Unordered(1)),
+            Case::new(args!["DBSIZE"]),
+        ];
         recorder.record(Mode::Pipeline, &overview);
         let mut keys: Vec<Vec<u8>> = recorder.ask(args!["KEYS *"]).items().iter().map(Value::bytes).collect();
         keys.sort();
@@ -27,7 +30,9 @@ pub(crate) fn record(recorder: &mut Recorder, role: Role) {
                 "+list" => (case("LRANGE", "0 -1"), None),
                 "+set" => (case("SMEMBERS", "").checked(Rule::Unordered(1)), scan("SSCAN", 1)),
                 "+zset" => (case("ZRANGE", "0 -1 WITHSCORES"), scan("ZSCAN", 2)),
-                "+stream" => (Case::new(args!["XINFO STREAM", key.clone(), "FULL COUNT 0"]).checked(Rule::Timeless), None),
+                "+stream" => {
+                    (Case::new(args!["XINFO STREAM", key.clone(), "FULL COUNT 0"]).checked(Rule::Timeless), None)
+                }
                 _ if key.starts_with(HYPERLOGLOG.as_bytes()) => (case("PFCOUNT", ""), None),
                 _ => (case("GET", ""), None),
             };

@@ -76,7 +76,8 @@ const STREAM_COMMANDS: &str = "
     xinfo stream n x; xinfo stream s x; xinfo stream s full count; xinfo stream s full count x; xinfo consumers s no; xinfo groups str
     xtrim s maxlen ~ 0; xreadgroup group g c streams s 0; xautoclaim s g c 0 0 count 2; xinfo stream s full";
 /// Redis refuses these before it queues them.
-const WRONG_SUBCOMMANDS: &str = "xgroup foo; xgroup help x; xgroup create s g; xgroup destroy s g x; xinfo foo s; xinfo stream";
+const WRONG_SUBCOMMANDS: &str =
+    "xgroup foo; xgroup help x; xgroup create s g; xgroup destroy s g x; xinfo foo s; xinfo stream";
 
 fn cases(commands: &str) -> Vec<Case> {
     let arg = |word: &str| word.replace("''", "").replace('_', " ").into_bytes();
@@ -132,7 +133,9 @@ fn large_copy(recorder: &mut Recorder) {
 
 fn list_positions(recorder: &mut Recorder) {
     // Each item goes between the two before it, which is the quickest way to make positions long.
-    let insert = |number: i64| Case::new(args!["LINSERT list", if number % 2 == 0 { "BEFORE" } else { "AFTER" }, number - 1, number]);
+    let insert = |number: i64| {
+        Case::new(args!["LINSERT list", if number % 2 == 0 { "BEFORE" } else { "AFTER" }, number - 1, number])
+    };
     recorder.record(Mode::Pipeline, &cases("rpush list first 0 1 last; expire list 1000000"));
     for hundred in (2..1_700).map(insert).collect::<Vec<_>>().chunks(100) {
         recorder.record(Mode::Multi, hundred);
@@ -156,7 +159,8 @@ fn long_stream(recorder: &mut Recorder) {
 
 fn arities(recorder: &mut Recorder) {
     for family in ["hash", "list", "set", "sortedset"] {
-        let mut names: Args = recorder.ask(args!["COMMAND LIST FILTERBY ACLCAT", family]).items().iter().map(Value::bytes).collect();
+        let mut names: Args =
+            recorder.ask(args!["COMMAND LIST FILTERBY ACLCAT", family]).items().iter().map(Value::bytes).collect();
         assert!(names.len() > 10, "{names:?}");
         names.sort();
         // In a transaction, nothing blocks, and each command is checked as it is queued.

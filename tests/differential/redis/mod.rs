@@ -38,7 +38,8 @@ fn record_round(recorder: &mut Recorder, generator: &mut Generator, count: usize
     contents::record(recorder, Role::Leader);
     let mut sent = 0;
     while sent < count {
-        let mode = generator.pick(&[Mode::Alone, Mode::Pipeline, Mode::Pipeline, Mode::Multi, Mode::Multi, Mode::Script]);
+        let mode =
+            generator.pick(&[Mode::Alone, Mode::Pipeline, Mode::Pipeline, Mode::Multi, Mode::Multi, Mode::Script]);
         let length = generator.number(1..=if mode == Mode::Alone { 3 } else { 24 });
         let cases: Vec<_> = (0..length).map(|_| generator.case(mode)).collect();
         recorder.use_connection(generator.pick(&[2, 3]), generator.pick(&[Role::Leader, Role::Follower]));

@@ -26,7 +26,8 @@ impl Recorder {
             version: 2,
             role: Role::Leader,
             abbreviates: true,
-            text: "# The replies of Redis 7.0. `make record` writes this file; ../replay/mod.rs describes it.\n".to_owned(),
+            text: "# The replies of Redis 7.0. `make record` writes this file; ../replay/mod.rs describes it.\n"
+                .to_owned(),
         }
     }
 
@@ -55,7 +56,12 @@ impl Recorder {
         if cases.is_empty() {
             return;
         }
-        let group = Group { mode, version: self.version, role: self.role, commands: cases.iter().flat_map(Case::commands).collect() };
+        let group = Group {
+            mode,
+            version: self.version,
+            role: self.role,
+            commands: cases.iter().flat_map(Case::commands).collect(),
+        };
         self.text += &format!("\n{}\n", group.heading());
         for ((args, rule), reply) in group.commands.iter().zip(self.session.run(&group)) {
             let reply = if self.abbreviates { abbreviate(&reply) } else { reply };

@@ -7,7 +7,8 @@ use apexkv_kit::redis::Redis;
 use apexkv_kit::wait_for;
 use std::process::{Child, Command, Stdio};
 
-const REMEDY: &str = "this test needs redis-server 7.0 on the PATH, as in Debian 12 and Ubuntu 24.04 (apt-get install redis-server)";
+const REMEDY: &str =
+    "this test needs redis-server 7.0 on the PATH, as in Debian 12 and Ubuntu 24.04 (apt-get install redis-server)";
 
 pub(crate) struct Reference {
     child: Child,
@@ -22,8 +23,10 @@ impl Reference {
         // The timer decides how soon a blocking command times out, and the locale how SORT compares.
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--hz", "500"]).env("LC_ALL", "C");
         let child = command.current_dir(cluster.scratch()).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-        let reference =
-            Reference { child: child.unwrap_or_else(|error| panic!("{REMEDY}: {error}")), address: format!("127.0.0.1:{port}") };
+        let reference = Reference {
+            child: child.unwrap_or_else(|error| panic!("{REMEDY}: {error}")),
+            address: format!("127.0.0.1:{port}"),
+        };
         let mut connection = wait_for("redis-server listens", TIMEOUT, || Redis::connect(&reference.address).ok());
         let info = String::from_utf8_lossy(&connection.value(args!["INFO server"]).bytes()).into_owned();
         let version = info.lines().find_map(|line| line.strip_prefix("redis_version:")).unwrap_or_default();

@@ -4,4 +4,6 @@
 #[path = "../targets/memory.rs"]
 mod memory;
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| apexkv::fuzz("etcd_messages", data, |limit, work| memory::bounded(limit, work)));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| apexkv::fuzz("etcd_messages", data, |limit, work| memory::bounded(
+    limit, work
+)));

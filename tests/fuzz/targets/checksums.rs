@@ -1,5 +1,5 @@
-//! Fixes the checksums of an input, so that its other bytes reach the code after the checksum test. Written from the format documentation
-//! alone.
+//! Fixes the checksums of an input, so that its other bytes reach the code after the checksum test. Written from the
+//! format documentation alone.
 
 /// Size of a record's header.
 pub(super) const RECORD_HEADER: usize = 32;
@@ -26,7 +26,8 @@ fn put_crc(bytes: &mut [u8], at: usize, crc: u32) {
     bytes[at..at + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// Builds peer frames from a list of: head length (2 bytes), records length (2 bytes), head, records. The last item may be truncated.
+/// Builds peer frames from a list of: head length (2 bytes), records length (2 bytes), head, records. The last item may
+/// be truncated.
 pub(super) fn frames(list: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut rest = list;
@@ -63,7 +64,8 @@ pub(super) fn records(bytes: &mut [u8]) {
     }
 }
 
-/// Fixes the header block of a segment, its batches as far as their lengths stay within `bytes`, and the padding between them.
+/// Fixes the header block of a segment, its batches as far as their lengths stay within `bytes`, and the padding
+/// between them.
 pub(super) fn segment(bytes: &mut [u8]) {
     let block = crc(&[&bytes[..12], &bytes[16..SEGMENT_BLOCK]]);
     put_crc(bytes, 12, block);

@@ -1,7 +1,8 @@
-//! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other nodes are missing.
+//! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other
+//! nodes are missing.
 //!
-//! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while cargo-fuzz and the library's
-//! unit tests (`../level_2.rs`) run it at level 2.
+//! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while cargo-fuzz
+//! and the library's unit tests (`../level_2.rs`) run it at level 2.
 
 use super::client::NoCluster;
 use super::engine::SingleNodeStore;
@@ -31,9 +32,11 @@ use std::time::{Duration, Instant};
 const INPUTS_MAX: u32 = 20;
 /// The timeout for all replies to an input, which may run many slow scripts.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// A script may use 64 MiB, and so may its result, which is copied into the reply. A reply may also have two million elements.
+/// A script may use 64 MiB, and so may its result, which is copied into the reply. A reply may also have two million
+/// elements.
 const MEMORY_MAX: usize = 768 << 20;
-/// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is also valid.
+/// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is
+/// also valid.
 const EXECUTOR_DELAY: Duration = Duration::from_millis(2);
 /// The replies that end every exchange in the Redis protocol.
 const END: &[u8] = b"+RESET\r\n$3\r\nend\r\n";
@@ -60,7 +63,9 @@ fn apply(engine: &Mutex<SingleNodeStore>, events: &Receiver<Event<ReplyTo>>) {
         let mut engine = engine.lock().expect("no holder panics");
         match event {
             Event::Client(batch) => batch.client.complete(engine.apply(&batch)),
-            Event::Reads(queue) => queue.take().iter().for_each(|read| read.client.complete([(read.slot, Outcome::Proceed)])),
+            Event::Reads(queue) => {
+                queue.take().iter().for_each(|read| read.client.complete([(read.slot, Outcome::Proceed)]))
+            }
             // Its client is answered BUSY.
             Event::Order(_) => {}
             event => panic!("a client port sends no {event:?}"),
@@ -73,9 +78,14 @@ impl FuzzServer {
     fn start() -> FuzzServer {
         let listener = listen("127.0.0.1:0".parse().expect("an address")).expect("a free port");
         let address = listener.local_addr().expect("bound");
-        let limits = ClientLimits { key_bytes_max: KEY_MAX as u32, value_bytes_max: VALUE_MAX as u32, ..ClientLimits::default() };
+        let limits = ClientLimits {
+            key_bytes_max: KEY_MAX as u32,
+            value_bytes_max: VALUE_MAX as u32,
+            ..ClientLimits::default()
+        };
         limits.time.publish(1, 1_000, Instant::now());
-        let (engine, read_index, (inbox, events)) = (SingleNodeStore::new(), Arc::new(ReadIndexQueue::new()), unbounded());
+        let (engine, read_index, (inbox, events)) =
+            (SingleNodeStore::new(), Arc::new(ReadIndexQueue::new()), unbounded());
         let values = Values::new(engine.store(), Arc::clone(&limits.time), Arc::new(|error| panic!("{error}")));
         super::raise_level(&read_index);
         read_index.set_serving(1);
@@ -98,7 +108,11 @@ impl FuzzServer {
             encode_request(&mut request, Command::Auth, name.as_bytes(), &[&[AUTH_PUT], &[0; 8], &user.encode()]);
             server.binary(&[request]);
         }
-        assert_eq!(server.engine.lock().expect("no holder panics").store().users(), 2, "two entries have made two users");
+        assert_eq!(
+            server.engine.lock().expect("no holder panics").store().users(),
+            2,
+            "two entries have made two users"
+        );
         server
     }
 
@@ -121,7 +135,12 @@ impl FuzzServer {
                 Err(error) => panic!("{error} after {} bytes of answers", answers.len()),
             }
             assert!(!PANICKED.load(SeqCst), "a thread of the server has panicked");
-            assert!(Instant::now() < deadline, "an answer is missing after {} bytes: {}", answers.len(), tail(&answers));
+            assert!(
+                Instant::now() < deadline,
+                "an answer is missing after {} bytes: {}",
+                answers.len(),
+                tail(&answers)
+            );
         }
         answers
     }
@@ -144,7 +163,8 @@ impl FuzzServer {
         }
         // Block the executor on the store, so that it runs all requests that arrive meanwhile in one batch.
         let waits = vec![first[0].clone(), array(&[b"WATCH", b"k"])];
-        let mut open: Vec<_> = std::iter::once(&waits).chain(others).map(|requests| (self.connect(), requests)).collect();
+        let mut open: Vec<_> =
+            std::iter::once(&waits).chain(others).map(|requests| (self.connect(), requests)).collect();
         for (socket, requests) in &mut open {
             // Cache the connection's permissions, since looking them up would block on the store.
             FuzzServer::exchange(socket, &with_trailer(&requests[..1]), END);
@@ -155,7 +175,9 @@ impl FuzzServer {
                 std::thread::sleep(EXECUTOR_DELAY);
             }
         });
-        open.iter_mut().for_each(|(socket, requests)| FuzzServer::check_replies(requests, &FuzzServer::exchange(socket, b"", END)));
+        open.iter_mut().for_each(|(socket, requests)| {
+            FuzzServer::check_replies(requests, &FuzzServer::exchange(socket, b"", END))
+        });
     }
 
     fn check_replies(requests: &[Vec<u8>], answers: &[u8]) {
@@ -204,15 +226,19 @@ pub(crate) fn commands(data: &[u8]) {
     run(data);
 }
 
-/// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. Bit 2 says whether there
-/// are users. The remaining bytes choose commands and their arguments. Afterwards, a restart must recover the same state.
+/// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. Bit 2
+/// says whether there are users. The remaining bytes choose commands and their arguments. Afterwards, a restart must
+/// recover the same state.
 pub(super) fn run(data: &[u8]) {
     let Some((mode, bytes)) = data.split_first() else { return };
     PANICKED.store(false, SeqCst);
     let users = mode & 4 > 0;
-    let kept = SERVERS.lock().expect("no holder panics")[usize::from(users)].take().filter(|server| server.inputs < INPUTS_MAX);
+    let kept = SERVERS.lock().expect("no holder panics")[usize::from(users)]
+        .take()
+        .filter(|server| server.inputs < INPUTS_MAX);
     // Leak the server after a failure: dropping it would wait forever for a hung thread.
-    let mut server = ManuallyDrop::new(kept.unwrap_or_else(if users { FuzzServer::with_users } else { FuzzServer::start }));
+    let mut server =
+        ManuallyDrop::new(kept.unwrap_or_else(if users { FuzzServer::with_users } else { FuzzServer::start }));
     server.inputs += 1;
     server.redis(&[vec![array(&[b"FLUSHALL"]), array(&[b"SCRIPT", b"FLUSH"])]]);
     let table = server.known_commands();

@@ -53,7 +53,9 @@ impl Bytes<'_> {
 
     fn entries(&mut self) -> Entries {
         let (runs, configs) = (self.next() % 4, self.next());
-        let runs = (0..runs).map(|_| TermRun { term: u64::from(self.next() % 8), count: u64::from(self.next() % 5) }).collect();
+        let runs = (0..runs)
+            .map(|_| TermRun { term: u64::from(self.next() % 8), count: u64::from(self.next() % 5) })
+            .collect();
         let configs = if configs < 8 { configs % 3 } else { 0 };
         Entries { runs, configs: (0..configs).map(|_| (self.small(), self.config())).collect() }
     }
@@ -80,7 +82,12 @@ impl Bytes<'_> {
             13 => Message::Arriving,
             19 => Message::LastIndex { token: self.small() },
             20 => Message::LastIndexReply { token: self.small(), index: self.small() },
-            _ => Message::Append { prev: self.entry_id(), entries: self.entries(), commit: self.small(), round: self.small() },
+            _ => Message::Append {
+                prev: self.entry_id(),
+                entries: self.entries(),
+                commit: self.small(),
+                round: self.small(),
+            },
         }
     }
 }

@@ -18,7 +18,8 @@ const BYTES_MAX: usize = 1 << 20;
 /// The maximum connections of one input.
 const CONNECTIONS_MAX: usize = 5;
 
-/// The two highest bits of a byte choose the list: keys; numbers, TTLs and cursors; options; texts. The other bits choose the item.
+/// The two highest bits of a byte choose the list: keys; numbers, TTLs and cursors; options; texts. The other bits
+/// choose the item.
 const ARGUMENTS: [&[&[u8]]; 4] = [
     &[b"k", b"k", b"n", b"n", b"ka", b"", b"\xffapexkv\0", &[b'x'; KEY_MAX]],
     &[
@@ -295,7 +296,9 @@ pub(super) struct KnownCommand {
 pub(super) fn known_commands(reply: &Value) -> Vec<KnownCommand> {
     let mut table = Vec::new();
     for description in reply.items() {
-        let [name, Value::Line(arity), ..] = description.items() else { panic!("{description:?} describes no command") };
+        let [name, Value::Line(arity), ..] = description.items() else {
+            panic!("{description:?} describes no command")
+        };
         let arity = arity.trim_start_matches(':').parse().expect("an arity");
         table.push(KnownCommand { name: name.bytes(), arity });
     }
@@ -315,7 +318,8 @@ fn named(table: &[KnownCommand], byte: u8, bytes: &mut impl Iterator<Item = u8>)
 fn command(table: &[KnownCommand], bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
     let script = |text: &str| vec![b"eval".to_vec(), text.into(), b"0".to_vec()];
     match bytes.next()? {
-        // A plain-text command with tabs between the arguments, up to the end of the line. This keeps the corpus readable.
+        // A plain-text command with tabs between the arguments, up to the end of the line. This keeps the corpus
+        // readable.
         b'\n' => {
             let line: Vec<u8> = bytes.take_while(|byte| *byte != b'\n').collect();
             Some(line.split(|byte| *byte == b'\t').map(|word| word[..word.len().min(VALUE_MAX)].to_vec()).collect())
@@ -336,7 +340,8 @@ fn command(table: &[KnownCommand], bytes: &mut impl Iterator<Item = u8>) -> Opti
     }
 }
 
-/// Whether a command would end the exchange: QUIT and HTTP requests close the connection, and a RESP2 subscriber can do nothing else.
+/// Whether a command would end the exchange: QUIT and HTTP requests close the connection, and a RESP2 subscriber can do
+/// nothing else.
 fn ends(args: &[Vec<u8>], is_resp3: bool) -> bool {
     let is = |names: &[&str]| names.iter().any(|name| args[0].eq_ignore_ascii_case(name.as_bytes()));
     let browses = is(&["post", "host:"]) || args.last().is_some_and(|word| word.starts_with(b"HTTP/"));
@@ -346,7 +351,8 @@ fn ends(args: &[Vec<u8>], is_resp3: bool) -> bool {
 /// Generates Redis requests, in RESP2 or RESP3, for one or more connections.
 pub(super) fn redis(table: &[KnownCommand], data: &[u8], is_resp3: bool) -> Vec<Vec<Vec<u8>>> {
     let (mut bytes, mut sum) = (data.iter().copied(), 0);
-    let commands = std::iter::from_fn(|| command(table, &mut bytes)).filter(|words| !ends(words, is_resp3)).take(COMMANDS_MAX);
+    let commands =
+        std::iter::from_fn(|| command(table, &mut bytes)).filter(|words| !ends(words, is_resp3)).take(COMMANDS_MAX);
     let fits = |args: &Vec<Vec<u8>>| {
         sum += args.iter().map(|arg| arg.len() + 8).sum::<usize>();
         sum <= BYTES_MAX

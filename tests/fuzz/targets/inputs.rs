@@ -1,6 +1,7 @@
-//! Arbitrary inputs, valid or not, to the Raft core of one member. Nothing from a peer may make it panic, in whatever order it arrives. The
-//! one documented exception is two leaders in one term, which only a broken quorum can cause. So in each term only one peer acts as leader
-//! here, and never while the member itself leads that term. Used by the core's property test and by fuzzing.
+//! Arbitrary inputs, valid or not, to the Raft core of one member. Nothing from a peer may make it panic, in whatever
+//! order it arrives. The one documented exception is two leaders in one term, which only a broken quorum can cause. So
+//! in each term only one peer acts as leader here, and never while the member itself leads that term. Used by the
+//! core's property test and by fuzzing.
 
 use apexkv::raft::{Config, EntryId, Envelope, EqualSizes, Message, NodeId, Settings};
 
@@ -103,7 +104,8 @@ fn apply(host: &mut Host, input: CoreInput) {
     host.stage_noop();
 }
 
-/// Feeds all inputs to a new member of a three-node cluster, and returns its last entry. Panics if an invariant is violated.
+/// Feeds all inputs to a new member of a three-node cluster, and returns its last entry. Panics if an invariant is
+/// violated.
 pub(crate) fn run(inputs: Vec<CoreInput>) -> Option<EntryId> {
     let settings = Settings { append_bytes: 2, window_bytes: 4, ..small_settings() };
     let initial_members = Config { voters: vec![NodeId(1), OWN, NodeId(3)], learners: Vec::new() };

@@ -1,6 +1,7 @@
-//! The fuzz targets. Each takes arbitrary bytes, passes them to production code as a socket or a disk would, and checks three invariants:
-//! nothing panics, accepted input survives a round trip through its encoding, and memory stays proportional to the input. The property
-//! tests, the corpus replay and the cargo-fuzz binaries all call only these functions.
+//! The fuzz targets. Each takes arbitrary bytes, passes them to production code as a socket or a disk would, and checks
+//! three invariants: nothing panics, accepted input survives a round trip through its encoding, and memory stays
+//! proportional to the input. The property tests, the corpus replay and the cargo-fuzz binaries all call only these
+//! functions.
 //!
 //! | target | input | memory limit |
 //! |---|---|---|
@@ -15,11 +16,12 @@
 //! | `state_files` | the payload of manifest, hard state, identity, bootstrap record or peer watermarks; a hint | 12 MiB + 64 per byte |
 //! | `core_messages` | messages and other inputs to one member's Raft core | 1 MiB + 2 KiB per byte |
 //!
-//! The fixed parts cover these costs: a connection's local replies may reach 256 KiB per batch, in a buffer that doubles; the head of a
-//! peer frame may announce 64 KiB; files are read in blocks of 1 MiB, whatever their size; and the core's log, progress and settings grow
-//! with the number of entries.
+//! The fixed parts cover these costs: a connection's local replies may reach 256 KiB per batch, in a buffer that
+//! doubles; the head of a peer frame may announce 64 KiB; files are read in blocks of 1 MiB, whatever their size; and
+//! the core's log, progress and settings grow with the number of entries.
 //!
-//! Checksums would reject most inputs early, so the first byte says whether to fix them before the bytes are used (see [`checksums`]).
+//! Checksums would reject most inputs early, so the first byte says whether to fix them before the bytes are used (see
+//! [`checksums`]).
 
 mod checksums;
 pub(crate) mod client;

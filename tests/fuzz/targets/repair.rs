@@ -1,5 +1,6 @@
-//! Repair of a corrupt directory. Whatever its segments contain, other nodes can request the rest of its log, and it can accept the missing
-//! records. Nothing panics, only records of the requested entry are served, and a completed log either opens or is refused.
+//! Repair of a corrupt directory. Whatever its segments contain, other nodes can request the rest of its log, and it
+//! can accept the missing records. Nothing panics, only records of the requested entry are served, and a completed log
+//! either opens or is refused.
 
 use std::sync::Arc;
 
@@ -52,7 +53,9 @@ fn request_everything(corrupt: &CorruptLog) {
                 let (record, _) = record::parse(&records).expect("only whole records are given");
                 assert_eq!(record.id.index, first, "where term {term} proves it");
             }
-            EntryResponse::Missing { through, .. } => assert!((first..=end).contains(&through), "{through} for {first}..={end}"),
+            EntryResponse::Missing { through, .. } => {
+                assert!((first..=end).contains(&through), "{through} for {first}..={end}")
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! An established TLS session with a client. Whatever arrives, the node must decrypt only what the client has encrypted.
+//! An established TLS session with a client. Whatever arrives, the node must decrypt only what the client has
+//! encrypted.
 
 use super::memory::bounded;
 use apexkv::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority};
@@ -30,12 +31,13 @@ fn sessions() -> (TlsSession, TlsSession) {
     let (mut near, mut far) = UnixStream::pair().expect("a descriptor is left");
     let accepted = std::thread::spawn(move || node().shake_hands(Callers::Clients, &mut far).expect("a session"));
     let session = node().session_to("127.0.0.1").expect("an address");
-    let client = TlsSession::shake_hands(session, |session| session.process_new_packets(), &mut near).expect("a session");
+    let client =
+        TlsSession::shake_hands(session, |session| session.process_new_packets(), &mut near).expect("a session");
     (client, accepted.join().expect("no panic"))
 }
 
-/// The input is a list of steps: kind (1 byte), length (1 byte), bytes. Depending on its kind, a step encrypts and sends the bytes, replays
-/// the last record, or injects the bytes unencrypted, as an attacker on the path could.
+/// The input is a list of steps: kind (1 byte), length (1 byte), bytes. Depending on its kind, a step encrypts and
+/// sends the bytes, replays the last record, or injects the bytes unencrypted, as an attacker on the path could.
 pub(crate) fn sealed_requests(data: &[u8]) {
     let (mut client, mut node) = sessions();
     bounded((256 << 10) + 16 * data.len(), || {

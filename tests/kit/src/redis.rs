@@ -111,7 +111,9 @@ impl Redis {
     /// Sends commands as [`Redis::send`] does, and waits for their replies. Fails the test if the connection ends.
     #[track_caller]
     pub fn pipeline(&mut self, commands: &[impl AsRef<str>]) -> Vec<Reply> {
-        self.send(commands).and_then(|()| commands.iter().map(|_| self.receive()).collect()).expect("the connection stays open")
+        self.send(commands)
+            .and_then(|()| commands.iter().map(|_| self.receive()).collect())
+            .expect("the connection stays open")
     }
 
     /// A pipeline of one command.
@@ -123,7 +125,8 @@ impl Redis {
     /// Sends commands between MULTI and EXEC, and returns the reply to EXEC.
     #[track_caller]
     pub fn transact(&mut self, commands: &[impl AsRef<str>]) -> Reply {
-        let commands: Vec<&str> = ["MULTI"].into_iter().chain(commands.iter().map(AsRef::as_ref)).chain(["EXEC"]).collect();
+        let commands: Vec<&str> =
+            ["MULTI"].into_iter().chain(commands.iter().map(AsRef::as_ref)).chain(["EXEC"]).collect();
         self.pipeline(&commands).swap_remove(commands.len() - 1)
     }
 

@@ -1,13 +1,14 @@
-//! Faults that change the content of a disk: flipped bits, lost or misdirected writes, a wiped disk, or a restored old copy.
+//! Faults that change the content of a disk: flipped bits, lost or misdirected writes, a wiped disk, or a restored old
+//! copy.
 //!
-//! Unless the plan corrupts all disks, only a minority is corrupt at a time, so the other nodes hold a good copy of every committed entry.
-//! A repaired node counts as intact.
+//! Unless the plan corrupts all disks, only a minority is corrupt at a time, so the other nodes hold a good copy of
+//! every committed entry. A repaired node counts as intact.
 //!
 //! * A node must detect flipped bits and misdirected writes by itself.
 //! * A wiped node must learn from its peers that it may not take part.
-//! * A rolled-back node, which has lost votes or acknowledged entries, cannot detect that. Only peers that counted one of these promises
-//!   (the *witnesses*) can. The simulator therefore lets it connect only to witnesses, and keeps it down if there is none. None of its
-//!   messages may take effect, and once it is rejected it stays down.
+//! * A rolled-back node, which has lost votes or acknowledged entries, cannot detect that. Only peers that counted one
+//!   of these promises (the *witnesses*) can. The simulator therefore lets it connect only to witnesses, and keeps it
+//!   down if there is none. None of its messages may take effect, and once it is rejected it stays down.
 
 use apexkv::peers::members::bootstrap::{BootstrapReply, BootstrapStep, EmptyNode};
 use apexkv::peers::members::identity::{IdentityError, judge};
@@ -46,7 +47,9 @@ impl World {
             Fault::RotInLog { node, pick } => self.rot_log(node, pick),
             Fault::MisdirectedWrite { node, pick } => self.misdirect_write(node, pick),
             Fault::LoseWrite { node, pick } => self.lose_write(node, pick),
-            Fault::Copy { node } if !self.members[node].wiped => self.members[node].copy = Some(self.members[node].disk.snapshot()),
+            Fault::Copy { node } if !self.members[node].wiped => {
+                self.members[node].copy = Some(self.members[node].disk.snapshot())
+            }
             Fault::Restore { node, down } => {
                 if let Some(copy) = self.members[node].copy.clone() {
                     self.replace_disk(node, copy, down);
@@ -137,7 +140,8 @@ impl World {
         old.restore(copy);
         let Ok(before) = old.durable(&name) else { return };
         let sectors = before.chunks(SECTOR as usize).zip(now.chunks(SECTOR as usize)).enumerate();
-        let changed: Vec<usize> = sectors.filter(|(_, (before, now))| before != now).map(|(sector, _)| sector).collect();
+        let changed: Vec<usize> =
+            sectors.filter(|(_, (before, now))| before != now).map(|(sector, _)| sector).collect();
         let Some(sector) = changed.get((pick >> 16) as usize % changed.len().max(1)) else { return };
         let start = sector * SECTOR as usize;
         let bytes = (before.len() - start).min(SECTOR as usize);
@@ -149,7 +153,8 @@ impl World {
 
     // ---- a wiped node ----
 
-    /// Starts a wiped node, which tries to bootstrap. Every peer must refuse it, and it must neither bootstrap nor join a cluster.
+    /// Starts a wiped node, which tries to bootstrap. Every peer must refuse it, and it must neither bootstrap nor join
+    /// a cluster.
     pub(crate) fn start_wiped(&mut self, node: usize) {
         let disk = self.members[node].disk.clone();
         let identity = match Directory::open(disk.boot(), &name_of(node)) {
@@ -167,12 +172,19 @@ impl World {
             let member = &mut self.members[peer];
             let answer = match &mut member.process {
                 Some(process) if reached => {
-                    let verdict = process.watermarks.admit(this_node(&name, &bootstrap), Some(number_of(node)), &hello, &process.position);
+                    let verdict = process.watermarks.admit(
+                        this_node(&name, &bootstrap),
+                        Some(number_of(node)),
+                        &hello,
+                        &process.position,
+                    );
                     let refused = matches!(verdict, Ok(Err(IdentityError::LostDisk { .. })));
                     assert!(refused, "{peer} is asked by {node}, whose disk was wiped, and says {verdict:?}");
                     Some(BootstrapReply::Refused("it lost its disk".to_owned()))
                 }
-                None if member.wiped => Some(BootstrapReply::Empty { uuid: peer as u128 + 1, members: members.clone() }),
+                None if member.wiped => {
+                    Some(BootstrapReply::Empty { uuid: peer as u128 + 1, members: members.clone() })
+                }
                 _ => None,
             };
             candidate.answered(&name, answer.unwrap_or_else(|| BootstrapReply::Silent("it is down".to_owned())));
@@ -228,8 +240,9 @@ impl World {
         let lacks = |suspect: usize, peer: usize| {
             let incarnation = self.members[peer].process.as_ref().map(|process| process.incarnation);
             let rolled_back = self.members[suspect].rolled_back.as_ref();
-            rolled_back
-                .is_some_and(|rolled_back| !rolled_back.witnesses.iter().any(|witness| (witness.0, Some(witness.1)) == (peer, incarnation)))
+            rolled_back.is_some_and(|rolled_back| {
+                !rolled_back.witnesses.iter().any(|witness| (witness.0, Some(witness.1)) == (peer, incarnation))
+            })
         };
         lacks(one, other) || lacks(other, one)
     }
@@ -242,11 +255,13 @@ impl World {
 
     /// Checks that the sender of a delivered message has not been rolled back.
     pub(crate) fn check_sender(&self, from: usize, incarnation: u64) {
-        let rolled_back = self.members[from].rolled_back.as_ref().is_some_and(|rolled_back| incarnation >= rolled_back.since);
+        let rolled_back =
+            self.members[from].rolled_back.as_ref().is_some_and(|rolled_back| incarnation >= rolled_back.since);
         assert!(!rolled_back, "a message of {from} is delivered although it was rolled back");
     }
 
-    /// Records that a peer was refused. Only a corrupt peer may be refused, or briefly one whose hello was overtaken by a newer message.
+    /// Records that a peer was refused. Only a corrupt peer may be refused, or briefly one whose hello was overtaken by
+    /// a newer message.
     pub(crate) fn note_refusal(&mut self, peer: usize, refusal: &IdentityError) {
         self.counts.refusals += 1;
         let transient = matches!(refusal, IdentityError::RolledBack { .. } | IdentityError::OldCopy { .. });
@@ -282,8 +297,14 @@ mod tests {
 
     /// Runs three nodes with these faults, which hit only the second node.
     fn hit(faults: &[(Time, Fault)]) -> RunReport {
-        let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
-        let plan = Plan { time: 5 * SECOND, healed: Healed::All, faults: faults.to_vec(), ..plan.expect("every third seed is like this") };
+        let plan =
+            (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
+        let plan = Plan {
+            time: 5 * SECOND,
+            healed: Healed::All,
+            faults: faults.to_vec(),
+            ..plan.expect("every third seed is like this")
+        };
         run(&plan).unwrap_or_else(|failure| panic!("at {} µs: {}", failure.now, failure.message))
     }
 

@@ -1,4 +1,5 @@
-//! Full disks: every disk is full while leaders die, old leaders return, and the power fails. Any majority must still serve reads.
+//! Full disks: every disk is full while leaders die, old leaders return, and the power fails. Any majority must still
+//! serve reads.
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::runs::{agree, wait_for};
@@ -7,7 +8,8 @@ use crate::simulation::world::{SimEvent, World};
 /// A time that no run reaches.
 pub(crate) const FOREVER: Time = Time::MAX / 2;
 
-/// Fills all disks, injects some faults, and frees the space again. All nodes must be intact and have the same log beforehand.
+/// Fills all disks, injects some faults, and frees the space again. All nodes must be intact and have the same log
+/// beforehand.
 pub(crate) fn endure_full_disks(world: &mut World) {
     fill(world);
     for _ in 0..world.random.between((1, 3)) {
@@ -44,8 +46,8 @@ fn write(world: &mut World) {
     world.quiet = true;
 }
 
-/// Makes a new leader write entries (at least its no-op) that reach no other node, and kills it. Another node takes over, and then the old
-/// leader returns. Returns the final leader.
+/// Makes a new leader write entries (at least its no-op) that reach no other node, and kills it. Another node takes
+/// over, and then the old leader returns. Returns the final leader.
 pub(crate) fn replace_leader(world: &mut World) -> usize {
     let Some(first) = world.leader().filter(|_| world.plan.nodes > 2) else { return 0 };
     world.die(first, Death::Kill, Some(SECOND));
@@ -85,8 +87,8 @@ pub(crate) fn expect_reads_without(world: &mut World, first: usize) {
 
 /// Waits until the nodes that are not isolated serve reads.
 ///
-/// Expects nothing if one of them lacks client operations that another has, because its disk may have no space for them. `schedules.rs`
-/// tests with real segment sizes that there is enough.
+/// Expects nothing if one of them lacks client operations that another has, because its disk may have no space for
+/// them. `schedules.rs` tests with real segment sizes that there is enough.
 fn expect_reads(world: &mut World, isolated: u64) {
     let here: Vec<usize> = (0..world.plan.nodes).filter(|node| isolated >> node & 1 == 0).collect();
     if !world.oracle.lack_operations(&here) {
@@ -98,7 +100,8 @@ fn expect_reads(world: &mut World, isolated: u64) {
 /// Whether one of the nodes that are not isolated leads in their highest term and can serve reads.
 pub(crate) fn serves_reads(world: &World, isolated: u64) -> bool {
     let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
-    let replicas: Vec<_> = here.filter_map(|(_, member)| member.process.as_ref()).map(|process| &process.replica).collect();
+    let replicas: Vec<_> =
+        here.filter_map(|(_, member)| member.process.as_ref()).map(|process| &process.replica).collect();
     let term = replicas.iter().map(|replica| replica.node().term()).max();
     replicas.iter().any(|replica| replica.serving() > 0 && Some(replica.serving()) == term)
 }

@@ -64,7 +64,8 @@ impl World {
 
     /// Returns the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let cores = self.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node());
+        let cores =
+            self.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node());
         let leader = cores.filter(|core| core.is_leader()).max_by_key(|core| core.term());
         leader.map(|core| position_of(core.id()))
     }
@@ -87,7 +88,9 @@ impl World {
             Fault::Slow { from, to, time, extra } => self.network.slow_down(from, to, self.now + time, extra),
             Fault::Partition { mask, time } | Fault::Reject { mask, time } => {
                 for from in 0..nodes {
-                    (0..nodes).filter(|to| apart(mask, from, *to)).for_each(|to| self.network.block(from, to, self.now + time));
+                    (0..nodes)
+                        .filter(|to| apart(mask, from, *to))
+                        .for_each(|to| self.network.block(from, to, self.now + time));
                 }
                 if matches!(fault, Fault::Reject { .. }) {
                     self.reset_where(|from, to| apart(mask, from, to));
@@ -98,7 +101,8 @@ impl World {
         }
     }
 
-    /// Isolates exactly the nodes in the mask. Resets all connections, because those that wait for a partition to end would wait forever.
+    /// Isolates exactly the nodes in the mask. Resets all connections, because those that wait for a partition to end
+    /// would wait forever.
     pub(crate) fn isolate_only(&mut self, nodes: u64) {
         self.network.heal(|node| nodes >> node & 1 == 1);
         self.reset_where(|_, _| true);
@@ -125,7 +129,8 @@ impl World {
                 self.failing.insert(node);
                 let fails = [OperationKind::Write, OperationKind::Sync];
                 let kind = Some(*self.random.pick(&fails));
-                let fault = DiskFault { kind, name: String::new(), nth, lasting: false, effect: Effect::Fail(Errno::IO) };
+                let fault =
+                    DiskFault { kind, name: String::new(), nth, lasting: false, effect: Effect::Fail(Errno::IO) };
                 self.members[node].disk.inject(fault);
             }
             Fault::FullDisk { node, time } => {
@@ -191,7 +196,8 @@ impl World {
         }
     }
 
-    /// Makes the network faster than the election timeouts. Clients keep their rate, which may be more than small appends can carry.
+    /// Makes the network faster than the election timeouts. Clients keep their rate, which may be more than small
+    /// appends can carry.
     fn stabilize_network(&mut self) {
         let plan = &mut self.plan;
         plan.silent_loss = 0;

@@ -14,7 +14,8 @@ pub(crate) struct Ghost {
     pub(crate) on_disk: Vec<u64>,
     pub(crate) commit: u64,
     pub(crate) applied: u64,
-    /// The last index of a snapshot that is being installed, or was. A restart may find either the old log or the new one.
+    /// The last index of a snapshot that is being installed, or was. A restart may find either the old log or the new
+    /// one.
     pub(crate) installing: Option<u64>,
     /// The term and the highest index of its newest acknowledgement.
     pub(crate) acknowledged: (u64, u64),

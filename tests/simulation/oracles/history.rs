@@ -1,15 +1,15 @@
 //! Builds the clients' history for the linearizability checker.
 //!
-//! The oracle checks replies with inside knowledge of the nodes. The checker sees only calls, replies and their order, so it also tests the
-//! oracle.
+//! The oracle checks replies with inside knowledge of the nodes. The checker sees only calls, replies and their order,
+//! so it also tests the oracle.
 
 use apexkv_chaos::linearizability::{Answer, Call, History, Operation as Recorded, Returned, Verdict, check_within};
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::{ClientAction, ClientOperation, Learned, TwoKeyTransaction, key_bytes};
 
-/// The checker's step limit per key. A history of a few thousand operations takes about one step per operation; a hundred times that allows
-/// for writes with an unknown outcome.
+/// The checker's step limit per key. A history of a few thousand operations takes about one step per operation; a
+/// hundred times that allows for writes with an unknown outcome.
 const STEPS_MAX: u64 = 200_000;
 
 /// Represents a value by the number of the operation that wrote it. The oracle has already compared the bytes.
@@ -52,11 +52,19 @@ fn recorded(number: usize, operation: &ClientOperation) -> Vec<Recorded> {
             Learned::Absent => Answer::Absent,
             Learned::Conflict(current) => Answer::Conflict { current },
             Learned::Refused => Answer::Refused,
-            Learned::Found { version, writer } => Answer::Found { version: Some(version), value: name_of_value(writer?) },
+            Learned::Found { version, writer } => {
+                Answer::Found { version: Some(version), value: name_of_value(writer?) }
+            }
         };
         Some(Returned { at, answer })
     });
-    vec![Recorded { process: number as u32, key: key_bytes(operation.key).to_vec(), invoked: operation.invoked, call, returned }]
+    vec![Recorded {
+        process: number as u32,
+        key: key_bytes(operation.key).to_vec(),
+        invoked: operation.invoked,
+        call,
+        returned,
+    }]
 }
 
 /// Returns the history of these operations. Omits refused operations, and reads without a reply.
@@ -98,7 +106,8 @@ impl World {
             Verdict::Linearizable => {}
             Verdict::Undecided { .. } => self.counts.undecided += 1,
             Verdict::Violation { key, piece: counterexample } => {
-                let counterexample: Vec<String> = counterexample.iter().map(|operation| format!("  {operation}")).collect();
+                let counterexample: Vec<String> =
+                    counterexample.iter().map(|operation| format!("  {operation}")).collect();
                 panic!("the history of {} is not linearizable:\n{}", key.escape_ascii(), counterexample.join("\n"));
             }
         }
@@ -120,7 +129,8 @@ fn a_history_with_one_stale_read_is_rejected() {
         refused: false,
     };
     let read = |version, writer| Learned::Found { version, writer: Some(writer) };
-    let writes = [operation(1, ClientAction::Set, Learned::Written(2)), operation(3, ClientAction::Set, Learned::Written(3))];
+    let writes =
+        [operation(1, ClientAction::Set, Learned::Written(2)), operation(3, ClientAction::Set, Learned::Written(3))];
     let good = [&writes[..], &[operation(5, ClientAction::Get, read(3, 1))]].concat();
     assert_eq!(check_within(&history(&good), STEPS_MAX), Verdict::Linearizable);
     let stale = [&writes[..], &[operation(5, ClientAction::Get, read(2, 0))]].concat();

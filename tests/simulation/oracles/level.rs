@@ -1,4 +1,5 @@
-//! Invariants of the feature level: it never falls, it rises only when every member supports it, and nothing uses it before.
+//! Invariants of the feature level: it never falls, it rises only when every member supports it, and nothing uses it
+//! before.
 
 use std::collections::BTreeSet;
 
@@ -29,10 +30,16 @@ impl Oracle {
     pub(super) fn check_level(&mut self, index: u64, record: &[u8]) {
         let (view, levels) = (record::view(record).0, &mut self.levels);
         if view.kind == Kind::Config {
-            let membership = Membership::decode(view.payload).unwrap_or_else(|error| panic!("entry {index} is malformed: {error:?}"));
-            assert!(membership.level == 2 || levels.raised_at.is_none(), "entry {index} goes back to level {}", membership.level);
+            let membership = Membership::decode(view.payload)
+                .unwrap_or_else(|error| panic!("entry {index} is malformed: {error:?}"));
+            assert!(
+                membership.level == 2 || levels.raised_at.is_none(),
+                "entry {index} goes back to level {}",
+                membership.level
+            );
             if membership.level == 2 && levels.raised_at.is_none() {
-                let old = membership.members.iter().find(|member| !levels.supported.contains(&position_of(member.number)));
+                let old =
+                    membership.members.iter().find(|member| !levels.supported.contains(&position_of(member.number)));
                 assert!(old.is_none(), "entry {index} raises the level, which {old:?} does not support");
                 levels.raised_at = Some(index);
             }
@@ -41,8 +48,10 @@ impl Oracle {
             levels.has_old_commands = true;
             for operation in operations(record) {
                 let is_leased = matches!(operation.change(), Some(Change::Stored { life: LEASED.., .. }));
-                let is_new =
-                    is_leased || [LEASES, SESSIONS, ELEMENTS, DATABASES, SETTINGS].iter().any(|kind| operation.key().starts_with(kind));
+                let is_new = is_leased
+                    || [LEASES, SESSIONS, ELEMENTS, DATABASES, SETTINGS]
+                        .iter()
+                        .any(|kind| operation.key().starts_with(kind));
                 assert!(!is_new, "entry {index} has {operation:?} at level 1");
             }
         }
@@ -51,6 +60,10 @@ impl Oracle {
     /// Checks the level that a node publishes with this commit index.
     pub(crate) fn observe_level(&self, node: usize, commit: u64, level: u32) {
         let expected = if self.levels.raised_at.is_some_and(|index| index <= commit) { 2 } else { 1 };
-        assert!(level == expected, "{node} is at level {level} with commit {commit}, and the upgrade is {:?}", self.levels.raised_at);
+        assert!(
+            level == expected,
+            "{node} is at level {level} with commit {commit}, and the upgrade is {:?}",
+            self.levels.raised_at
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! The invariants that are checked after every step.
 //!
-//! The oracle observes all nodes from outside, and compares their behaviour with a model that applies the committed commands one by one.
+//! The oracle observes all nodes from outside, and compares their behaviour with a model that applies the committed
+//! commands one by one.
 //!
 //! | module | contents |
 //! |---|---|
@@ -44,7 +45,8 @@ use crate::simulation::plan::Time;
 use crate::simulation::world::node::{RecoveredState, number_of, position_of};
 use crate::simulation::world::operations::{ClientOperation, writer_of};
 
-/// The number of observations between two checks of a node's whole log and state. In between, only the changes are checked.
+/// The number of observations between two checks of a node's whole log and state. In between, only the changes are
+/// checked.
 const FULL_CHECK_EVERY: u64 = 64;
 
 fn has_operations(record: &[u8]) -> bool {
@@ -122,7 +124,8 @@ impl Oracle {
     /// Checks a hard state that a job has made durable.
     pub(crate) fn stored(&mut self, node: usize, state: HardState) {
         let before = self.nodes[node].hard_state;
-        let keeps = state.term > before.term || state.term == before.term && (before.vote.is_none() || state.vote == before.vote);
+        let keeps = state.term > before.term
+            || state.term == before.term && (before.vote.is_none() || state.vote == before.vote);
         assert!(keeps, "{node} replaces {before:?} on its disk by {state:?}");
         self.nodes[node].hard_state = state;
     }
@@ -146,16 +149,25 @@ impl Oracle {
             let ghost = &mut self.nodes[node];
             ghost.acknowledged = ghost.acknowledged.max((*term, *matched));
             let held = ghost.on_disk.get(..*matched as usize);
-            // In the round in which a newer leader took over, the disk may still hold the entries that were acknowledged to the older one.
-            let same = held.is_some_and(|held| ghost.term > *term || held.last() == ghost.terms[..*matched as usize].last());
-            assert!(same, "{message:?} of term {term} leaves {node} for {to}, whose disk holds {} entries", ghost.on_disk.len());
+            // In the round in which a newer leader took over, the disk may still hold the entries that were
+            // acknowledged to the older one.
+            let same =
+                held.is_some_and(|held| ghost.term > *term || held.last() == ghost.terms[..*matched as usize].last());
+            assert!(
+                same,
+                "{message:?} of term {term} leaves {node} for {to}, whose disk holds {} entries",
+                ghost.on_disk.len()
+            );
         }
         let vote = match message {
             Message::VoteReply { granted: true } => *to,
             Message::Vote { .. } => number_of(node),
             _ => return,
         };
-        assert!(stored.term > *term || stored.vote == Some(vote), "{message:?} to {to} leaves {node} whose disk holds {stored:?}");
+        assert!(
+            stored.term > *term || stored.vote == Some(vote),
+            "{message:?} to {to} leaves {node} whose disk holds {stored:?}"
+        );
         let before = *self.votes.entry((node, *term)).or_insert(vote);
         assert!(before == vote, "{node} votes for {before} and for {vote} in term {term}");
     }
@@ -164,18 +176,34 @@ impl Oracle {
     pub(crate) fn started(&mut self, node: usize, found: &RecoveredState) -> bool {
         let ghost = &self.nodes[node];
         let term = found.hard_state.term;
-        assert!(term >= ghost.sent_term, "{node} comes back in term {term} but has sent a message in {}", ghost.sent_term);
+        assert!(
+            term >= ghost.sent_term,
+            "{node} comes back in term {term} but has sent a message in {}",
+            ghost.sent_term
+        );
         let terms = self.full_log(node, found.base, &found.terms);
         let ghost = &self.nodes[node];
         let (kept, last) = (common_prefix(&terms, &ghost.terms), terms.len());
         let durable = self.promised(node);
         let covered = found.floor >= self.position(node, durable);
-        assert!(kept >= durable || covered, "{node} comes back with {last} entries of which {kept} are as before; {durable} were durable");
+        assert!(
+            kept >= durable || covered,
+            "{node} comes back with {last} entries of which {kept} are as before; {durable} were durable"
+        );
         let lost = self.uncovered_entry(node, found.floor, &terms);
-        assert!(lost.is_none(), "{node} was quarantined up to {} and comes back with {}, and without {lost:?}", ghost.floor, found.floor);
+        assert!(
+            lost.is_none(),
+            "{node} was quarantined up to {} and comes back with {}, and without {lost:?}",
+            ghost.floor,
+            found.floor
+        );
         let quarantined = (kept < durable).then(|| ghost.terms[..durable as usize].to_vec());
         if let Some(vote) = self.votes.get(&(node, term)) {
-            assert!(found.hard_state.vote == Some(*vote), "{node} comes back with {:?} and has voted for {vote}", found.hard_state);
+            assert!(
+                found.hard_state.vote == Some(*vote),
+                "{node} comes back with {:?} and has voted for {vote}",
+                found.hard_state
+            );
         }
         let (sent_term, floor) = (ghost.sent_term, found.floor);
         let (on_disk, base) = (terms.clone(), found.base.index);
@@ -187,7 +215,16 @@ impl Oracle {
         if floor.term == 0 {
             all_quarantined.clear();
         }
-        let ghost = Ghost { durable: last as u64, on_disk, base, hard_state, sent_term, acknowledged, floor, ..Ghost::default() };
+        let ghost = Ghost {
+            durable: last as u64,
+            on_disk,
+            base,
+            hard_state,
+            sent_term,
+            acknowledged,
+            floor,
+            ..Ghost::default()
+        };
         self.nodes[node] = Ghost { quarantined: all_quarantined, ..ghost };
         for (position, entry) in terms.iter().enumerate() {
             self.append(node, position as u64 + 1, *entry);
@@ -209,15 +246,16 @@ impl Oracle {
 
     /// Returns an entry that a node's vote floor covered and no longer covers, if any.
     ///
-    /// That happens if the floor was lowered, or if it was cleared while the log (whose durable entries have these `terms`) still lacks a
-    /// committed entry of a quarantined log.
+    /// That happens if the floor was lowered, or if it was cleared while the log (whose durable entries have these
+    /// `terms`) still lacks a committed entry of a quarantined log.
     fn uncovered_entry(&self, node: usize, floor: EntryId, terms: &[u64]) -> Option<EntryId> {
         let ghost = &self.nodes[node];
         if floor.term > 0 {
             return (floor < ghost.floor).then_some(ghost.floor);
         }
         let entries = |log: &[u64]| {
-            let committed = log.iter().zip(&self.committed).enumerate().filter(|(_, (term, committed))| term == committed);
+            let committed =
+                log.iter().zip(&self.committed).enumerate().filter(|(_, (term, committed))| term == committed);
             let lost = committed
                 .filter(|(position, (term, _))| terms.get(*position) != Some(term))
                 .map(|(position, (term, _))| (position, *term))
@@ -227,7 +265,8 @@ impl Oracle {
         ghost.quarantined.iter().find_map(|log| entries(log))
     }
 
-    /// Returns the terms of all entries of a log that starts after `base`, including the compacted ones, which are committed.
+    /// Returns the terms of all entries of a log that starts after `base`, including the compacted ones, which are
+    /// committed.
     fn full_log(&self, node: usize, base: EntryId, terms: &[u64]) -> Vec<u64> {
         let compacted = self.compacted(node, base);
         compacted.iter().chain(terms).copied().collect()
@@ -241,7 +280,8 @@ impl Oracle {
         compacted.unwrap_or(&[])
     }
 
-    /// Returns the last index that a node must still have after a restart. An entry that a snapshot replaces was never committed.
+    /// Returns the last index that a node must still have after a restart. An entry that a snapshot replaces was never
+    /// committed.
     fn promised(&self, node: usize) -> u64 {
         let ghost = &self.nodes[node];
         let installing = ghost.installing.map(|last| common_prefix(&self.committed[..last as usize], &ghost.terms));
@@ -256,7 +296,10 @@ impl Oracle {
         }
         let (said, matched) = ghost.acknowledged;
         let last = ghost.terms.len() as u64;
-        assert!(said != term || last >= matched, "{node} ends with entry {last} in term {term}, in which it acknowledged {matched}");
+        assert!(
+            said != term || last >= matched,
+            "{node} ends with entry {last} in term {term}, in which it acknowledged {matched}"
+        );
     }
 
     /// Records that a snapshot up to `last` is about to replace a node's log.
@@ -308,7 +351,10 @@ impl Oracle {
         for (position, committed) in in_log.filter(|(position, _)| self.committed_in[*position] < term) {
             let index = position as u64 + 1;
             let held = core.outline().term_of(index);
-            assert!(held == Some(*committed), "{node} leads term {term} with {held:?} at {index}, where {committed} is committed");
+            assert!(
+                held == Some(*committed),
+                "{node} leads term {term} with {held:?} at {index}, where {committed} is committed"
+            );
         }
         let noop = core.last();
         assert!(self.create(noop, None), "{node} begins term {term} with an entry {noop} that exists already");
@@ -325,7 +371,8 @@ impl Oracle {
         if self.entries.len() <= id.index as usize {
             self.entries.resize(id.index as usize + 1, Vec::new());
         }
-        self.entries[id.index as usize].push((id.term, EntryOrigin { operation, is_scheduled: false, record: None, previous: None }));
+        self.entries[id.index as usize]
+            .push((id.term, EntryOrigin { operation, is_scheduled: false, record: None, previous: None }));
         new
     }
 
@@ -367,7 +414,8 @@ impl Oracle {
         assert!(ghost.terms.len() as u64 + 1 == index, "{node} appends {index} after {}", ghost.terms.len());
         let previous = ghost.terms.last().copied().unwrap_or(0);
         let origin = self.origin(EntryId { term, index });
-        let origin = origin.unwrap_or_else(|| panic!("{node} holds the entry {term}:{index}, which no leader has written"));
+        let origin =
+            origin.unwrap_or_else(|| panic!("{node} holds the entry {term}:{index}, which no leader has written"));
         let expected = *origin.previous.get_or_insert(previous);
         assert!(expected == previous, "{node} holds {term}:{index} after term {previous}, others after {expected}");
         self.nodes[node].terms.push(term);
@@ -396,8 +444,8 @@ impl Oracle {
             assert!(wrong.is_none(), "{node} has changed its entry at {wrong:?}, before an unchanged one");
         }
         let (lost, committed) = (ghost.terms.get(kept as usize), self.committed.get(kept as usize));
-        // Only a node in the term of the commit, or a later one, can have been counted for it. On any other node, a late append of a
-        // deposed leader may replace the entry, even if the node reaches that term in the same step.
+        // Only a node in the term of the commit, or a later one, can have been counted for it. On any other node, a
+        // late append of a deposed leader may replace the entry, even if the node reaches that term in the same step.
         let may_count = self.committed_in.get(kept as usize).is_some_and(|term| before >= *term);
         let broken = may_count && lost.is_some() && lost == committed;
         assert!(!broken, "{node} no longer holds {}, which is committed in term {lost:?}", kept + 1);
@@ -443,17 +491,25 @@ impl Oracle {
         let kept = common_prefix(self.compacted(node, base), &self.nodes[node].terms);
         let ghost = &mut self.nodes[node];
         let installed = ghost.installing.take_if(|last| *last <= base.index).is_some();
-        assert!(kept == base.index || installed, "the log of {node} begins after {base}, but matched the committed log only up to {kept}");
+        assert!(
+            kept == base.index || installed,
+            "the log of {node} begins after {base}, but matched the committed log only up to {kept}"
+        );
         ghost.base = base.index;
         installed.then_some(kept)
     }
 
-    /// Checks that the entries that a node considers durable are on its disk. Skips those up to `kept` that were already checked.
+    /// Checks that the entries that a node considers durable are on its disk. Skips those up to `kept` that were
+    /// already checked.
     fn observe_durable(&mut self, node: usize, kept: u64, durable: u64) {
         let ghost = &mut self.nodes[node];
         for index in ghost.durable.min(kept) as usize..durable as usize {
             let (said, held) = (ghost.terms[index], ghost.on_disk.get(index));
-            assert!(held == Some(&said), "{node} considers {said}:{} durable, but its disk holds {held:?} there", index + 1);
+            assert!(
+                held == Some(&said),
+                "{node} considers {said}:{} durable, but its disk holds {held:?} there",
+                index + 1
+            );
         }
         ghost.durable = durable;
     }
@@ -487,8 +543,8 @@ impl Oracle {
         self.nodes[node].quarantined.iter().map(last).max().unwrap_or_default()
     }
 
-    /// Whether the disk of one of these nodes lacks operations that the newest of their logs holds. This includes the leader's clock
-    /// records and expiries, but not no-ops.
+    /// Whether the disk of one of these nodes lacks operations that the newest of their logs holds. This includes the
+    /// leader's clock records and expiries, but not no-ops.
     pub(crate) fn lack_operations(&self, nodes: &[usize]) -> bool {
         let logs = nodes.iter().map(|node| &self.nodes[*node].on_disk);
         let Some(newest) = logs.clone().max_by_key(|terms| (terms.last(), terms.len())) else { return false };
@@ -501,13 +557,14 @@ impl Oracle {
         })
     }
 
-    /// Whether a node's log holds all committed entries, and is at least as up to date as every log, quarantined or not, of the nodes in
-    /// `among`.
+    /// Whether a node's log holds all committed entries, and is at least as up to date as every log, quarantined or
+    /// not, of the nodes in `among`.
     pub(crate) fn could_lead(&self, node: usize, among: &[usize]) -> bool {
         let end = |terms: &[u64]| EntryId { term: terms.last().copied().unwrap_or(0), index: terms.len() as u64 };
         let own = &self.nodes[node].terms;
         let complete = common_prefix(&self.committed, own) == self.commit();
-        complete && among.iter().all(|other| end(own) >= end(&self.nodes[*other].terms).max(self.last_quarantined(*other)))
+        complete
+            && among.iter().all(|other| end(own) >= end(&self.nodes[*other].terms).max(self.last_quarantined(*other)))
     }
 
     fn observe_commit(&mut self, node: usize, core: &Node) {
@@ -531,9 +588,15 @@ impl Oracle {
         let keeps = |voter: NodeId| self.nodes[position_of(voter)].keeps(id);
         let held = quorum::reached(voters, keeps) || quorum::reached(before, keeps);
         assert!(held, "{node} commits {id}, which no majority of {voters:?} or {before:?} holds durably");
-        for (other, ghost) in self.nodes.iter().enumerate().filter(|(_, ghost)| ghost.leads.is_some_and(|leads| leads > term)) {
+        for (other, ghost) in
+            self.nodes.iter().enumerate().filter(|(_, ghost)| ghost.leads.is_some_and(|leads| leads > term))
+        {
             let held = ghost.terms.get(id.index as usize - 1);
-            assert!(held == Some(&id.term), "{node} commits {id} in term {term}; {other} leads {:?} with {held:?} there", ghost.leads);
+            assert!(
+                held == Some(&id.term),
+                "{node} commits {id} in term {term}; {other} leads {:?} with {held:?} there",
+                ghost.leads
+            );
         }
         self.committed.push(id.term);
         self.committed_in.push(term);

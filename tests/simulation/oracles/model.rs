@@ -53,9 +53,9 @@ impl Model {
             let current = self.version_at(operation.key(), index - 1);
             let holds = match operation {
                 Operation::Delete { .. } | Operation::Present { .. } => current > 0,
-                Operation::CompareAndSet { expected: version, .. } | Operation::Check { version, .. } | Operation::End { version, .. } => {
-                    current == *version
-                }
+                Operation::CompareAndSet { expected: version, .. }
+                | Operation::Check { version, .. }
+                | Operation::End { version, .. } => current == *version,
                 Operation::Set { .. } | Operation::SetWithLife { .. } | Operation::Remove { .. } => true,
             };
             (!holds).then_some(Effect::Refused { operation: number as u16, current })
@@ -81,7 +81,8 @@ impl Model {
         self.entries[index as usize - 1].effect
     }
 
-    /// Returns the net effect of an entry: the keys that it stored or removed, with their new versions. Version 0 means absent.
+    /// Returns the net effect of an entry: the keys that it stored or removed, with their new versions. Version 0 means
+    /// absent.
     pub(crate) fn changes(&self, index: u64) -> impl Iterator<Item = (&[u8], u64)> {
         let changed = self.entries[index as usize - 1].changed.iter().filter(|(_, before, after)| before != after);
         changed.map(|(key, _, after)| (key.as_slice(), *after))
@@ -89,7 +90,8 @@ impl Model {
 
     /// Returns the keys with this prefix that exist right after the entry at `index`, in order, with their versions.
     pub(crate) fn state(&self, prefix: &[u8], index: u64) -> impl Iterator<Item = (&[u8], u64)> {
-        let keys = self.versions.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded)).map(|(key, _)| key.as_slice());
+        let keys =
+            self.versions.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded)).map(|(key, _)| key.as_slice());
         let keys = keys.take_while(move |key| key.starts_with(prefix));
         keys.map(move |key| (key, self.version_at(key, index))).filter(|(_, version)| *version > 0)
     }
@@ -137,7 +139,11 @@ impl Model {
         for (key, ..) in self.entries[before as usize..applied as usize].iter().flat_map(|entry| &entry.changed) {
             let found = store.lookup(key).map_or(0, |located| located.version);
             let version = self.version_at(key, applied);
-            assert!(found == version, "at {applied}, {node} holds version {found} of {}, the model {version}", key.escape_ascii());
+            assert!(
+                found == version,
+                "at {applied}, {node} holds version {found} of {}, the model {version}",
+                key.escape_ascii()
+            );
         }
     }
 
@@ -155,16 +161,32 @@ impl Model {
             let Some((_, located)) = next else {
                 panic!("at {applied}, {node} has no version {version} of {}: {:?}", key.escape_ascii(), page.entries);
             };
-            counts = (counts.0 + usize::from(key.starts_with(LEASES)), counts.1 + usize::from(key.starts_with(SESSIONS)));
+            counts =
+                (counts.0 + usize::from(key.starts_with(LEASES)), counts.1 + usize::from(key.starts_with(SESSIONS)));
             let (value, expires_at) = self.value(key, version);
-            assert!(located.life == expires_at, "{node} holds version {version} with the expiry time {}, not {expires_at}", located.life);
+            assert!(
+                located.life == expires_at,
+                "{node} holds version {version} with the expiry time {}, not {expires_at}",
+                located.life
+            );
             let kind = self.kind(key, version);
             assert!(located.kind() == kind, "{node} holds version {version} as {:?}, not {kind:?}", located.kind());
             let counters = store.counters(key, located).ok();
-            assert!(counters.is_none_or(|found| found == self.counters(key, version)), "{node} holds version {version} with {counters:?}");
+            assert!(
+                counters.is_none_or(|found| found == self.counters(key, version)),
+                "{node} holds version {version} with {counters:?}"
+            );
             bytes.clear();
-            match if kind.is_head() { store.read_head(key, located, &mut bytes) } else { store.read(key, located, &mut bytes) } {
-                Ok(()) => assert!(value == bytes, "{node} holds {} bytes as version {version}, which were not written", bytes.len()),
+            match if kind.is_head() {
+                store.read_head(key, located, &mut bytes)
+            } else {
+                store.read(key, located, &mut bytes)
+            } {
+                Ok(()) => assert!(
+                    value == bytes,
+                    "{node} holds {} bytes as version {version}, which were not written",
+                    bytes.len()
+                ),
                 Err(error) => assert!(corrupt, "{node} cannot read version {version}: {error}"),
             }
         }

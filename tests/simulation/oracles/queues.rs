@@ -1,5 +1,6 @@
-//! Invariants of collections, on two lists. Each command also appends its number to a journal, so an entry shows which commands it holds.
-//! Replaying them on plain vectors must give the lists that the entry leaves, and the replies that the clients get.
+//! Invariants of collections, on two lists. Each command also appends its number to a journal, so an entry shows which
+//! commands it holds. Replaying them on plain vectors must give the lists that the entry leaves, and the replies that
+//! the clients get.
 
 use std::collections::VecDeque;
 
@@ -26,7 +27,8 @@ pub(crate) enum ListCommand {
 
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
-    /// By number: the list, the command and, once it is applied, its result. That is the number of an item or a length, or 0.
+    /// By number: the list, the command and, once it is applied, its result. That is the number of an item or a length,
+    /// or 0.
     commands: Vec<(usize, ListCommand, Option<u64>)>,
     refused: Vec<u64>,
     lists: [VecDeque<u64>; 2],
@@ -54,7 +56,10 @@ impl Queues {
 
     fn replay(&mut self, number: u64) {
         let (list, command, result) = &mut self.commands[number as usize - 1];
-        assert!(result.is_none() && !self.refused.contains(&number), "list command {number} was refused or is applied twice");
+        assert!(
+            result.is_none() && !self.refused.contains(&number),
+            "list command {number} was refused or is applied twice"
+        );
         let [source, destination] = self.lists.get_disjoint_mut([*list, 1 - *list]).expect("two lists");
         *result = Some(match command {
             ListCommand::Push => {
@@ -75,13 +80,21 @@ impl Queues {
 impl Oracle {
     /// Checks a committed entry.
     pub(super) fn check_queues(&mut self, index: u64) {
-        let (model, journal, heads) = (&self.model, database_key(DATABASE, JOURNAL), LISTS.map(|name| database_key(DATABASE, name)));
-        if !model.changes(index).any(|(key, _)| key.starts_with(ELEMENTS) || key.starts_with(&database_key(DATABASE, b""))) {
+        let (model, journal, heads) =
+            (&self.model, database_key(DATABASE, JOURNAL), LISTS.map(|name| database_key(DATABASE, name)));
+        if !model
+            .changes(index)
+            .any(|(key, _)| key.starts_with(ELEMENTS) || key.starts_with(&database_key(DATABASE, b"")))
+        {
             return;
         }
-        let read =
-            |index: u64| Some(model.version_at(&journal, index)).filter(|at| *at > 0).map_or(&[][..], |at| model.value(&journal, at).0);
-        let added = if model.version_at(&journal, index) == index { &read(index)[read(index - 1).len()..] } else { &[] };
+        let read = |index: u64| {
+            Some(model.version_at(&journal, index))
+                .filter(|at| *at > 0)
+                .map_or(&[][..], |at| model.value(&journal, at).0)
+        };
+        let added =
+            if model.version_at(&journal, index) == index { &read(index)[read(index - 1).len()..] } else { &[] };
         added.chunks(8).for_each(|number| self.queues.replay(writer_of(number)));
         for (head, expected) in heads.iter().zip(&mut self.queues.lists) {
             let version = model.version_at(head, index);
@@ -90,7 +103,10 @@ impl Oracle {
                 expected.clear();
             }
             let items = if version == 0 { Vec::new() } else { self::items(model, head, index) };
-            assert!(*expected == items && (version == 0) == items.is_empty(), "entry {index} leaves {items:?} instead of {expected:?}");
+            assert!(
+                *expected == items && (version == 0) == items.is_empty(),
+                "entry {index} leaves {items:?} instead of {expected:?}"
+            );
         }
         let [first, second] = self.list_ids(index);
         assert!(first == 0 || first != second, "after entry {index} two heads share the id {first}");
@@ -115,7 +131,8 @@ impl Oracle {
 fn items(model: &super::Model, head: &[u8], index: u64) -> Vec<u64> {
     let version = model.version_at(head, index);
     let (mut inline, prefix) = (model.value(head, version).0, element_prefix(model.kind(head, version).collection));
-    let mut elements: Vec<_> = model.state(&prefix, index).map(|(key, version)| (key, model.value(key, version).0)).collect();
+    let mut elements: Vec<_> =
+        model.state(&prefix, index).map(|(key, version)| (key, model.value(key, version).0)).collect();
     while let [a, b, c, d, rest @ ..] = inline {
         let (key, rest) = rest.split_at(u16::from_le_bytes([*a, *b]).into());
         let (value, rest) = rest.split_at(u16::from_le_bytes([*c, *d]).into());

@@ -36,7 +36,10 @@ impl Oracle {
         let operation = self.operations[number].clone();
         let effect = match outcome {
             Outcome::Written { version } => {
-                assert!(operation.entry.is_some_and(|entry| entry.index == *version), "{operation:?} is answered with {version}");
+                assert!(
+                    operation.entry.is_some_and(|entry| entry.index == *version),
+                    "{operation:?} is answered with {version}"
+                );
                 Effect::Written
             }
             Outcome::Refused { operation, current } => Effect::Refused { operation: *operation, current: *current },
@@ -50,9 +53,14 @@ impl Oracle {
             Outcome::Unknown(_) => return None,
             _ => panic!("the write {operation:?} is answered with {outcome:?}"),
         };
-        let entry = operation.entry.unwrap_or_else(|| panic!("{operation:?} never entered a log and is answered with {outcome:?}"));
+        let entry = operation
+            .entry
+            .unwrap_or_else(|| panic!("{operation:?} never entered a log and is answered with {outcome:?}"));
         let committed = self.committed.get(entry.index as usize - 1);
-        assert!(committed == Some(&entry.term), "{operation:?} is answered with {outcome:?} and {committed:?} is committed there");
+        assert!(
+            committed == Some(&entry.term),
+            "{operation:?} is answered with {outcome:?} and {committed:?} is committed there"
+        );
         let expected = self.model.effect(entry.index);
         assert!(expected == effect, "{operation:?} is answered with {outcome:?}, the model says {expected:?}");
         self.complete(number, entry.index);
@@ -63,7 +71,9 @@ impl Oracle {
                 (Learned::Both { version: *version, other }, *version)
             }
             Outcome::Written { version } => (Learned::Written(*version), *version),
-            Outcome::Refused { current, .. } if operation.action != ClientAction::Delete => (Learned::Conflict(*current), *current),
+            Outcome::Refused { current, .. } if operation.action != ClientAction::Delete => {
+                (Learned::Conflict(*current), *current)
+            }
             _ => (Learned::Absent, 0),
         };
         self.learned(number, learned);
@@ -107,7 +117,8 @@ impl Oracle {
     pub(crate) fn read_version(&mut self, read: usize) {
         if let Some((_, Learned::Found { version, .. })) = self.operations[read].learned {
             let writer = Some(writer_of(self.model.value(&key_bytes(self.operations[read].key), version).0));
-            self.operations[read].learned = self.operations[read].learned.map(|(at, _)| (at, Learned::Found { version, writer }));
+            self.operations[read].learned =
+                self.operations[read].learned.map(|(at, _)| (at, Learned::Found { version, writer }));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Invariants of sessions: no write is applied twice, an acknowledged one is applied once, and a refused one never.
 //!
-//! All writes are on one key. Each stores or appends its own number, so the value shows which writes an entry has applied, whatever the
-//! sessions say. Only a delete is identified by the request id in its session.
+//! All writes are on one key. Each stores or appends its own number, so the value shows which writes an entry has
+//! applied, whatever the sessions say. Only a delete is identified by the request id in its session.
 
 use apexkv::storage::files::reserved::SESSIONS;
 
@@ -50,9 +50,12 @@ impl Oracle {
             sessions.map(|(key, version)| writer_of(model.value(key, version).0)).collect()
         } else {
             let (value, before) = (model.value(KEY, version).0, model.version_at(KEY, index - 1));
-            let appends = self.session_writes[writer_of(&value[value.len() - 8..]) as usize - 1].kind == WriteKind::Append;
+            let appends =
+                self.session_writes[writer_of(&value[value.len() - 8..]) as usize - 1].kind == WriteKind::Append;
             let kept = if appends && before > 0 { model.value(KEY, before).0 } else { &[] };
-            let added = value.strip_prefix(kept).unwrap_or_else(|| panic!("entry {index} appends to {kept:?}, and stores {value:?}"));
+            let added = value
+                .strip_prefix(kept)
+                .unwrap_or_else(|| panic!("entry {index} appends to {kept:?}, and stores {value:?}"));
             added.chunks(8).map(writer_of).collect()
         };
         assert!(!numbers.is_empty(), "entry {index} changes the key of the sessions, and applies none of their writes");
@@ -68,7 +71,10 @@ impl Oracle {
     pub(crate) fn write_is_done(&mut self, number: u64, version: u64, length: Option<u64>) {
         let write = *self.session_write(number);
         assert!(write.applied == Some(version), "write {number} is reported as version {version}: {write:?}");
-        assert!(length.is_some() == (write.kind == WriteKind::Append), "write {number} has the result {length:?}: {write:?}");
+        assert!(
+            length.is_some() == (write.kind == WriteKind::Append),
+            "write {number} has the result {length:?}: {write:?}"
+        );
         if let Some(length) = length {
             let value = self.model.value(KEY, version).0;
             let ends = value.get(..length as usize).is_some_and(|value| value.ends_with(&number.to_le_bytes()));

@@ -19,7 +19,10 @@ pub(crate) struct Expiries {
 
 impl Expiries {
     pub(crate) fn new(plan: &Plan) -> Expiries {
-        let speeds = plan.faults.iter().map(|(_, fault)| if let Fault::Clock { per_mille, .. } = fault { *per_mille } else { 1000 });
+        let speeds = plan
+            .faults
+            .iter()
+            .map(|(_, fault)| if let Fault::Clock { per_mille, .. } = fault { *per_mille } else { 1000 });
         Expiries { earliest: BTreeMap::new(), fastest: speeds.max().unwrap_or(0).max(1000) }
     }
 
@@ -65,7 +68,8 @@ impl World {
             let promised = if process.fresh_at & LEADS == 0 {
                 self.counts.peeks += 1;
                 // A leader cannot know about a newer leader that it has not heard from.
-                let led = || self.oracle.leaders.iter().rev().find(|(_, leader)| **leader == node).map(|(term, _)| *term);
+                let led =
+                    || self.oracle.leaders.iter().rev().find(|(_, leader)| **leader == node).map(|(term, _)| *term);
                 let led = || led().unwrap_or_else(|| panic!("{node} has the stamp {then}, which no leader has sent"));
                 self.oracle.committed_by(then * MILLISECOND, process.stamps.get(&then).copied().unwrap_or_else(led))
             } else if self.oracle.leaders.keys().next_back() == process.leads.as_ref() {
@@ -74,7 +78,10 @@ impl World {
                 0
             };
             let applied = process.store.applied();
-            assert!(applied >= promised, "{node} reports an age of {age} ms, but has applied {applied}, not {promised}");
+            assert!(
+                applied >= promised,
+                "{node} reports an age of {age} ms, but has applied {applied}, not {promised}"
+            );
         }
     }
 }

@@ -26,15 +26,17 @@ use crate::simulation::world::upgrade::upgrade_is_due;
 use crate::simulation::world::watchers::watches_are_complete;
 use crate::simulation::world::{SimEvent, World};
 
-/// A healed majority must elect a leader and serve within this many ticks, and converge within as many more. That covers a few of the
-/// longest election timeouts, and the campaign ban of a stalled leader. Healed clocks tick once per millisecond.
+/// A healed majority must elect a leader and serve within this many ticks, and converge within as many more. That
+/// covers a few of the longest election timeouts, and the campaign ban of a stalled leader. Healed clocks tick once per
+/// millisecond.
 const HEALING_TICKS: u64 = 40_000;
-/// Extra ticks for each entry of the longest log, because the smallest window carries one entry per round trip and sync.
+/// Extra ticks for each entry of the longest log, because the smallest window carries one entry per round trip and
+/// sync.
 const TICKS_PER_ENTRY: u64 = 50;
 /// How long to wait for a cluster in which all disks may be corrupt.
 const ALL_CORRUPT_TIMEOUT: Time = 5_000 * MILLISECOND;
-/// A cluster is at rest if nothing happens during this many compaction checks, which is longer than an idle node waits before it seals a
-/// segment. Plans for which that exceeds [`REST_MAX`] are not checked.
+/// A cluster is at rest if nothing happens during this many compaction checks, which is longer than an idle node waits
+/// before it seals a segment. Plans for which that exceeds [`REST_MAX`] are not checked.
 const REST_CHECKS: u64 = 15;
 const REST_MAX: Time = 2_000 * MILLISECOND;
 const STEP: Time = 50 * MILLISECOND;
@@ -99,28 +101,37 @@ fn play(world: &mut World) -> RunReport {
     world.heal(|node| isolated >> node & 1 == 1);
     let healed = world.now;
     let mark = world.oracle.operations.len();
-    let served_after =
-        wait_for(world, healed, "serves nothing", |world| world.oracle.operations[mark..].iter().any(|operation| operation.committed));
+    let served_after = wait_for(world, healed, "serves nothing", |world| {
+        world.oracle.operations[mark..].iter().any(|operation| operation.committed)
+    });
     world.quiet = true;
     let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
-        wait_for(world, world.now, "does not expire its values", |world| agree(world, isolated) && all_have_expired(world, isolated));
+        wait_for(world, world.now, "does not expire its values", |world| {
+            agree(world, isolated) && all_have_expired(world, isolated)
+        });
         wait_for(world, world.now, "keeps leases, their keys or sessions", |world| world.oracle.has_no_leases());
         wait_for(world, world.now, "keeps orphaned elements", |world| world.oracle.has_no_orphans());
         wait_for(world, world.now, "withholds events from a watch", watches_are_complete);
-        wait_for(world, world.now, "does not upgrade", |world| agree(world, isolated) && !upgrade_is_due(world, isolated));
+        wait_for(world, world.now, "does not upgrade", |world| {
+            agree(world, isolated) && !upgrade_is_due(world, isolated)
+        });
     }
     if world.plan.read_leases {
         wait_for(world, world.now, "holds no read lease", holds_due_read_lease);
     }
     if world.plan.changes {
-        wait_for(world, world.now, "does not admit all machines", |world| agree(world, isolated) && membership_is_settled(world));
+        wait_for(world, world.now, "does not admit all machines", |world| {
+            agree(world, isolated) && membership_is_settled(world)
+        });
     }
     // A corrupt node that the majority depends on is not repaired.
     let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone;
     let others = (0..world.members.len()).filter(here).count().saturating_sub(1);
     if !world.plan.corrupts_all && others >= world.plan.majority() {
-        wait_for(world, world.now, "does not repair its corruption", |world| agree(world, isolated) && is_repaired(world, isolated));
+        wait_for(world, world.now, "does not repair its corruption", |world| {
+            agree(world, isolated) && is_repaired(world, isolated)
+        });
     }
     if !world.members.iter().any(|member| member.is_corrupt()) {
         come_to_rest(world);
@@ -134,7 +145,9 @@ fn play(world: &mut World) -> RunReport {
     }
     for node in 0..world.members.len() {
         let process = world.members[node].process.as_ref();
-        if process.is_some_and(|process| process.store.applied() == world.oracle.commit() && !process.replica.is_without_state()) {
+        if process.is_some_and(|process| {
+            process.store.applied() == world.oracle.commit() && !process.replica.is_without_state()
+        }) {
             world.read_back(node);
         }
     }
@@ -175,7 +188,8 @@ fn come_to_rest(world: &mut World) {
 pub(crate) fn agree(world: &World, isolated: u64) -> bool {
     let commit = world.oracle.commit();
     let members = world.newest_members();
-    let is_member = |node: usize| members.as_ref().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
+    let is_member =
+        |node: usize| members.as_ref().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
     let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone && is_member(*node);
     members.is_some()
         && (0..world.members.len()).filter(here).all(|node| {
@@ -210,8 +224,8 @@ fn choose_isolated(world: &mut World) -> u64 {
     order[..spare].iter().fold(0, |mask, node| mask | 1 << node)
 }
 
-/// Chooses the nodes to isolate so that the rest is a majority only together with its one corrupt node, which must then repair or refill
-/// its log.
+/// Chooses the nodes to isolate so that the rest is a majority only together with its one corrupt node, which must then
+/// repair or refill its log.
 ///
 /// An intact node of that majority must be able to lead. A node that is refilling its log is also restarted.
 fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
@@ -221,7 +235,8 @@ fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
     masks.sort_by_key(|mask| leader.is_none_or(|leader| mask >> leader & 1 == 0));
     let found = masks.into_iter().find_map(|mask| {
         let rest: Vec<usize> = (0..nodes).filter(|node| mask >> node & 1 == 0).collect();
-        let (corrupt, intact): (Vec<usize>, Vec<usize>) = rest.iter().partition(|node| world.members[**node].is_corrupt());
+        let (corrupt, intact): (Vec<usize>, Vec<usize>) =
+            rest.iter().partition(|node| world.members[**node].is_corrupt());
         let [corrupt] = corrupt[..] else { return None };
         let end = |node: usize| world.members[node].process.as_ref().map(|process| process.replica.node().last());
         // The corrupt node may believe that its log reached further than it did.
@@ -239,15 +254,23 @@ fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
 
 /// Runs the world until `done` holds, and returns how long that took. Panics if it takes too long.
 pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn(&World) -> bool) -> Time {
-    let longest =
-        world.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node().last().index).max();
+    let longest = world
+        .members
+        .iter()
+        .filter_map(|member| member.process.as_ref())
+        .map(|process| process.replica.node().last().index)
+        .max();
     let ticks = HEALING_TICKS + TICKS_PER_ENTRY * longest.unwrap_or(0);
     while !done(world) {
         // Entries may be lost permanently.
         if world.plan.corrupts_all && world.now > since + ALL_CORRUPT_TIMEOUT {
             return world.now - since;
         }
-        assert!(world.now < since + ticks * MILLISECOND, "a healed cluster {what} within {ticks} ticks: {}", describe(world));
+        assert!(
+            world.now < since + ticks * MILLISECOND,
+            "a healed cluster {what} within {ticks} ticks: {}",
+            describe(world)
+        );
         world.run_until(world.now + STEP);
     }
     world.now - since

@@ -61,7 +61,11 @@ impl SwarmProgress {
         self.served_after.push(report.served_after / 1000);
         self.agreed_after.push(report.agreed_after / 1000);
         let seconds = self.begun.elapsed().as_secs_f64();
-        let speed = format!("{:.0} schedules/s, {:.0} core events/s", self.done as f64 / seconds, self.counts.events as f64 / seconds);
+        let speed = format!(
+            "{:.0} schedules/s, {:.0} core events/s",
+            self.done as f64 / seconds,
+            self.counts.events as f64 / seconds
+        );
         let Some(bar) = &self.bar else { return };
         bar.set_message(speed.clone());
         bar.inc(1);
@@ -108,7 +112,8 @@ impl SwarmProgress {
             bar.finish_and_clear();
         }
         let seconds = self.begun.elapsed().as_secs_f64();
-        let mut sums: Vec<(&str, u64)> = COUNTERS.iter().map(|(what, number)| (*what, *number(&mut self.counts))).collect();
+        let mut sums: Vec<(&str, u64)> =
+            COUNTERS.iter().map(|(what, number)| (*what, *number(&mut self.counts))).collect();
         sums.push(("entries committed", self.committed));
         eprintln!("\nwhat happened\n{}", table(&sums));
         let mut faults: Vec<(&str, u64)> = self.counts.faults.iter().map(|(kind, count)| (*kind, *count)).collect();
@@ -116,12 +121,17 @@ impl SwarmProgress {
         eprintln!("faults\n{}", table(&faults));
         for (what, times) in [("served", &mut self.served_after), ("agreed", &mut self.agreed_after)] {
             times.sort_unstable();
-            let at = |share: usize| times.get((times.len() * share / 100).min(times.len().saturating_sub(1))).copied().unwrap_or(0);
+            let at = |share: usize| {
+                times.get((times.len() * share / 100).min(times.len().saturating_sub(1))).copied().unwrap_or(0)
+            };
             eprintln!("{what} after healing, ms: median {}, 99 % {}, worst {}", at(50), at(99), at(100));
         }
         let (ended, rate) = (self.done + violations as u64, self.counts.events as f64 / seconds);
         let last = self.first + self.seeds.saturating_sub(1);
-        eprintln!("{violations} violations in {ended} schedules (seeds {} to {last}, {seconds:.0} s, {rate:.0} events/s)", self.first);
+        eprintln!(
+            "{violations} violations in {ended} schedules (seeds {} to {last}, {seconds:.0} s, {rate:.0} events/s)",
+            self.first
+        );
     }
 }
 

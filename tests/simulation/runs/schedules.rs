@@ -1,4 +1,5 @@
-//! Hand-written regression schedules. Most once left a cluster without a leader, or killed a node, although enough nodes had all the data.
+//! Hand-written regression schedules. Most once left a cluster without a leader, or killed a node, although enough
+//! nodes had all the data.
 
 use apexkv::raft::EntryId;
 
@@ -10,9 +11,11 @@ use crate::simulation::world::{SimEvent, World};
 
 /// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
 fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
-    let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
+    let plan =
+        (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
     let plan = plan.expect("every third seed is like this");
-    let mut plan = Plan { faults: Vec::new(), healed: Healed::All, latency: (100, 500), clients: 4, think: (100, 5_000), ..plan };
+    let mut plan =
+        Plan { faults: Vec::new(), healed: Healed::All, latency: (100, 500), clients: 4, think: (100, 5_000), ..plan };
     (plan.coordination, plan.watches) = (Coordination::default(), None);
     plan.mix.set = 100;
     plan.limits.retain_log_bytes = u64::MAX;
@@ -37,8 +40,8 @@ fn segments(world: &World, node: usize) -> Vec<String> {
     names
 }
 
-/// A follower that has lost the header blocks of its log does not know where the log ended, and learns it from the other nodes. Then the
-/// leader fails permanently, and the follower restarts before its log is refilled.
+/// A follower that has lost the header blocks of its log does not know where the log ended, and learns it from the
+/// other nodes. Then the leader fails permanently, and the follower restarts before its log is refilled.
 #[test]
 fn a_lowered_vote_floor_survives_a_restart() {
     let mut world = three_nodes(|plan| (plan.settings.append_bytes, plan.settings.window_bytes) = (100, 200));
@@ -81,8 +84,9 @@ fn three_full_nodes() -> World {
     }
     fill(&mut world);
     world.quiet = false;
-    let has_space =
-        |world: &World, node: usize| world.members[node].process.as_ref().expect("it runs").replica.position().no_room.is_none();
+    let has_space = |world: &World, node: usize| {
+        world.members[node].process.as_ref().expect("it runs").replica.position().no_room.is_none()
+    };
     let began = world.now;
     wait_for(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_space(world, node)));
     world.quiet = true;
@@ -111,8 +115,9 @@ fn interrupted_writes_on_full_disks_cost_no_reads() {
     }
 }
 
-/// All disks are full. A node that had to truncate an entry has only a small segment left, and the others much more. Clients write for as
-/// long as they are allowed to. Then any one node fails permanently: the other two must not need entries that one of them has no space for.
+/// All disks are full. A node that had to truncate an entry has only a small segment left, and the others much more.
+/// Clients write for as long as they are allowed to. Then any one node fails permanently: the other two must not need
+/// entries that one of them has no space for.
 #[test]
 fn the_last_writes_on_full_disks_cost_no_reads() {
     let mut world = three_full_nodes();
@@ -139,8 +144,8 @@ fn leadership_goes_to_the_only_node_with_free_space() {
     wait_for(&mut world, began, "does not move its leader", |world| world.leader() == Some(with_space));
 }
 
-/// Two disks are full, and the nodes have different amounts of segment space left. Clients write to the leader, which has space, for as
-/// long as it accepts writes. Then the leader fails permanently.
+/// Two disks are full, and the nodes have different amounts of segment space left. Clients write to the leader, which
+/// has space, for as long as it accepts writes. Then the leader fails permanently.
 #[test]
 fn a_leader_with_free_space_accepts_no_writes_that_full_nodes_cannot_store() {
     let mut world = three_full_nodes();
@@ -179,8 +184,8 @@ fn corruption_during_a_repair_restarts_the_repair() {
     wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
 }
 
-/// The leader has entries that no other node has, and a corrupt hint, so it has lost its state but no entry. One other node fails
-/// permanently.
+/// The leader has entries that no other node has, and a corrupt hint, so it has lost its state but no entry. One other
+/// node fails permanently.
 #[test]
 fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     let mut world = three_nodes(|plan| plan.limits.retain_log_bytes = 4 * plan.segment_bytes);
@@ -210,7 +215,8 @@ fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << gone));
 }
 
-/// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys tell the next leader of its work.
+/// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys tell the next leader of
+/// its work.
 #[test]
 fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
     let mut world = three_nodes(|plan| {
@@ -240,8 +246,8 @@ fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
     assert_eq!((world.oracle.leases.deletions, world.oracle.leases.resumed), (1, 1));
 }
 
-/// Returns three nodes whose clients mostly read, and their leader, which holds a read lease. The promise time is longer than any election
-/// timeout, and the clocks are the worst that read leases allow.
+/// Returns three nodes whose clients mostly read, and their leader, which holds a read lease. The promise time is
+/// longer than any election timeout, and the clocks are the worst that read leases allow.
 fn three_nodes_with_a_read_lease() -> (World, usize) {
     let mut world = three_nodes(|plan| {
         (plan.coordination.release, plan.think, plan.batch) = (Release::New, (5_000, 40_000), 2);
@@ -261,7 +267,9 @@ fn three_nodes_with_a_read_lease() -> (World, usize) {
 /// Runs until another node than `old` holds a read lease, and has the history judged.
 fn await_successor(mut world: World, old: usize) {
     let began = world.now;
-    wait_for(&mut world, began, "moves no read lease", |world| (0..3).any(|node| node != old && world.leased_term(node).is_some()));
+    wait_for(&mut world, began, "moves no read lease", |world| {
+        (0..3).any(|node| node != old && world.leased_term(node).is_some())
+    });
     world.run_until(world.now + SECOND / 2);
     world.check_history();
 }
@@ -290,12 +298,17 @@ fn a_late_transfer_finds_the_read_lease_given_up() {
     let (successor, term) = (follower(&world), world.leased_term(leader));
     world.inject(Fault::LateTransfer { node: successor, extra: 300 * MILLISECOND });
     world.run_until(world.now + 250 * MILLISECOND);
-    assert_eq!(world.members[leader].process.as_ref().map(|process| process.read_queue.serving()), term, "it still leads");
+    assert_eq!(
+        world.members[leader].process.as_ref().map(|process| process.read_queue.serving()),
+        term,
+        "it still leads"
+    );
     world.inject(Fault::Pause { node: leader, time: SECOND });
     await_successor(world, leader);
 }
 
-/// What read leases cannot survive: a hypervisor suspends the leader together with its clock. The oracle must notice that.
+/// What read leases cannot survive: a hypervisor suspends the leader together with its clock. The oracle must notice
+/// that.
 #[test]
 #[should_panic(expected = "holds a read lease in term")]
 fn a_frozen_clock_keeps_a_read_lease_too_long() {

@@ -33,7 +33,8 @@ fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let message = run(&small).err().map_or_else(|| failure.message.clone(), |failure| failure.message);
     let faults: Vec<String> = small.faults.iter().map(|(at, fault)| format!("  {:>9} µs  {fault:?}", at)).collect();
     format!(
-        "seed {seed} fails at {} µs: {}\nreplay: {command}\nwith {} of {} faults (APEXKV_FAULTS={}) it still fails: {message}\n{}",
+        "seed {seed} fails at {} µs: {}\nreplay: {command}\nwith {} of {} faults (APEXKV_FAULTS={}) it still fails: \
+         {message}\n{}",
         failure.now,
         failure.message,
         small.faults.len(),
@@ -143,17 +144,21 @@ fn on_its_own_thread(work: impl FnOnce() + Send) {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    let rolls_back = |fault: &Fault| matches!(fault, Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. });
+    let rolls_back =
+        |fault: &Fault| matches!(fault, Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. });
     let corrupt = (0..).filter(|seed| Plan::of(*seed).faults.iter().any(|(_, fault)| rolls_back(fault))).take(3);
     for seed in [3, 5, 8].into_iter().chain(corrupt) {
-        let trace = || run(&Plan::of(seed)).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
+        let trace =
+            || run(&Plan::of(seed)).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
         assert_eq!(trace(), trace(), "seed {seed}");
     }
 }
 
 #[test]
 fn plans_at_level_2_write_to_segments_without_fill() {
-    let is_bulk = |plan: &Plan| matches!(plan.coordination.release, Release::New) && plan.value_bytes.1 > 4 * plan.bulk_batch_bytes;
+    let is_bulk = |plan: &Plan| {
+        matches!(plan.coordination.release, Release::New) && plan.value_bytes.1 > 4 * plan.bulk_batch_bytes
+    };
     let report = |plan: Plan| run(&plan).unwrap_or_else(|failure| panic!("seed {}: {}", plan.seed, failure.message));
     assert!((0..).map(Plan::of).filter(is_bulk).take(5).any(|plan| report(plan).counts.segments_without_fill > 0));
 }

@@ -1,5 +1,5 @@
-//! Admission control as the server wires it, and its invariants: no request overtakes a held batch, and a leader that reports a complete
-//! drain has answered every request that it admitted.
+//! Admission control as the server wires it, and its invariants: no request overtakes a held batch, and a leader that
+//! reports a complete drain has answered every request that it admitted.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -45,7 +45,14 @@ impl Traffic {
     pub(crate) fn new(oversized: usize) -> Traffic {
         let admission = Rc::new(AdmissionControl::new(usize::MAX));
         admission.set_oversized(oversized);
-        Traffic { admission, in_flight: BTreeMap::new(), writes: BTreeMap::new(), barriers: BTreeMap::new(), arrivals: 0, executed: 0 }
+        Traffic {
+            admission,
+            in_flight: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            barriers: BTreeMap::new(),
+            arrivals: 0,
+            executed: 0,
+        }
     }
 
     /// Returns a permit, or `None` if the sender must wait.
@@ -99,7 +106,8 @@ impl Traffic {
 }
 
 impl World {
-    /// Performs the Raft thread's admission steps after a flush, in the same order. Returns whether another flush is due.
+    /// Performs the Raft thread's admission steps after a flush, in the same order. Returns whether another flush is
+    /// due.
     pub(crate) fn publish_admission(&mut self, node: usize, replies: &[Reply<u64>]) -> bool {
         let Some(process) = &mut self.members[node].process else { return false };
         let (replica, traffic) = (&mut process.replica, &mut process.traffic);
@@ -110,10 +118,15 @@ impl World {
         }
         let state = replica.admission();
         assert!(replica.is_leader() || state == AdmissionState::Open, "{node} does not lead, and is {state:?}");
-        self.counts.backpressure += u64::from(state == AdmissionState::WritesPaused && traffic.admission.state() != state);
+        self.counts.backpressure +=
+            u64::from(state == AdmissionState::WritesPaused && traffic.admission.state() != state);
         traffic.admission.set_state(state);
         let drained = replica.is_draining() && replica.note_in_flight(traffic.admission.in_flight());
-        assert!(!drained || traffic.in_flight.is_empty(), "{node} ends its drain with {:?} in flight", traffic.in_flight.keys());
+        assert!(
+            !drained || traffic.in_flight.is_empty(),
+            "{node} ends its drain with {:?} in flight",
+            traffic.in_flight.keys()
+        );
         self.counts.drain_waits += u64::from(replica.is_draining());
         traffic.answered(replies);
         drained
@@ -123,7 +136,10 @@ impl World {
     pub(crate) fn order_transfer(&mut self, to: usize) {
         let Some(leader) = self.leader() else { return };
         let Some(process) = &self.members[leader].process else { return };
-        process.inbox.push(Event::Order(MembershipRequest { order: MembershipCommand::Transfer(number_of(to)), answer: bounded(1).0 }));
+        process.inbox.push(Event::Order(MembershipRequest {
+            order: MembershipCommand::Transfer(number_of(to)),
+            answer: bounded(1).0,
+        }));
         self.wake_soon(leader);
     }
 }

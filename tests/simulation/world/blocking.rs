@@ -1,5 +1,5 @@
-//! LEASE and SESSION requests. In the server a connection thread waits for each of their steps (`src/dispatch/blocking.rs`); here each step
-//! is an event.
+//! LEASE and SESSION requests. In the server a connection thread waits for each of their steps
+//! (`src/dispatch/blocking.rs`); here each step is an event.
 
 use apexkv::replica::outcome::Outcome;
 use apexkv::service::fault::{Fault, FaultKind};
@@ -41,7 +41,10 @@ impl World {
         };
         if let Some((key, version, value, ttl)) = put {
             let (key, value, life) = (&key, &value.to_le_bytes(), moment.deadline(ttl));
-            encode_operations(&mut records, &[Operation::Check { key, version }, Operation::SetWithLife { key, value, life }]);
+            encode_operations(
+                &mut records,
+                &[Operation::Check { key, version }, Operation::SetWithLife { key, value, life }],
+            );
             timed = moment.timed();
             if moment.term > 0 {
                 self.oracle.expiries.record(self.now, life, ttl);
@@ -55,14 +58,24 @@ impl World {
     }
 
     /// Takes the next step of a request after the Raft thread's outcome.
-    pub(crate) fn continue_blocking(&mut self, node: usize, recipient: Recipient, request: BlockingRequest, outcome: &Outcome) {
+    pub(crate) fn continue_blocking(
+        &mut self,
+        node: usize,
+        recipient: Recipient,
+        request: BlockingRequest,
+        outcome: &Outcome,
+    ) {
         use BlockingRequest::{Query, Renew, Revoke};
         let reply = match (request, outcome) {
-            (Renew { .. } | Revoke(_), Outcome::Refused { .. }) => return self.begin_blocking(node, recipient, request),
+            (Renew { .. } | Revoke(_), Outcome::Refused { .. }) => {
+                return self.begin_blocking(node, recipient, request);
+            }
             (Renew { id, .. } | Revoke(id), Outcome::Proceed) if self.lease_version(node, id).is_some() => {
                 return self.begin_blocking(node, recipient, request);
             }
-            (Revoke(id), Outcome::Written { .. } | Outcome::Proceed) => return self.await_leased_keys(node, recipient, id),
+            (Revoke(id), Outcome::Written { .. } | Outcome::Proceed) => {
+                return self.await_leased_keys(node, recipient, id);
+            }
             (Renew { .. }, Outcome::Proceed) => Fault::LEASE_GONE.into(),
             (Query(id), Outcome::Proceed) => self.query_session(node, id),
             (_, &Outcome::Written { version }) => Reply::Version(version),

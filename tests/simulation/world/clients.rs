@@ -1,7 +1,7 @@
 //! The clients, simulated at the server's end of their connections.
 //!
-//! Batches enter a node's inbox as a connection thread would send them. The oracle checks replies as soon as they exist, because the
-//! shortest intervals give the strictest checks.
+//! Batches enter a node's inbox as a connection thread would send them. The oracle checks replies as soon as they
+//! exist, because the shortest intervals give the strictest checks.
 
 use std::collections::BTreeMap;
 
@@ -95,7 +95,8 @@ impl SimulatedClient {
     }
 }
 
-/// Whether a client visits all nodes, and so reaches a new leader first. The other clients stay with a leader that answers.
+/// Whether a client visits all nodes, and so reaches a new leader first. The other clients stay with a leader that
+/// answers.
 fn roams(number: usize) -> bool {
     number % 2 == 1
 }
@@ -156,7 +157,8 @@ impl World {
 
     fn draw_action(&mut self, key: u64) -> Option<ClientAction> {
         let mix = self.plan.mix;
-        let total = mix.set + mix.delete + mix.compare_and_set + mix.get + mix.scan + mix.transaction + mix.set_with_ttl;
+        let total =
+            mix.set + mix.delete + mix.compare_and_set + mix.get + mix.scan + mix.transaction + mix.set_with_ttl;
         let mut choice = self.random.below(total);
         let mut takes = |share: u64| {
             let taken = choice < share;
@@ -198,7 +200,10 @@ impl World {
         }
         let settled = actions.iter().rposition(|(_, action)| *action != ClientAction::Get).map_or(0, |last| last + 1);
         let Some(node) = self.clients[number].server_node() else { return };
-        let Some(permit) = self.members[node].process.as_ref().and_then(|process| process.traffic.enter(settled > 0)) else { return };
+        let Some(permit) = self.members[node].process.as_ref().and_then(|process| process.traffic.enter(settled > 0))
+        else {
+            return;
+        };
         if self.plan.admission_control {
             self.expire_on_access(node, actions.iter().map(|(key, _)| *key));
         }
@@ -234,13 +239,18 @@ impl World {
             batch.requests.push(match action {
                 ClientAction::Transaction(pair) if pair.returns_states => {
                     let keys = || vec![Box::from(&key_bytes(*key)[..]), Box::from(&key_bytes(pair.other)[..])];
-                    Request::Transaction { slot, looks: Box::new(TransactionReads { before: keys(), after: keys(), otherwise: keys() }) }
+                    Request::Transaction {
+                        slot,
+                        looks: Box::new(TransactionReads { before: keys(), after: keys(), otherwise: keys() }),
+                    }
                 }
                 _ => Request::Write { slot },
             });
             let client = &mut self.clients[number];
             client.pending.insert(slot, PendingRequest::Write(operation));
-            client.pending.extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, write: operation })));
+            client
+                .pending
+                .extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, write: operation })));
         }
         self.add_barrier(number, &mut batch, &actions[settled..], scan);
         if let Some(process) = &mut self.members[node].process {
@@ -254,7 +264,8 @@ impl World {
     /// Returns the leader time as a node's connection threads and executor see it.
     pub(crate) fn moment(&self, node: usize) -> LeaderTimeSample {
         let local = self.members[node].local(self.now) / 1000;
-        let newest = self.members[node].process.as_ref().map_or((LeaderTimeSample::default(), 0), |process| process.time);
+        let newest =
+            self.members[node].process.as_ref().map_or((LeaderTimeSample::default(), 0), |process| process.time);
         LeaderTimeSample { age: local.saturating_sub(newest.1), ..newest.0 }
     }
 
@@ -287,24 +298,33 @@ impl World {
         }
     }
 
-    /// Confirms reads with a read lease, if the node holds one. They are looked up a little later, or after a pause of the node. Some reads
-    /// are left to be looked up first, as the executor does.
+    /// Confirms reads with a read lease, if the node holds one. They are looked up a little later, or after a pause of
+    /// the node. Some reads are left to be looked up first, as the executor does.
     fn read_by_lease(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &self.clients[number];
-        let (Some((node, incarnation)), Some(slot), true) = (client.server, batch.barrier, client.pending.is_empty()) else { return false };
+        let (Some((node, incarnation)), Some(slot), true) = (client.server, batch.barrier, client.pending.is_empty())
+        else {
+            return false;
+        };
         let Some(term) = self.leased_term(node).filter(|_| self.random.per_mille(600)) else { return false };
         self.confirm_by_lease(node, term);
         self.answer_by_lease(node, incarnation, batch.client, slot);
         true
     }
 
-    /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a little later.
+    /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a
+    /// little later.
     fn look_up_early(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &mut self.clients[number];
-        let (Some((node, incarnation)), Some(barrier), true) = (client.server, &mut client.barrier, client.pending.is_empty()) else {
+        let (Some((node, incarnation)), Some(barrier), true) =
+            (client.server, &mut client.barrier, client.pending.is_empty())
+        else {
             return false;
         };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return false };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
+        else {
+            return false;
+        };
         let term = process.read_queue.serving();
         if term == 0 || self.random.per_mille(300) {
             return false;
@@ -325,9 +345,15 @@ impl World {
     /// Confirms an early read with a read lease or adds it to the ReadIndex queue, as the connection thread does.
     pub(crate) fn enqueue_read(&mut self, node: usize, incarnation: u64, read: EarlyRead<u64>) {
         if self.alive(node, incarnation) && self.confirm_by_lease(node, read.term) {
-            return self.schedule(self.now + 1, SimEvent::AnswerByLease { node, incarnation, client: read.client, slot: read.slot });
+            return self.schedule(
+                self.now + 1,
+                SimEvent::AnswerByLease { node, incarnation, client: read.client, slot: read.slot },
+            );
         }
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         let read = match process.direct_rounds.enter(read) {
             Ok(heartbeats) => return self.send_heartbeats(node, heartbeats),
             Err(read) => read,
@@ -340,7 +366,8 @@ impl World {
 
     fn deliver_batch(&mut self, number: usize, batch: ClientBatch<u64>) {
         let Some((node, incarnation)) = self.clients[number].server else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else {
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
+        else {
             return self.clients[number].hang_up();
         };
         process.inbox.push(Event::Client(batch));
@@ -379,7 +406,8 @@ impl World {
             return self.answer_barrier(number, &reply.outcome);
         }
         let pending = self.clients[number].pending.remove(&reply.slot);
-        let pending = pending.unwrap_or_else(|| panic!("slot {} of client {number} is answered twice: {:?}", reply.slot, reply.outcome));
+        let pending = pending
+            .unwrap_or_else(|| panic!("slot {} of client {number} is answered twice: {:?}", reply.slot, reply.outcome));
         self.note_hint(number, &reply.outcome);
         match pending {
             PendingRequest::Write(operation) => {
@@ -407,7 +435,8 @@ impl World {
         };
         let keys = [self.oracle.operations[operation].key, pair.other];
         let indexes = if done.result.is_ok() { vec![entry.index - 1, entry.index] } else { vec![entry.index] };
-        let expected = indexes.iter().flat_map(|index| keys.map(|key| self.oracle.model.version_at(&key_bytes(key), *index)));
+        let expected =
+            indexes.iter().flat_map(|index| keys.map(|key| self.oracle.model.version_at(&key_bytes(key), *index)));
         let found = done.found.iter().map(|located| located.as_ref().map_or(0, |located| located.version));
         assert!(found.eq(expected), "the transaction at {entry} sees {:?} of {keys:?}", done.found);
         self.counts.transactions += 1;
@@ -435,13 +464,18 @@ impl World {
             Outcome::NotLeader { .. } | Outcome::Busy(_) | Outcome::Unknown(_) => return,
             other => panic!("a lookup is answered with {other:?}"),
         };
-        let entry = self.oracle.operations[write].entry.unwrap_or_else(|| panic!("a lookup is answered before its write has an index"));
+        let entry = self.oracle.operations[write]
+            .entry
+            .unwrap_or_else(|| panic!("a lookup is answered before its write has an index"));
         self.oracle.read(read, entry.index - 1, version);
         self.counts.reads += 1;
         if let Outcome::Found(located) = outcome {
             let incarnation = self.members[node].process.as_ref().map_or(0, |process| process.incarnation);
             let delay = self.random.spread((1, 20 * MILLISECOND));
-            self.schedule(self.now + delay, SimEvent::Value { node, incarnation, read, located: Box::new(located.clone()) });
+            self.schedule(
+                self.now + delay,
+                SimEvent::Value { node, incarnation, read, located: Box::new(located.clone()) },
+            );
         }
     }
 
@@ -480,10 +514,16 @@ impl World {
         let (Some((node, incarnation)), true) = (client.server, client.epoch == epoch) else { return };
         let max_version = client.max_version;
         let Some(barrier) = client.barrier.take() else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         let store = process.store.clone();
         let position = store.applied();
-        assert!(position >= max_version, "client {number} reads at {position} on a connection that was answered {max_version}");
+        assert!(
+            position >= max_version,
+            "client {number} reads at {position} on a connection that was answered {max_version}"
+        );
         for query in barrier.queries {
             match query {
                 ReadQuery::Get(read) => {
@@ -507,7 +547,9 @@ impl World {
 
     /// Checks early lookups that ReadIndex has confirmed.
     fn check_early_reads(&mut self, number: usize, barrier: Barrier) {
-        let (Some((node, incarnation)), Some(EarlyLookup { position, found })) = (self.clients[number].server, barrier.early) else {
+        let (Some((node, incarnation)), Some(EarlyLookup { position, found })) =
+            (self.clients[number].server, barrier.early)
+        else {
             return;
         };
         for (query, located) in barrier.queries.iter().zip(found) {
@@ -521,7 +563,14 @@ impl World {
         }
     }
 
-    fn check_page(&mut self, position: u64, reads: &[usize], limit: usize, entries: &[(Box<[u8]>, Located)], more: bool) {
+    fn check_page(
+        &mut self,
+        position: u64,
+        reads: &[usize],
+        limit: usize,
+        entries: &[(Box<[u8]>, Located)],
+        more: bool,
+    ) {
         let mut found = entries.iter().peekable();
         let mut shown = 0;
         for read in reads {
@@ -539,7 +588,14 @@ impl World {
     }
 
     /// Reads the values of a page, if the client wants them.
-    fn read_page(&mut self, node: usize, incarnation: u64, reads: &[usize], entries: &[(Box<[u8]>, Located)], keys_only: bool) {
+    fn read_page(
+        &mut self,
+        node: usize,
+        incarnation: u64,
+        reads: &[usize],
+        entries: &[(Box<[u8]>, Located)],
+        keys_only: bool,
+    ) {
         for read in reads {
             let key = key_bytes(self.oracle.operations[*read].key);
             match entries.iter().find(|(other, _)| **other == key) {
@@ -553,7 +609,9 @@ impl World {
     /// Copies a value whose location was looked up earlier, as a connection thread does.
     pub(crate) fn read_value(&mut self, node: usize, incarnation: u64, read: usize, located: &Located) {
         let member = &self.members[node];
-        let Some(process) = member.process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = member.process.as_ref().filter(|process| process.incarnation == incarnation) else {
+            return;
+        };
         let (key, mut value) = (self.oracle.operations[read].key, Vec::new());
         match process.store.read(&key_bytes(key), located, &mut value) {
             Ok(()) => self.oracle.read_bytes(read, &value),

@@ -1,7 +1,7 @@
 //! Read-modify-write commands through a node's executor, across failovers.
 //!
-//! * Clients increment counters. Each returned sum must match the value at that version, and in the end every acknowledged increment must
-//!   have taken effect exactly once.
+//! * Clients increment counters. Each returned sum must match the value at that version, and in the end every
+//!   acknowledged increment must have taken effect exactly once.
 //! * Clients append to strings and set TTLs on them. A string loses nothing, and keeps its TTL until it expires.
 //! * Clients list the keys. The list must reflect every write that was acknowledged before.
 
@@ -151,7 +151,9 @@ impl World {
     /// Runs the waiting commands, as the executor thread does.
     fn run_executor(&mut self, node: usize) {
         let (now, moment) = (self.members[node].local(self.now) / 1000, self.moment(node));
-        let (corrupt, Some(process)) = (self.members[node].is_corrupt(), &mut self.members[node].process) else { return };
+        let (corrupt, Some(process)) = (self.members[node].is_corrupt(), &mut self.members[node].process) else {
+            return;
+        };
         let mut applied = AppliedState { store: &process.store, corrupt };
         let mut replies = Vec::new();
         process.executor.expire(now, &mut replies);
@@ -188,7 +190,11 @@ impl World {
         }
         let model = &self.oracle.model;
         for Reply { slot, outcome, .. } in replies {
-            let command = self.counters.open.remove(&slot).unwrap_or_else(|| panic!("command {slot} is answered twice: {outcome:?}"));
+            let command = self
+                .counters
+                .open
+                .remove(&slot)
+                .unwrap_or_else(|| panic!("command {slot} is answered twice: {outcome:?}"));
             match (command, outcome) {
                 (CounterCommand::Add(number), Outcome::Computed { version, number: sum }) => {
                     let tally = &mut self.counters.tallies[number as usize];
@@ -196,7 +202,10 @@ impl World {
                     self.counts.additions += 1;
                     // Later increments in the same entry may have changed the value again.
                     let last = number_in(model.value(&counter(number), version).0);
-                    assert!(sum <= last && last < sum + tally.sent, "addition {slot} is told {sum}, and version {version} is {last}");
+                    assert!(
+                        sum <= last && last < sum + tally.sent,
+                        "addition {slot} is told {sum}, and version {version} is {last}"
+                    );
                 }
                 (CounterCommand::Append(number), Outcome::Computed { version, number: length }) => {
                     self.counts.appended += 1;
@@ -211,7 +220,10 @@ impl World {
                         "{slot} has changed the expiry time in version {version}, which is {expires_at}"
                     );
                 }
-                (CounterCommand::Add(number), Outcome::Busy(_) | Outcome::NotLeader { .. } | Outcome::Impossible(_)) => {
+                (
+                    CounterCommand::Add(number),
+                    Outcome::Busy(_) | Outcome::NotLeader { .. } | Outcome::Impossible(_),
+                ) => {
                     self.counters.tallies[number as usize].without_effect += 1;
                 }
                 (CounterCommand::List(floor), Outcome::Told(told)) => {
@@ -236,7 +248,10 @@ impl World {
         for (number, tally) in (0..).zip(&self.counters.tallies) {
             let version = self.oracle.model.version_at(&counter(number), self.oracle.commit());
             let value = if version == 0 { 0 } else { number_in(self.oracle.model.value(&counter(number), version).0) };
-            assert!((tally.done..=tally.sent - tally.without_effect).contains(&value), "counter {number} is {value} after {tally:?}");
+            assert!(
+                (tally.done..=tally.sent - tally.without_effect).contains(&value),
+                "counter {number} is {value} after {tally:?}"
+            );
         }
         (0..KEYS).for_each(|number| self.check_text(&text(number)));
     }
@@ -248,7 +263,8 @@ impl World {
         for (index, version) in model.history(key) {
             let present = (*version > 0).then(|| model.value(key, *version));
             if let (Some((old, old_expires_at)), Some((new, expires_at))) = (before, present) {
-                let extends = new.starts_with(old) && (expires_at == old_expires_at || expiries.is_recorded(expires_at));
+                let extends =
+                    new.starts_with(old) && (expires_at == old_expires_at || expiries.is_recorded(expires_at));
                 let expired = expiries.may_have_expired(old_expires_at, self.oracle.committed_at[*index as usize - 1]);
                 let starts_over = expired && (expires_at == 0 || expires_at > old_expires_at);
                 assert!(

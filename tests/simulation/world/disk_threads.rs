@@ -1,6 +1,7 @@
 //! Simulates the preparer, hinter and merger threads.
 //!
-//! Each runs one job at a time and hands the result to the log writer. As in the server, the Raft thread runs between the steps of a merge.
+//! Each runs one job at a time and hands the result to the log writer. As in the server, the Raft thread runs between
+//! the steps of a merge.
 
 use apexkv::error::Error;
 use apexkv::replica::event::Event;
@@ -36,7 +37,10 @@ impl World {
         if self.now < hung {
             return self.schedule(hung, SimEvent::Prepared { node, incarnation });
         }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         let Some(bytes) = process.preparing.take() else { return };
         let prepared = process.preparer.prepare(bytes);
         let reserved = process.preparer.keep_reserve();
@@ -66,7 +70,9 @@ impl World {
             let hung = member.hung_until;
             return self.schedule(hung, SimEvent::Hinted { node, incarnation });
         }
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
+            return;
+        };
         let Some(job) = process.hinting.take() else { return };
         match process.hinter.make(&job) {
             Ok(hinted) => {
@@ -112,7 +118,10 @@ impl World {
         if self.now < hung {
             return self.schedule(hung, SimEvent::MergerJobDone { node, incarnation });
         }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         match process.merger_jobs.pop_front() {
             Some(MergerJob::Merge(job)) => self.merge(node, incarnation, &job),
             Some(MergerJob::Discard(files)) => self.discard(node, files),
@@ -124,7 +133,9 @@ impl World {
     }
 
     fn merge(&mut self, node: usize, incarnation: u64, job: &MergeJob) {
-        let Some(merger) = self.members[node].process.as_mut().and_then(|process| process.merger.take()) else { return };
+        let Some(merger) = self.members[node].process.as_mut().and_then(|process| process.merger.take()) else {
+            return;
+        };
         let rounds = self.counts.merge_rounds;
         let merged = merger.merge(job, &mut |_| {
             if self.random.per_mille(DISTURBED) && self.alive(node, incarnation) {
@@ -136,7 +147,9 @@ impl World {
             self.counts.merges_disturbed += 1;
         }
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
+            return;
+        };
         process.merger = Some(merger);
         match merged {
             Ok(merged) => {

@@ -1,5 +1,5 @@
-//! The records that a node's dispatcher creates itself: expiry on access, and WATCH transactions that are bound to an index and a term.
-//! Also entries like those of etcd's writes, with range counts and etcd strings.
+//! The records that a node's dispatcher creates itself: expiry on access, and WATCH transactions that are bound to an
+//! index and a term. Also entries like those of etcd's writes, with range counts and etcd strings.
 
 use std::collections::BTreeMap;
 
@@ -33,15 +33,17 @@ pub(crate) struct Dispatch {
 }
 
 impl World {
-    /// Proposes the removal of those `keys` that have expired, ahead of a request for them. A key stays visible until its record is
-    /// applied, which the model checks for every read.
+    /// Proposes the removal of those `keys` that have expired, ahead of a request for them. A key stays visible until
+    /// its record is applied, which the model checks for every read.
     pub(crate) fn expire_on_access(&mut self, node: usize, keys: impl Iterator<Item = u64>) {
         let Some(process) = &self.members[node].process else { return };
         let Some((term, time)) = process.read_queue.overdue() else { return };
         assert_eq!(Some((term, time)), process.replica.leader_time(), "{node} publishes a time that is not its own");
         let (mut records, mut count) = (Vec::new(), 0);
         for key in keys.map(key_bytes) {
-            let Some(found) = process.store.lookup(&key).filter(|found| (1..=time).contains(&found.life)) else { continue };
+            let Some(found) = process.store.lookup(&key).filter(|found| (1..=time).contains(&found.life)) else {
+                continue;
+            };
             encode_operation(&mut records, &Operation::End { key: &key, version: found.version });
             count += 1;
         }
@@ -64,7 +66,8 @@ impl World {
                 (Operation::Check { key: WATCHED, version: 0 }, true),
                 (Operation::CompareAndSet { key: WATCHED, expected: 0, value: b"2" }, true),
             ]);
-            let (start, index) = (records.len(), binds.then(|| applied.saturating_sub(self.random.spread((1, 50)) - 1)));
+            let (start, index) =
+                (records.len(), binds.then(|| applied.saturating_sub(self.random.spread((1, 50)) - 1)));
             encode_operation(&mut records, &operation);
             if let Some(index) = index {
                 bind_index(&mut records[start..], index);
@@ -80,7 +83,10 @@ impl World {
 
     /// Stores or removes one of a few keys, provided that their number is still what this node sees.
     fn send_counted(&mut self, node: usize) {
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.read_queue.level() >= 2) else { return };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.read_queue.level() >= 2)
+        else {
+            return;
+        };
         let count = process.store.scan(b"e", b"", usize::MAX, usize::MAX, true).entries.len() as u64;
         let (key, mut records) = (&[b'e', self.random.below(3) as u8], Vec::new());
         let value = &Counters { created: process.store.applied(), writes: self.dispatch.last }.before(b"3");
@@ -98,8 +104,15 @@ impl World {
         let Some(permit) = process.traffic.enter(true) else { return };
         process.traffic.hold(permit, DISPATCHER, slots.clone());
         let requests = slots.map(|slot| Request::Write { slot }).collect();
-        let batch =
-            ClientBatch { client: DISPATCHER, requests, records, barrier: None, deadline_ms: 1_000, timed, rights: Permissions::Root };
+        let batch = ClientBatch {
+            client: DISPATCHER,
+            requests,
+            records,
+            barrier: None,
+            deadline_ms: 1_000,
+            timed,
+            rights: Permissions::Root,
+        };
         process.inbox.push(Event::Client(batch));
         self.wake_soon(node);
     }
@@ -108,10 +121,16 @@ impl World {
     pub(crate) fn answer_dispatcher(&mut self, slot: Slot, outcome: &Outcome) {
         let (Some(bound), &Outcome::Written { version }) = (self.dispatch.bound.remove(&slot), outcome) else { return };
         let term = self.oracle.term_of(version);
-        assert!(bound.term.is_none_or(|bound| bound == term), "a write with {bound:?} has taken effect as {term}:{version}");
+        assert!(
+            bound.term.is_none_or(|bound| bound == term),
+            "a write with {bound:?} has taken effect as {term}:{version}"
+        );
         if let Some(index) = bound.index {
             let change = self.oracle.model.history(WATCHED).iter().find(|(at, _)| (index + 1..version).contains(at));
-            assert!(change.is_none(), "a write with {bound:?} has taken effect as {version}, in spite of the change {change:?}");
+            assert!(
+                change.is_none(),
+                "a write with {bound:?} has taken effect as {version}, in spite of the change {change:?}"
+            );
             self.counts.watched += 1;
         }
     }

@@ -1,5 +1,6 @@
-//! A client that grants, renews and revokes leases, and attaches keys to them. It also overwrites these keys, and sends commands that
-//! inherit their lease. It does not wait for replies, so its requests race with each other and with expiry.
+//! A client that grants, renews and revokes leases, and attaches keys to them. It also overwrites these keys, and sends
+//! commands that inherit their lease. It does not wait for replies, so its requests race with each other and with
+//! expiry.
 
 use apexkv::service::fault::{Fault, FaultKind};
 use apexkv::service::reply::Reply;
@@ -58,12 +59,18 @@ impl World {
             return self.grant(ttl);
         }
         let (&(id, ttl), &counter) = (self.random.pick(&leases), self.random.pick(&COUNTERS));
-        let native = |command: Command, value: &[&[u8]]| Message::native(command as u8, counter, value, Extension::default());
+        let native =
+            |command: Command, value: &[&[u8]]| Message::native(command as u8, counter, value, Extension::default());
         let (request, message) = match self.random.below(20) {
-            0..4 => (LeaseRequest::Keep { id, ttl, sent: self.now }, Message::Blocking(BlockingRequest::Renew { id, ttl })),
+            0..4 => {
+                (LeaseRequest::Keep { id, ttl, sent: self.now }, Message::Blocking(BlockingRequest::Renew { id, ttl }))
+            }
             4..9 => {
                 let (first, other) = (self.random.below(COUNTERS.len() as u64) as usize, self.random.pick(&leases).0);
-                let keys = COUNTERS[first..].iter().map(|key| (*key, if self.random.per_mille(800) { id } else { other })).collect();
+                let keys = COUNTERS[first..]
+                    .iter()
+                    .map(|key| (*key, if self.random.per_mille(800) { id } else { other }))
+                    .collect();
                 return self.attach(keys);
             }
             9..11 => return self.revoke(id),
@@ -83,7 +90,10 @@ impl World {
 
     pub(crate) fn grant(&mut self, ttl: u64) {
         let id = self.random.between((1, LEASED - 1));
-        self.send_lease_request(LeaseRequest::Keep { id, ttl, sent: self.now }, Message::Blocking(BlockingRequest::Grant { id, ttl }));
+        self.send_lease_request(
+            LeaseRequest::Keep { id, ttl, sent: self.now },
+            Message::Blocking(BlockingRequest::Grant { id, ttl }),
+        );
     }
 
     pub(crate) fn revoke(&mut self, id: u64) {
@@ -102,7 +112,10 @@ impl World {
             parts.extend_from_slice(key);
             parts.push(b'0');
         }
-        self.send_lease_request(LeaseRequest::Attach(keys), Message::native(Command::Txn as u8, b"", &[&parts], Extension::default()));
+        self.send_lease_request(
+            LeaseRequest::Attach(keys),
+            Message::native(Command::Txn as u8, b"", &[&parts], Extension::default()),
+        );
     }
 
     /// Checks a node's reply.
@@ -117,7 +130,9 @@ impl World {
                     leases.drain(..leases.len().saturating_sub(LEASES_MAX));
                 }
             }
-            (&LeaseRequest::Keep { id, .. }, Reply::Error(Fault { kind: FaultKind::LeaseGone, .. })) => self.lease_is_gone(&[id]),
+            (&LeaseRequest::Keep { id, .. }, Reply::Error(Fault { kind: FaultKind::LeaseGone, .. })) => {
+                self.lease_is_gone(&[id])
+            }
             (LeaseRequest::Attach(keys), Reply::Error(Fault { kind: FaultKind::LeaseGone, .. })) => {
                 self.lease_is_gone(&keys.iter().map(|(_, id)| *id).collect::<Vec<_>>());
             }
@@ -127,7 +142,9 @@ impl World {
                 self.oracle.revoked(id, applied);
                 self.counts.leases_revoked += 1;
             }
-            (LeaseRequest::Add(key), Reply::Tagged(Status::Ok, fields)) if let [Reply::Version(version), Reply::Int(sum)] = fields[..] => {
+            (LeaseRequest::Add(key), Reply::Tagged(Status::Ok, fields))
+                if let [Reply::Version(version), Reply::Int(sum)] = fields[..] =>
+            {
                 self.counts.leases_inherited += u64::from(self.oracle.added(key, version, sum));
             }
             (_, Reply::Error(Fault { kind: FaultKind::NotLeader | FaultKind::Busy(_) | FaultKind::Unknown, .. })) => {

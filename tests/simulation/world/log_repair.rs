@@ -1,6 +1,8 @@
-//! Simulates the repair of a corrupt log before its node takes part: the node requests lost entries from its peers, and serves theirs.
+//! Simulates the repair of a corrupt log before its node takes part: the node requests lost entries from its peers, and
+//! serves theirs.
 //!
-//! The survey, the decision and the rebuilding are the real code. Only the connections and the response times are simulated.
+//! The survey, the decision and the rebuilding are the real code. Only the connections and the response times are
+//! simulated.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -36,7 +38,8 @@ pub(crate) struct Repairing {
     /// The members, as far as this node knows.
     known_members: KnownMembers,
     inquiry: Inquiry,
-    /// The members that were known when this round began, and the peers that are left in it, starting with the current one.
+    /// The members that were known when this round began, and the peers that are left in it, starting with the current
+    /// one.
     asked: Vec<NodeId>,
     peers: VecDeque<usize>,
     /// The requests left for the current peer; `None` until it has reported its data status.
@@ -102,7 +105,10 @@ impl Repairing {
     }
 
     fn lacks(&mut self, peer: usize, request: EntryRequest, through: u64, why: MissingReason) {
-        assert!((request.first..=request.last).contains(&through), "{peer} lacks entries up to {through} of {request:?}");
+        assert!(
+            (request.first..=request.last).contains(&through),
+            "{peer} lacks entries up to {through} of {request:?}"
+        );
         self.inquiry.lacks(number_of(peer), request.first, through, why);
         self.ask_again(EntryRequest { first: through + 1, ..request });
     }
@@ -122,8 +128,19 @@ impl World {
         self.members[node].corruption.surveyed();
         self.counts.repairs_begun += u64::from(repairs == 0);
         let (inquiry, asked, peers) = (Inquiry::new(&[]), Vec::new(), VecDeque::new());
-        let mut repairing =
-            Repairing { incarnation, seed, corrupt, watermarks, known_members, inquiry, asked, peers, requests: None, held: None, repairs };
+        let mut repairing = Repairing {
+            incarnation,
+            seed,
+            corrupt,
+            watermarks,
+            known_members,
+            inquiry,
+            asked,
+            peers,
+            requests: None,
+            held: None,
+            repairs,
+        };
         repairing.begin_round(number_of(node), &self.bootstrap);
         self.members[node].repairing = Some(Box::new(repairing));
         self.schedule(self.now + MILLISECOND, SimEvent::Repair { node, incarnation });
@@ -135,7 +152,11 @@ impl World {
         if self.now < hung {
             return self.schedule(hung, SimEvent::Repair { node, incarnation });
         }
-        let Some(mut repairing) = self.members[node].repairing.take_if(|repairing| repairing.incarnation == incarnation) else { return };
+        let Some(mut repairing) =
+            self.members[node].repairing.take_if(|repairing| repairing.incarnation == incarnation)
+        else {
+            return;
+        };
         let mut pause = self.random.spread(REQUEST_TIME);
         let asked = if let Some(peer) = repairing.peers.front().copied() {
             self.ask(node, peer, &mut repairing)
@@ -144,8 +165,12 @@ impl World {
             Ok(())
         } else {
             let wanted = repairing.wanted();
-            match repairing.inquiry.decide(repairing.corrupt.last(), &wanted, repairing.corrupt.is_complete(), repairing.corrupt.has_log())
-            {
+            match repairing.inquiry.decide(
+                repairing.corrupt.last(),
+                &wanted,
+                repairing.corrupt.is_complete(),
+                repairing.corrupt.has_log(),
+            ) {
                 RepairDecision::Wait(_) => {
                     repairing.begin_round(number_of(node), &self.bootstrap);
                     pause = ROUND;
@@ -183,7 +208,11 @@ impl World {
         let opened = match attempt {
             Ok(OpenOutcome::Opened(opened)) => Ok(*opened),
             Ok(OpenOutcome::Damaged(more)) => {
-                assert!(repairs < REPAIRS_MAX, "{node} has repaired its log {REPAIRS_MAX} times and finds {}", more.cause());
+                assert!(
+                    repairs < REPAIRS_MAX,
+                    "{node} has repaired its log {REPAIRS_MAX} times and finds {}",
+                    more.cause()
+                );
                 return self.begin_repair(node, more, watermarks, known_members, (seed, repairs));
             }
             Err(error) => Err(error),
@@ -200,7 +229,9 @@ impl World {
             _ => {}
         }
         let bootstrap = self.bootstrap.clone();
-        match opened.and_then(|opened| assemble(&self.plan, &self.members[node], node, &bootstrap, seed, opened, watermarks)) {
+        match opened
+            .and_then(|opened| assemble(&self.plan, &self.members[node], node, &bootstrap, seed, opened, watermarks))
+        {
             Ok((process, found)) => self.has_started(node, process, found),
             Err(error) => self.not_started(node, &error),
         }
@@ -212,7 +243,10 @@ impl World {
         let wanted = corrupt.wanted().into_iter().find(|wanted| (wanted.first..=wanted.last).contains(&index));
         let wanted = wanted.unwrap_or_else(|| panic!("{node} gives up for entry {index}, which it does not want"));
         let wanted = EntryRequest { first: index, last: index, ..wanted };
-        for peer in (0..self.members.len()).filter(|peer| *peer != node && !self.members[*peer].corruption.stale).collect::<Vec<_>>() {
+        for peer in (0..self.members.len())
+            .filter(|peer| *peer != node && !self.members[*peer].corruption.stale)
+            .collect::<Vec<_>>()
+        {
             let has = match &self.members[peer].repairing {
                 Some(other) => matches!(other.corrupt.look(&wanted), Ok(EntryResponse::Records(_))),
                 None => {
@@ -233,7 +267,11 @@ impl World {
         let runs = member.process.is_some() || member.repairing.is_some();
         // Handshakes refuse a node on a stale or wiped disk.
         let admitted = !member.corruption.stale && member.rolled_back.is_none() && !member.wiped;
-        peer != node && runs && admitted && member.paused_until <= self.now && self.blocked_until(node, peer) <= self.now
+        peer != node
+            && runs
+            && admitted
+            && member.paused_until <= self.now
+            && self.blocked_until(node, peer) <= self.now
     }
 
     /// Collects the data status of all peers for a running node with corruption.
@@ -313,7 +351,13 @@ impl World {
     }
 
     /// Reads the entries that the peer's Raft thread has located, as its responding thread does.
-    fn read_held(&mut self, node: usize, peer: usize, repairing: &mut Repairing, held: LocatedEntries) -> Result<(), Error> {
+    fn read_held(
+        &mut self,
+        node: usize,
+        peer: usize,
+        repairing: &mut Repairing,
+        held: LocatedEntries,
+    ) -> Result<(), Error> {
         let LocatedEntries { request, holding, incarnation } = held;
         if !self.alive(peer, incarnation) {
             repairing.next_peer();
@@ -345,7 +389,14 @@ impl World {
         answers.try_recv().ok()
     }
 
-    fn take(&mut self, node: usize, peer: usize, repairing: &mut Repairing, request: EntryRequest, records: &[u8]) -> Result<(), Error> {
+    fn take(
+        &mut self,
+        node: usize,
+        peer: usize,
+        repairing: &mut Repairing,
+        request: EntryRequest,
+        records: &[u8],
+    ) -> Result<(), Error> {
         match repairing.corrupt.take(&request, records) {
             Ok(next) => {
                 assert!(next > request.first, "{node} takes nothing of what {peer} gives for {request:?}");

@@ -1,11 +1,11 @@
-//! Membership changes: machines lose their disks and restart with empty ones under their old names, new machines join, and members are
-//! removed.
+//! Membership changes: machines lose their disks and restart with empty ones under their old names, new machines join,
+//! and members are removed.
 //!
-//! The membership controller in the replicas decides what happens to them. A node's position is its Raft node id minus one. Each admission
-//! assigns a new id, so a machine that lost its disk comes back at a different position.
+//! The membership controller in the replicas decides what happens to them. A node's position is its Raft node id minus
+//! one. Each admission assigns a new id, so a machine that lost its disk comes back at a different position.
 //!
-//! The simulator replaces the peer threads: it delivers join requests, tells a joining node its id once that is committed, and tells a
-//! removed node that it was removed.
+//! The simulator replaces the peer threads: it delivers join requests, tells a joining node its id once that is
+//! committed, and tells a removed node that it was removed.
 
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -89,11 +89,13 @@ impl World {
         quorum::reached(voters, |voter| voter != node && self.members.get(position_of(voter)).is_some_and(intact))
     }
 
-    /// Whether a member's disk may be lost or corrupted now. The others must remain a quorum in every membership that could take effect.
+    /// Whether a member's disk may be lost or corrupted now. The others must remain a quorum in every membership that
+    /// could take effect.
     pub(crate) fn may_lose(&mut self, node: usize) -> bool {
         let Some(newest) = self.newest_members() else { return false };
         let known = self.members.iter().filter_map(|member| member.known.as_ref()).filter(|known| known.id > newest.id);
-        let may = known.chain([&newest]).all(|known| self.can_spare(number_of(node), &known.membership.config().voters));
+        let may =
+            known.chain([&newest]).all(|known| self.can_spare(number_of(node), &known.membership.config().voters));
         // Together with this loss, a pending removal could cost the majority before the leader notices.
         let may = may && !self.members[node].gone && self.changes.leaving.is_empty();
         if may {
@@ -127,7 +129,8 @@ impl World {
         let due: Vec<(usize, Time)> = self.changes.unmounted.extract_if(.., |(_, at)| *at <= self.now).collect();
         for (node, _) in due {
             let name = self.members[node].name.clone();
-            let successor = (0..self.members.len()).find(|other| self.members[*other].name == name && !self.members[*other].gone);
+            let successor =
+                (0..self.members.len()).find(|other| self.members[*other].name == name && !self.members[*other].gone);
             if let Some(successor) = successor {
                 // The cluster may need what the machine has stored in the mount point.
                 if !self.may_lose(successor) {
@@ -155,7 +158,8 @@ impl World {
 
     fn switch_on(&mut self, name: String, wish: JoinMode, pause: Time) {
         let disk = SimulatedDisk::new(self.random.number());
-        let directory = Directory::open(disk.boot(), &name).unwrap_or_else(|error| panic!("an empty disk is refused: {error}"));
+        let directory =
+            Directory::open(disk.boot(), &name).unwrap_or_else(|error| panic!("an empty disk is refused: {error}"));
         let request = JoinRequest { uuid: directory.identity().uuid, id: name.clone(), address: name, wish };
         drop(directory);
         disk.kill();
@@ -216,11 +220,21 @@ impl World {
     fn admit(&mut self, uuid: u128, told: &MembershipEntry) {
         let joining = &mut self.changes.joining;
         let Some(at) = joining.iter().position(|machine| machine.request.uuid == uuid) else { return };
-        let (JoiningMachine { disk, request, .. }, Some(own)) = (joining.remove(at), told.membership.with_uuid(uuid)) else { return };
+        let (JoiningMachine { disk, request, .. }, Some(own)) = (joining.remove(at), told.membership.with_uuid(uuid))
+        else {
+            return;
+        };
         let node = position_of(own.number);
         self.grow_members(node + 1);
-        assert!(self.members[node].name.is_empty(), "{} and {} are both member {}", self.members[node].name, own.id, own.number);
-        let mut directory = Directory::open(disk.boot(), &own.id).unwrap_or_else(|error| panic!("{} cannot start: {error}", own.id));
+        assert!(
+            self.members[node].name.is_empty(),
+            "{} and {} are both member {}",
+            self.members[node].name,
+            own.id,
+            own.number
+        );
+        let mut directory =
+            Directory::open(disk.boot(), &own.id).unwrap_or_else(|error| panic!("{} cannot start: {error}", own.id));
         directory.admit(&self.bootstrap, told).unwrap_or_else(|error| panic!("{} cannot join: {error}", own.id));
         drop(directory);
         disk.kill();
@@ -241,13 +255,17 @@ impl World {
 
     fn send_removals(&mut self) {
         let noticed = self.now > self.changes.lost_at + UNNOTICED;
-        let Some(leader) = self.leader().filter(|leader| noticed && self.members[*leader].paused_until <= self.now) else { return };
+        let Some(leader) = self.leader().filter(|leader| noticed && self.members[*leader].paused_until <= self.now)
+        else {
+            return;
+        };
         let Some(newest) = self.newest_members() else { return };
         let mut leaving = std::mem::take(&mut self.changes.leaving);
         leaving.retain(|(member, left)| *left > 0 && newest.membership.member(*member).is_some());
         for (member, left) in &mut leaving {
             *left -= 1;
-            let others: Vec<NodeId> = newest.membership.config().voters.into_iter().filter(|voter| voter != member).collect();
+            let others: Vec<NodeId> =
+                newest.membership.config().voters.into_iter().filter(|voter| voter != member).collect();
             if let Some(process) = self.members[leader].process.as_ref().filter(|_| self.can_spare(*member, &others)) {
                 let order = MembershipCommand::Remove { member: *member, accepts_less: true };
                 process.inbox.push(Event::Order(MembershipRequest { order, answer: bounded(1).0 }));
@@ -302,7 +320,9 @@ impl World {
     pub(crate) fn introduce(&mut self, one: usize, other: usize) -> bool {
         for (from, to) in [(one, other), (other, one)] {
             let Some(process) = &self.members[from].process else { return false };
-            let newest = KnownMembers::of(&self.bootstrap, &process.position.latest(), &process.reported_membership).newest().clone();
+            let newest = KnownMembers::of(&self.bootstrap, &process.position.latest(), &process.reported_membership)
+                .newest()
+                .clone();
             let Some(process) = &mut self.members[to].process else { return false };
             if newest.id > process.reported_membership.id {
                 process.reported_membership = newest;
@@ -331,17 +351,19 @@ impl World {
     }
 }
 
-/// Whether the membership has converged: no lost disk is a member, every machine that can join has joined, and every useful learner is
-/// promoted.
+/// Whether the membership has converged: no lost disk is a member, every machine that can join has joined, and every
+/// useful learner is promoted.
 pub(crate) fn membership_is_settled(world: &World) -> bool {
     let Some(MembershipEntry { membership, .. }) = world.newest_members() else { return false };
     let is_here = |number| world.members.get(position_of(number)).is_some_and(|member| !member.gone);
-    let learns = membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Intent::Stay).count();
+    let learns =
+        membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Intent::Stay).count();
     let voters = membership.config().voters.len();
     let all_vote = voters == VOTERS_MAX || learns <= voters % 2;
     // A machine that was removed before its disk came back waits for an operator.
-    let may_wait =
-        |request: &JoinRequest| request.wish == JoinMode::Wait && membership.members.iter().all(|member| member.id != request.id);
+    let may_wait = |request: &JoinRequest| {
+        request.wish == JoinMode::Wait && membership.members.iter().all(|member| member.id != request.id)
+    };
     let all_in = world.changes.joining.iter().all(|machine| may_wait(&machine.request));
     all_in && membership.members.iter().all(|member| is_here(member.number)) && all_vote
 }

@@ -1,7 +1,7 @@
 //! The simulated world: nodes, links, clients, and one queue of scheduled events.
 //!
-//! It runs on one thread, without a real clock. All randomness comes from the seed, so the same seed gives the same run. Each start of a
-//! node is a new *incarnation*, and events that were scheduled for an earlier one are ignored.
+//! It runs on one thread, without a real clock. All randomness comes from the seed, so the same seed gives the same
+//! run. Each start of a node is a new *incarnation*, and events that were scheduled for an earlier one are ignored.
 //!
 //! | module | contents |
 //! |---|---|
@@ -212,7 +212,8 @@ pub(crate) enum SimEvent {
     FreeSpace(usize),
 }
 
-/// All scheduled events, ordered by time and then by scheduling order. The heap holds only small keys; the events stay in a slab.
+/// All scheduled events, ordered by time and then by scheduling order. The heap holds only small keys; the events stay
+/// in a slab.
 #[derive(Default)]
 struct EventQueue {
     order: BinaryHeap<Reverse<(Time, u64, u32)>>,
@@ -289,7 +290,8 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
 }
 
-/// How long a leader with the fastest clock waits for the members of a new cluster, before it serves clients without the upgrade.
+/// How long a leader with the fastest clock waits for the members of a new cluster, before it serves clients without
+/// the upgrade.
 const FIRST_UPGRADE_WAIT: Time = 5 * SECOND;
 
 /// Freshly bootstrapped clusters, by number of nodes.
@@ -299,11 +301,13 @@ thread_local! {
     static BOOTSTRAPPED: std::cell::RefCell<BootstrappedClusters> = std::cell::RefCell::default();
 }
 
-/// Returns a bootstrapped cluster. Bootstrap takes longer than many runs and always gives the same result, so each thread caches it.
+/// Returns a bootstrapped cluster. Bootstrap takes longer than many runs and always gives the same result, so each
+/// thread caches it.
 fn bootstrapped(nodes: usize) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
     BOOTSTRAPPED.with_borrow_mut(|cache| {
         let entry = cache.entry(nodes).or_insert_with(|| {
-            let (bootstrap, images) = bootstrap_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
+            let (bootstrap, images) =
+                bootstrap_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
             (Arc::new(bootstrap), images)
         });
         entry.clone()
@@ -357,7 +361,12 @@ impl World {
         let leases = world.plan.coordination.leases.then_some(SimEvent::LeaseClient);
         let queues = world.plan.coordination.queues.then_some(SimEvent::QueueClient);
         let (sessions, watchers) = (0..world.session_clients.len(), 0..world.watchers.len());
-        for turn in leases.into_iter().chain(queues).chain(sessions.map(SimEvent::SessionClient)).chain(watchers.map(SimEvent::Watcher)) {
+        for turn in leases
+            .into_iter()
+            .chain(queues)
+            .chain(sessions.map(SimEvent::SessionClient))
+            .chain(watchers.map(SimEvent::Watcher))
+        {
             world.schedule(100_000, turn);
         }
         // The no-op before a change of the voters also ends the wait.
@@ -401,7 +410,9 @@ impl World {
             | SimEvent::AskPeers { node, .. }
             | SimEvent::Repair { node, .. }
             | SimEvent::FlushWatermarks { node, .. } => Some(*node),
-            SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => Some(*node),
+            SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => {
+                Some(*node)
+            }
             SimEvent::Notify { node, .. } | SimEvent::WatchRead { node, .. } => Some(*node),
             SimEvent::Dial { from, .. } => Some(*from),
             SimEvent::Hello(handshake) => Some(handshake.to),
@@ -437,19 +448,25 @@ impl World {
             SimEvent::Hinted { node, incarnation } => self.hinted(node, incarnation),
             SimEvent::MergerJobDone { node, incarnation } => self.merger_job_done(node, incarnation),
             SimEvent::EnqueueRead { node, incarnation, read } => self.enqueue_read(node, incarnation, *read),
-            SimEvent::AnswerByLease { node, incarnation, client, slot } => self.answer_by_lease(node, incarnation, client, slot),
+            SimEvent::AnswerByLease { node, incarnation, client, slot } => {
+                self.answer_by_lease(node, incarnation, client, slot)
+            }
             SimEvent::Scrubbed { node, incarnation } => self.scrubbed(node, incarnation),
             SimEvent::AskPeers { node, incarnation } => self.ask_all(node, incarnation),
             SimEvent::ExitOnCorruption { node, incarnation } => self.exit_on_corruption(node, incarnation),
             SimEvent::FlushWatermarks { node, incarnation } => self.flush_watermarks(node, incarnation),
             SimEvent::Start(node) => self.start(node),
             SimEvent::Repair { node, incarnation } => self.repair(node, incarnation),
-            SimEvent::Dial { from, to, class, incarnation, dialing } => self.dial(from, to, class, incarnation, dialing),
+            SimEvent::Dial { from, to, class, incarnation, dialing } => {
+                self.dial(from, to, class, incarnation, dialing)
+            }
             SimEvent::Hello(handshake) => self.hello_arrives(handshake),
             SimEvent::Welcome(handshake) => self.welcome_arrives(handshake),
             SimEvent::Opened(number, hello) => self.opened(number, &hello),
             SimEvent::Deliver(number) => self.deliver(number),
-            SimEvent::Duplicate { from, to, incarnation, bytes } => self.deliver_duplicate(from, to, incarnation, &bytes),
+            SimEvent::Duplicate { from, to, incarnation, bytes } => {
+                self.deliver_duplicate(from, to, incarnation, &bytes)
+            }
             SimEvent::Transfer { number, connection, leg } => self.transfer(number, connection, leg),
             SimEvent::SenderEnds(number) => self.sender_ends(number),
             SimEvent::ReceiverEnds(number) => self.receiver_ends(number),

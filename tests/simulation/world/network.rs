@@ -1,7 +1,7 @@
 //! The links between nodes: ordered streams that break, stall and reconnect.
 //!
-//! The peer checks, the link registry and the frames are the real code. A real link reports losses to its sender; a harsher mode also loses
-//! and duplicates messages silently.
+//! The peer checks, the link registry and the frames are the real code. A real link reports losses to its sender; a
+//! harsher mode also loses and duplicates messages silently.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -175,7 +175,10 @@ impl World {
             Some(process) => Some(process.incarnation),
             None => None,
         };
-        let Some(process) = self.members[from].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[from].process.as_mut().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         if process.links.get(&(to, class)).is_none_or(|link| link.dialing != dialing || link.connection.is_some()) {
             return;
         }
@@ -185,8 +188,16 @@ impl World {
         };
         let before = process.watermarks.of(Some(number_of(to)), &process.position);
         let hello = process.hello(&bootstrap, class);
-        let handshake =
-            Handshake { from, to, sender_incarnation: incarnation, receiver_incarnation, dialing, before, hello, welcome: None };
+        let handshake = Handshake {
+            from,
+            to,
+            sender_incarnation: incarnation,
+            receiver_incarnation,
+            dialing,
+            before,
+            hello,
+            welcome: None,
+        };
         let at = self.now + self.latency(from, to);
         self.schedule(at, SimEvent::Hello(Box::new(handshake)));
     }
@@ -204,7 +215,8 @@ impl World {
 
     fn refused(&mut self, handshake: &Handshake, extra: Time) {
         let class = handshake.hello.link;
-        let link = self.members[handshake.from].process.as_ref().and_then(|process| process.links.get(&(handshake.to, class)));
+        let link =
+            self.members[handshake.from].process.as_ref().and_then(|process| process.links.get(&(handshake.to, class)));
         if link.is_some_and(|link| link.dialing == handshake.dialing) {
             self.dial_again(handshake.from, handshake.to, class, extra);
         }
@@ -372,20 +384,25 @@ impl World {
         let link = process.links.get(&(position_of(peer), LinkClass::Control)).and_then(|link| link.connection);
         if let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) {
             let mut bytes = Vec::new();
-            messages::encode_note(&mut bytes, note).unwrap_or_else(|error| panic!("{from} cannot send {note:?}: {error}"));
+            messages::encode_note(&mut bytes, note)
+                .unwrap_or_else(|error| panic!("{from} cannot send {note:?}: {error}"));
             self.counts.notes += 1;
             self.enqueue(number, Packet::Bytes(bytes));
         }
     }
 
-    /// Sends an ask or a grant on the control link. Like a Raft message, it may be lost, or arrive a second time much later.
+    /// Sends an ask or a grant on the control link. Like a Raft message, it may be lost, or arrive a second time much
+    /// later.
     pub(crate) fn send_read_lease_message(&mut self, from: usize, peer: NodeId, message: &ReadLeaseMessage) {
         let (to, Some(process)) = (position_of(peer), &self.members[from].process) else { return };
         assert!(self.oracle.levels.raised_at.is_some(), "{from} sends {message:?} at feature level 1");
         let link = process.links.get(&(to, LinkClass::Control)).and_then(|link| link.connection);
-        let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) else { return };
+        let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) else {
+            return;
+        };
         let (incarnation, mut bytes) = (process.incarnation, Vec::new());
-        read_lease::encode(&mut bytes, message).unwrap_or_else(|error| panic!("{from} cannot send {message:?}: {error}"));
+        read_lease::encode(&mut bytes, message)
+            .unwrap_or_else(|error| panic!("{from} cannot send {message:?}: {error}"));
         if self.random.per_mille(self.plan.duplication) {
             let at = self.now + self.random.spread((MILLISECOND, 2 * SECOND));
             self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.clone() });
@@ -588,7 +605,8 @@ impl World {
     }
 
     pub(crate) fn receiver_ends(&mut self, number: usize) {
-        let PeerConnection { from, to, class, receiver_incarnation, receiving, age, .. } = self.network.connections[number];
+        let PeerConnection { from, to, class, receiver_incarnation, receiving, age, .. } =
+            self.network.connections[number];
         if !receiving {
             return;
         }
@@ -608,8 +626,9 @@ impl World {
 
     /// Checks whether both ends of a connection still hear each other.
     pub(crate) fn check_keepalive(&mut self, number: usize) {
-        let PeerConnection { from, to, sending, receiving, sender_incarnation, receiver_incarnation, last_heard, .. } =
-            self.network.connections[number];
+        let PeerConnection {
+            from, to, sending, receiving, sender_incarnation, receiver_incarnation, last_heard, ..
+        } = self.network.connections[number];
         if !sending && !receiving {
             return;
         }

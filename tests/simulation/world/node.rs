@@ -1,7 +1,7 @@
 //! A node: its disk, and its process while that is running.
 //!
-//! The process consists of the real replica, log writer, preparer, peer watermarks and link registry. Only the threads around them are
-//! simulated, and the seed determines the order of their work.
+//! The process consists of the real replica, log writer, preparer, peer watermarks and link registry. Only the threads
+//! around them are simulated, and the seed determines the order of their work.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -228,8 +228,8 @@ pub(crate) struct SimulatedNode {
     pub(crate) copy: Option<DiskImage>,
     /// Set when the node has restarted without something that it had promised.
     pub(crate) rolled_back: Option<RolledBack>,
-    /// Whether the node is out of service: it refused to start, was rejected or removed, or lost its disk. Only remounting its disk ends
-    /// this.
+    /// Whether the node is out of service: it refused to start, was rejected or removed, or lost its disk. Only
+    /// remounting its disk ends this.
     pub(crate) gone: bool,
 }
 
@@ -300,7 +300,8 @@ pub(crate) fn bootstrap_cluster(nodes: usize) -> Result<(BootstrapRecord, Vec<Di
         directories.push(Directory::open(disk.boot(), &name_of(node))?);
     }
     let members = directories.iter().enumerate();
-    let members = members.map(|(node, directory)| InitialMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
+    let members =
+        members.map(|(node, directory)| InitialMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
     let bootstrap = BootstrapRecord { cluster: 0xC1, members };
     for directory in &mut directories {
         directory.found(&bootstrap)?;
@@ -313,13 +314,19 @@ pub(crate) fn bootstrap_cluster(nodes: usize) -> Result<(BootstrapRecord, Vec<Di
 /// The result of starting a process.
 pub(crate) enum StartOutcome {
     Running(Box<(NodeProcess, RecoveredState)>),
-    /// The log is corrupt, and other nodes may have the lost entries. Also holds the peer watermarks file with its payload, and the known
-    /// members.
+    /// The log is corrupt, and other nodes may have the lost entries. Also holds the peer watermarks file with its
+    /// payload, and the known members.
     Corrupt(Box<CorruptLog>, (SlotFile, Vec<u8>), KnownMembers),
 }
 
 /// Starts a process on a disk, as the server does.
-pub(crate) fn start(plan: &Plan, member: &SimulatedNode, node: usize, bootstrap: &BootstrapRecord, seed: u64) -> Result<StartOutcome> {
+pub(crate) fn start(
+    plan: &Plan,
+    member: &SimulatedNode,
+    node: usize,
+    bootstrap: &BootstrapRecord,
+    seed: u64,
+) -> Result<StartOutcome> {
     let mut directory = Directory::open(member.disk.boot(), &member.name)?;
     let watermarks = match directory.founding() {
         Some(_) => directory.take_marks(),
@@ -333,7 +340,8 @@ pub(crate) fn start(plan: &Plan, member: &SimulatedNode, node: usize, bootstrap:
         OpenOutcome::Damaged(corrupt) if member.corruption.stale => corrupt.quarantine()?,
         OpenOutcome::Damaged(corrupt) => return Ok(StartOutcome::Corrupt(corrupt, watermarks, known_members)),
     };
-    assemble(plan, member, node, bootstrap, seed, opened, watermarks).map(|begun| StartOutcome::Running(Box::new(begun)))
+    assemble(plan, member, node, bootstrap, seed, opened, watermarks)
+        .map(|begun| StartOutcome::Running(Box::new(begun)))
 }
 
 /// Assembles a process around its opened log.
@@ -357,9 +365,16 @@ pub(crate) fn assemble(
     core.set_changed(!opened.log.has_initial_members(&seen));
     let (inbox, known_members) = (RaftInbox::new(), KnownMembers::new(bootstrap, seen.clone()));
     let others = known_members.members().filter(|peer| peer.number != number_of(node) && peer.id != member.name);
-    let links = others.flat_map(|peer| CLASSES.map(|class| ((position_of(peer.number), class), LinkOut::default()))).collect();
+    let links =
+        others.flat_map(|peer| CLASSES.map(|class| ((position_of(peer.number), class), LinkOut::default()))).collect();
     let position = PublishedPosition::default();
-    position.publish(Arc::new(Position { term: hard_state.term, last, floor, commit: opened.commit, ..Position::default() }));
+    position.publish(Arc::new(Position {
+        term: hard_state.term,
+        last,
+        floor,
+        commit: opened.commit,
+        ..Position::default()
+    }));
     let mut replica = Replica::new(core, opened.log, opened.applier, plan.limits.clone());
     if let Some(corruption) = opened.damage {
         replica.begin_damaged(&corruption, opened.has_state);

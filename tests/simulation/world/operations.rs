@@ -114,9 +114,13 @@ impl ClientOperation {
         }
         let operation = match self.action {
             ClientAction::Set => record::Operation::Set { key: &key, value: &value },
-            ClientAction::SetWithTtl { deadline, .. } => record::Operation::SetWithLife { key: &key, value: &value, life: deadline },
+            ClientAction::SetWithTtl { deadline, .. } => {
+                record::Operation::SetWithLife { key: &key, value: &value, life: deadline }
+            }
             ClientAction::Delete => record::Operation::Delete { key: &key },
-            ClientAction::CompareAndSet { expected } => record::Operation::CompareAndSet { key: &key, expected, value: &value },
+            ClientAction::CompareAndSet { expected } => {
+                record::Operation::CompareAndSet { key: &key, expected, value: &value }
+            }
             ClientAction::Get | ClientAction::Transaction(_) => panic!("{self:?} has no record of one operation"),
         };
         record::encode_operation(out, &operation);

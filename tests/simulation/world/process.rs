@@ -103,7 +103,11 @@ impl World {
             assert!(member.is_corrupt(), "{node} refuses to start: {error}");
             assert!(matches!(error, Error::Corrupt { .. } | Error::Io { .. }), "{node} refuses to start: {error}");
             let repairable = !member.corruption.is_irreplaceable();
-            assert!(!repairable, "{node} refuses to start, although others have all that is corrupt, {:?}: {error}", member.corruption);
+            assert!(
+                !repairable,
+                "{node} refuses to start, although others have all that is corrupt, {:?}: {error}",
+                member.corruption
+            );
             member.disk.kill();
             member.gone = true;
             self.counts.starts_refused += 1;
@@ -232,7 +236,10 @@ impl World {
     /// Runs one round of a Raft thread, if this wake-up is still the current one.
     pub(crate) fn wake(&mut self, node: usize, incarnation: u64) {
         let now = self.now;
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         if process.wake_at != Some(now) {
             return;
         }
@@ -245,7 +252,9 @@ impl World {
         let clock = self.lease_clock(node);
         self.members[node].process.iter_mut().for_each(|process| process.replica.set_lease_clock(clock));
         for _ in 0..EVENTS_PER_ROUND {
-            let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else { break };
+            let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else {
+                break;
+            };
             self.feed(node, event);
         }
         self.pass_time(node);
@@ -271,7 +280,8 @@ impl World {
         let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
         self.trace.note(&facts);
         self.publish_to_watches(node);
-        // This comes after the observations, because the end of a drain may stage a clock record that only the next flush makes readable.
+        // This comes after the observations, because the end of a drain may stage a clock record that only the next
+        // flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
         let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
         self.carry_out(node, actions);
@@ -298,7 +308,9 @@ impl World {
         let new = (base + 1..=last).rev().take_while(|index| self.oracle.lacks_record(id(*index))).count() as u64;
         let mut records = Vec::new();
         for slice in if new > 0 { process.replica.records(last + 1 - new, new) } else { Vec::new() } {
-            slice.write_to(&mut records).unwrap_or_else(|error| panic!("{node} cannot read what it has just written: {error}"));
+            slice
+                .write_to(&mut records)
+                .unwrap_or_else(|error| panic!("{node} cannot read what it has just written: {error}"));
         }
         self.oracle.recorded(&records);
     }
@@ -384,7 +396,8 @@ impl World {
     }
 
     fn carry_out(&mut self, node: usize, actions: Actions<u64>) {
-        let Actions { fatal, send, notes, jobs, prepare, hint, merge, scrub, snapshots, discard, replies, .. } = actions;
+        let Actions { fatal, send, notes, jobs, prepare, hint, merge, scrub, snapshots, discard, replies, .. } =
+            actions;
         let (ask_peers, restart) = (actions.ask_peers, actions.begin_anew);
         if let Some(error) = fatal {
             return self.fatal(node, &error);
@@ -392,7 +405,9 @@ impl World {
         let intact = self.members[node].rolled_back.is_none();
         let Some(process) = &mut self.members[node].process else { return };
         let (incarnation, lease_messages) = (process.incarnation, process.replica.take_read_lease_messages());
-        for installation in jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None }) {
+        for installation in
+            jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None })
+        {
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
         }
@@ -442,7 +457,8 @@ impl World {
             self.schedule(self.now + time, SimEvent::AskPeers { node, incarnation });
         }
         if restart {
-            let corrupt = self.members[node].process.as_ref().is_some_and(|process| process.replica.position().damage.is_some());
+            let corrupt =
+                self.members[node].process.as_ref().is_some_and(|process| process.replica.position().damage.is_some());
             self.counts.restarts_for_repair += u64::from(corrupt);
             self.die(node, Death::Kill, Some(MILLISECOND));
         }
@@ -519,7 +535,9 @@ impl World {
         }
         self.run_job(node);
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
+            return;
+        };
         if let Some(WriterJob::Done(completion)) = process.running.take() {
             self.counts.syncs += 1;
             match completion {
@@ -530,7 +548,8 @@ impl World {
                 }
                 _ => {}
             }
-            let (healed, distrusted) = (matches!(completion, Completion::Healed(_)), matches!(completion, Completion::Distrusted));
+            let (healed, distrusted) =
+                (matches!(completion, Completion::Healed(_)), matches!(completion, Completion::Distrusted));
             process.inbox.push(Event::Disk(completion));
             if healed {
                 self.healed(node);

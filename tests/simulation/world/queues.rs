@@ -1,5 +1,5 @@
-//! A client of two lists. It does not wait for replies, so its commands share entries. The lists cross the inline limit, and lose their
-//! heads to DEL, RENAME and COPY.
+//! A client of two lists. It does not wait for replies, so its commands share entries. The lists cross the inline
+//! limit, and lose their heads to DEL, RENAME and COPY.
 
 use apexkv::commands;
 use apexkv::keyspace::args::Args;
@@ -14,7 +14,8 @@ use crate::simulation::world::operations::writer_of;
 use crate::simulation::world::requests::{Message, Recipient};
 use crate::simulation::world::{SimEvent, World};
 
-/// `JOURNALED number command…` runs the command, and appends the number to the journal. An error of the command becomes nil.
+/// `JOURNALED number command…` runs the command, and appends the number to the journal. An error of the command becomes
+/// nil.
 static JOURNALED: Command = Command::new("journaled", -3, KeySpec::None, WRITE, |txn, args| {
     let inner = call(&args.from(2).collect::<Vec<_>>());
     let reply = match inner.run(txn) {
@@ -67,7 +68,10 @@ impl World {
             ListCommand::Rename => &[b"RENAME", source, destination],
             ListCommand::Copy => &[b"COPY", source, destination, b"REPLACE"],
         };
-        (Recipient::Queue(Some(number)), Call { command: &JOURNALED, args: arguments(&[&[&b"JOURNALED"[..], &bytes], inner].concat()) })
+        (
+            Recipient::Queue(Some(number)),
+            Call { command: &JOURNALED, args: arguments(&[&[&b"JOURNALED"[..], &bytes], inner].concat()) },
+        )
     }
 
     /// Checks the reply to a command in the journal.

@@ -29,13 +29,17 @@ impl World {
         let Some(process) = &self.members[node].process else { return false };
         let is_confirmed = process.read_queue.has_lease(term, || self.lease_clock(node));
         let is_alone = process.replica.node().config().voters.len() == 1;
-        *(if is_alone { &mut self.counts.sole_voter_reads } else { &mut self.counts.lease_reads }) += u64::from(is_confirmed);
+        *(if is_alone { &mut self.counts.sole_voter_reads } else { &mut self.counts.lease_reads }) +=
+            u64::from(is_confirmed);
         is_confirmed
     }
 
     /// Answers a read that was looked up first, and then confirmed by a read lease.
     pub(crate) fn answer_by_lease(&mut self, node: usize, incarnation: u64, client: u64, slot: Slot) {
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
+        else {
+            return;
+        };
         process.traffic.release(client, slot);
         self.answer(node, Reply { client, slot, outcome: Outcome::Proceed });
     }
@@ -75,11 +79,14 @@ impl World {
     }
 }
 
-/// Whether the leader holds a read lease, or has a reason not to. A node that has lost its state does not know the setting.
+/// Whether the leader holds a read lease, or has a reason not to. A node that has lost its state does not know the
+/// setting.
 pub(crate) fn holds_due_read_lease(world: &World) -> bool {
     let is_exempt = |leader: usize| {
         let replica = world.members[leader].process.as_ref().map(|process| &process.replica);
-        replica.is_some_and(|replica| replica.read_leases.promise_ms == 0 || replica.read_leases.given_up_term == replica.node().term())
+        replica.is_some_and(|replica| {
+            replica.read_leases.promise_ms == 0 || replica.read_leases.given_up_term == replica.node().term()
+        })
     };
     world.members.iter().any(|member| member.is_corrupt())
         || world.leader().is_some_and(|leader| is_exempt(leader) || world.leased_term(leader).is_some())

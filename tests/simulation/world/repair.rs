@@ -1,7 +1,7 @@
 //! How nodes handle corrupt files.
 //!
-//! The scrubber reads old files. A running process records corruption in the manifest and restarts itself, without an operator. That start
-//! repairs the log or quarantines it.
+//! The scrubber reads old files. A running process records corruption in the manifest and restarts itself, without an
+//! operator. That start repairs the log or quarantines it.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,8 @@ const DOWN: Time = 200 * MILLISECOND;
 /// A node may refuse to start only if one of these files is corrupt. Other nodes can replace everything else.
 const IRREPLACEABLE: [&str; 5] = ["identity", "cluster", "hardstate", "manifest", "marks"];
 
-/// The corruption that the simulator has injected into a node, tracked until it can no longer matter. The node then counts as intact: it
-/// must be able to read all its data, and another node may be corrupted.
+/// The corruption that the simulator has injected into a node, tracked until it can no longer matter. The node then
+/// counts as intact: it must be able to read all its data, and another node may be corrupted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InjectedCorruption {
     /// The corrupt files that still exist.
@@ -70,11 +70,16 @@ impl InjectedCorruption {
 }
 
 impl SimulatedNode {
-    /// Returns the last entry that a corrupt node believes it held, if it is repairing or refilling its log and has no other corruption.
+    /// Returns the last entry that a corrupt node believes it held, if it is repairing or refilling its log and has no
+    /// other corruption.
     pub(crate) fn believed_end(&self) -> Option<EntryId> {
         let Some(process) = &self.process else {
             // The next survey may find less than this one.
-            return self.repairing.as_ref()?.last().filter(|_| !self.corruption.since_survey && !self.corruption.is_irreplaceable());
+            return self
+                .repairing
+                .as_ref()?
+                .last()
+                .filter(|_| !self.corruption.since_survey && !self.corruption.is_irreplaceable());
         };
         let is_stored = process.jobs.is_empty() && process.running.is_none();
         let intact = self.corruption.files.is_empty() && !self.corruption.in_manifest && !self.corruption.stale;
@@ -92,12 +97,20 @@ impl SimulatedNode {
 impl World {
     /// Whether a node's files may be corrupted now. A majority must stay intact, unless the plan corrupts all disks.
     pub(crate) fn may_corrupt(&mut self, node: usize) -> bool {
-        self.members.iter_mut().filter(|member| !member.gone && member.is_corrupt()).for_each(SimulatedNode::forget_lost_files);
-        let others = self.members.iter().enumerate().filter(|(other, member)| *other != node && member.is_corrupt()).count();
+        self.members
+            .iter_mut()
+            .filter(|member| !member.gone && member.is_corrupt())
+            .for_each(SimulatedNode::forget_lost_files);
+        let others =
+            self.members.iter().enumerate().filter(|(other, member)| *other != node && member.is_corrupt()).count();
         // In a two-node cluster, each node has all committed entries.
         let may = match self.plan.changes {
             true => self.may_lose(node),
-            false => self.plan.corrupts_all || others + 1 + self.plan.majority() <= self.plan.nodes || self.plan.nodes == 2 && others == 0,
+            false => {
+                self.plan.corrupts_all
+                    || others + 1 + self.plan.majority() <= self.plan.nodes
+                    || self.plan.nodes == 2 && others == 0
+            }
         };
         self.counts.corruption_skipped += u64::from(!may);
         if may && self.members[node].corruption.quarantined {
@@ -108,8 +121,8 @@ impl World {
 
     // ---- start ----
 
-    /// Records a start. `quarantined` means that it quarantined the log, and `guessed` that the vote floor is beyond all entries that the
-    /// log ever had.
+    /// Records a start. `quarantined` means that it quarantined the log, and `guessed` that the vote floor is beyond
+    /// all entries that the log ever had.
     pub(crate) fn note_repair(&mut self, node: usize, found: &RecoveredState, quarantined: bool, guessed: bool) {
         let member = &mut self.members[node];
         let before = member.corruption.quarantined;
@@ -156,8 +169,8 @@ impl World {
 
     /// Whether a duplicated message is too old to deliver.
     ///
-    /// Real links deliver nothing from a process that has been replaced. Its acknowledgements could name entries that are now quarantined,
-    /// and a node with a quarantined log relies on the current leader.
+    /// Real links deliver nothing from a process that has been replaced. Its acknowledgements could name entries that
+    /// are now quarantined, and a node with a quarantined log relies on the current leader.
     pub(crate) fn is_outdated(&self, from: usize, to: usize, incarnation: u64) -> bool {
         incarnation < self.members[from].corruption.quarantined_since
             || self.members[to].corruption.quarantined && incarnation != self.members[from].incarnations
@@ -182,7 +195,9 @@ impl World {
             return self.schedule(hung, SimEvent::Scrubbed { node, incarnation });
         }
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
+            return;
+        };
         let Some(job) = process.scrubbing.take() else { return };
         let corruption = process.scrubber.scrub(&job, &mut |_| {}).err();
         self.counts.scrubs += 1;
@@ -212,7 +227,8 @@ impl World {
         self.begin_job(node);
     }
 
-    /// Lets a process exit because of an error on one of its links. It first records any corruption, unless that takes too long.
+    /// Lets a process exit because of an error on one of its links. It first records any corruption, unless that takes
+    /// too long.
     pub(crate) fn fatal_link(&mut self, node: usize, error: &Error) {
         if !matches!(error, Error::Corrupt { .. }) {
             return self.fatal(node, error);

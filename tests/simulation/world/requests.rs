@@ -1,7 +1,7 @@
 //! The request path of the clients that use leases, sessions and lists.
 //!
-//! Native frames go through the real parser, and commands run over the real blind view or in the real scheduler. The requests for which a
-//! connection thread waits are in `blocking`.
+//! Native frames go through the real parser, and commands run over the real blind view or in the real scheduler. The
+//! requests for which a connection thread waits are in `blocking`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -228,14 +228,18 @@ impl World {
 
     /// Handles a message as a connection thread does.
     pub(crate) fn request_arrives(&mut self, node: usize, recipient: Recipient, message: Message) {
-        let Some(process) = &self.members[node].process else { return self.reply(node, recipient, Fault::NO_LEADER.into()) };
+        let Some(process) = &self.members[node].process else {
+            return self.reply(node, recipient, Fault::NO_LEADER.into());
+        };
         let level = process.read_queue.level();
         let call = match message {
             Message::Blocking(request) if level >= 2 => return self.begin_blocking(node, recipient, request),
             Message::Blocking(_) => None,
             Message::Call(call) => (level >= 2).then_some(call),
             Message::Native(frame) => self.frontend.decode(&frame, level),
-            Message::Redis(parts) => commands::find(parts[0]).map(|command| Call { command, args: Args::from_parts(&parts) }),
+            Message::Redis(parts) => {
+                commands::find(parts[0]).map(|command| Call { command, args: Args::from_parts(&parts) })
+            }
         };
         match call {
             None => self.reply(node, recipient, Fault::overload("the feature level is too low").into()),
@@ -244,13 +248,22 @@ impl World {
         }
     }
 
-    /// Publishes a node's leader time to the commands, and tells the oracle when a session that they renew now may expire.
+    /// Publishes a node's leader time to the commands, and tells the oracle when a session that they renew now may
+    /// expire.
     fn publish_time(&mut self, node: usize) {
         let moment = self.moment(node);
         // The age is added here, and an instant in the future keeps the real clock from adding more.
-        self.frontend.shared.time.publish(moment.term, moment.deadline(0) - 1, Instant::now() + Duration::from_secs(3_600));
+        self.frontend.shared.time.publish(
+            moment.term,
+            moment.deadline(0) - 1,
+            Instant::now() + Duration::from_secs(3_600),
+        );
         if moment.term > 0 {
-            let write = SessionWrite { id: SessionWrite::new_id((SESSION_TTL_MS / 1000) as u16, 0), sequence: 1, request_id: 0 };
+            let write = SessionWrite {
+                id: SessionWrite::new_id((SESSION_TTL_MS / 1000) as u16, 0),
+                sequence: 1,
+                request_id: 0,
+            };
             for deadline in [moment.deadline(SESSION_TTL_MS), write.deadline(moment)] {
                 self.oracle.expiries.record(self.now, deadline, SESSION_TTL_MS);
             }
@@ -263,7 +276,8 @@ impl World {
         let mut view = BlindView::new(&shared.time);
         view.level = level;
         let stop = call.run(&mut Txn::new(&mut view, &Permissions::Root, shared)).err();
-        let BlindView { records, timed, proposal: Some(BlindProposal { reply: Some(reply), guards, .. }), .. } = view else {
+        let BlindView { records, timed, proposal: Some(BlindProposal { reply: Some(reply), guards, .. }), .. } = view
+        else {
             panic!("{call:?} ends with {stop:?}")
         };
         self.submit(node, recipient, Pending::Blind(reply, guards), records, timed);
@@ -272,11 +286,21 @@ impl World {
     /// Submits a record to the Raft thread, or a read barrier if `records` is empty.
     pub(crate) fn submit(&mut self, node: usize, recipient: Recipient, pending: Pending, records: Vec<u8>, timed: u64) {
         let writes = !records.is_empty();
-        let Some(slot) = self.admit_request(node, DIRECT, writes) else { return self.reply(node, recipient, not_admitted()) };
+        let Some(slot) = self.admit_request(node, DIRECT, writes) else {
+            return self.reply(node, recipient, not_admitted());
+        };
         let Some(process) = &mut self.members[node].process else { return };
         process.coordination.pending.insert(slot, (recipient, pending));
         let (requests, barrier) = if writes { (vec![Request::Write { slot }], None) } else { (Vec::new(), Some(slot)) };
-        let batch = ClientBatch { client: DIRECT, requests, records, barrier, deadline_ms: TIMEOUT_MS, timed, rights: Permissions::Root };
+        let batch = ClientBatch {
+            client: DIRECT,
+            requests,
+            records,
+            barrier,
+            deadline_ms: TIMEOUT_MS,
+            timed,
+            rights: Permissions::Root,
+        };
         process.inbox.push(Event::Client(batch));
         self.wake_soon(node);
     }
@@ -309,7 +333,9 @@ impl World {
     }
 
     fn schedule_call(&mut self, node: usize, recipient: Recipient, call: Call<'static>) {
-        let Some(slot) = self.admit_request(node, CALLS, true) else { return self.reply(node, recipient, not_admitted()) };
+        let Some(slot) = self.admit_request(node, CALLS, true) else {
+            return self.reply(node, recipient, not_admitted());
+        };
         let deadline = self.members[node].local(self.now) / 1000 + u64::from(TIMEOUT_MS);
         let Some(process) = &mut self.members[node].process else { return };
         // Each call has a connection of its own.
@@ -349,16 +375,19 @@ impl World {
         let (now, is_corrupt) = (member.local(self.now) / 1000, member.is_corrupt());
         let Some(process) = &mut member.process else { return false };
         let (term, shared) = (process.read_queue.serving(), &self.frontend.shared);
-        let overdue = process.read_queue.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
+        let overdue =
+            process.read_queue.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
         let level = process.read_queue.level();
-        let start = BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level };
+        let start =
+            BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level };
         let on_corruption = Arc::new(move |error: &_| assert!(is_corrupt, "{node} cannot read a value: {error}"));
         let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
         let scheduler = &mut process.coordination.scheduler;
         scheduler.set_now(now);
         scheduler.expire(finished);
         let Some(entries) = scheduler.run(&mut source, start, shared, finished) else { return false };
-        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } = entries;
+        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } =
+            entries;
         let incarnation = process.incarnation;
         if !requests.is_empty() {
             bind_term(&mut records, term);

@@ -1,5 +1,5 @@
-//! Clients that write in sessions, by the rules of the client library. They lose replies and time out early, so attempts of one write
-//! overlap, at one node and at several.
+//! Clients that write in sessions, by the rules of the client library. They lose replies and time out early, so
+//! attempts of one write overlap, at one node and at several.
 
 use apexkv::keyspace::session::SessionWrite;
 use apexkv::service::fault::{Fault, FaultKind};
@@ -69,7 +69,9 @@ impl World {
             Some(_) => self.attempt_failed(number, true),
             None => {}
         }
-        if let Some(write) = self.session_clients[number].write.filter(|write| self.quiet || self.now > write.began + TIMEOUT) {
+        if let Some(write) =
+            self.session_clients[number].write.filter(|write| self.quiet || self.now > write.began + TIMEOUT)
+        {
             self.give_write_up(number, write);
         }
         if !self.quiet {
@@ -85,17 +87,24 @@ impl World {
             Message::Blocking(BlockingRequest::Open(id))
         } else {
             let write = write.unwrap_or_else(|| self.begin_write(number));
-            let (value, header) = (write.number.to_le_bytes(), Extension { session: id, sequence, ..Extension::default() });
-            let native =
-                |command: Command, value| Message::native(command as u8, KEY, value, Extension { request_id: write.number, ..header });
+            let (value, header) =
+                (write.number.to_le_bytes(), Extension { session: id, sequence, ..Extension::default() });
+            let native = |command: Command, value| {
+                Message::native(command as u8, KEY, value, Extension { request_id: write.number, ..header })
+            };
             match (write.step, write.kind) {
                 (Step::Write, WriteKind::Set) => native(Command::Set, &[&value]),
-                (Step::Write, WriteKind::CompareAndSet { expected }) => native(Command::Cas, &[&expected.to_le_bytes(), &value]),
+                (Step::Write, WriteKind::CompareAndSet { expected }) => {
+                    native(Command::Cas, &[&expected.to_le_bytes(), &value])
+                }
                 (Step::Write, WriteKind::Delete) => native(Command::Del, &[]),
                 (Step::Write, WriteKind::Append) => native(Command::Update, &[&[2], &value]),
-                (Step::Fence, _) => {
-                    Message::native(SESSION, b"", &[&[SESSION_FENCE]], Extension { request_id: FENCE + write.number, ..header })
-                }
+                (Step::Fence, _) => Message::native(
+                    SESSION,
+                    b"",
+                    &[&[SESSION_FENCE]],
+                    Extension { request_id: FENCE + write.number, ..header },
+                ),
                 (Step::Query, _) => Message::Blocking(BlockingRequest::Query(id)),
             }
         };
@@ -157,20 +166,29 @@ impl World {
     /// Handles a node's reply.
     pub(crate) fn session_answered(&mut self, node: usize, number: usize, attempt: u64, reply: Reply<'static>) {
         let client = &self.session_clients[number];
-        let (is_awaited, sequence, write) = (client.attempt == attempt && client.waits_until.is_some(), client.session.1, client.write);
+        let (is_awaited, sequence, write) =
+            (client.attempt == attempt && client.waits_until.is_some(), client.session.1, client.write);
         if !is_awaited || self.random.per_mille(self.plan.coordination.replies_lost) {
             return;
         }
         self.session_clients[number].waits_until = None;
         match (&reply, write) {
-            (Reply::Error(Fault { kind: FaultKind::NotLeader | FaultKind::Busy(_), .. }), _) => self.attempt_failed(number, false),
+            (Reply::Error(Fault { kind: FaultKind::NotLeader | FaultKind::Busy(_), .. }), _) => {
+                self.attempt_failed(number, false)
+            }
             (Reply::Error(Fault { kind: FaultKind::Unknown, .. }), _) => self.attempt_failed(number, true),
             (&Reply::Version(version), _) if sequence == 0 => self.session_clients[number].session.1 = version,
-            (&Reply::Error(Fault { kind: FaultKind::Repeated(current), .. }), Some(write)) => self.repeated(number, write, current),
-            (Reply::Tagged(Status::Ok, fields), Some(write)) if let [Reply::Version(version), Reply::Bytes(record)] = &fields[..] => {
+            (&Reply::Error(Fault { kind: FaultKind::Repeated(current), .. }), Some(write)) => {
+                self.repeated(number, write, current)
+            }
+            (Reply::Tagged(Status::Ok, fields), Some(write))
+                if let [Reply::Version(version), Reply::Bytes(record)] = &fields[..] =>
+            {
                 self.queried(number, write, *version, record);
             }
-            (Reply::Tagged(Status::Ok, fields), Some(write)) if let [Reply::Version(version), Reply::Int(length)] = fields[..] => {
+            (Reply::Tagged(Status::Ok, fields), Some(write))
+                if let [Reply::Version(version), Reply::Int(length)] = fields[..] =>
+            {
                 self.report_done(number, write, version, Some(length as u64));
             }
             (&Reply::Version(version), Some(write)) if write.step == Step::Fence => self.fenced(number, write, version),
@@ -202,14 +220,22 @@ impl World {
         let client = &mut self.session_clients[number];
         if current > 0 {
             assert!(current > client.session.1, "the session {:x?} is back at version {current}", client.session);
-            assert!(write.in_doubt, "the session {:x?} has moved to {current}, and no attempt of {write:?} is in doubt", client.session);
+            assert!(
+                write.in_doubt,
+                "the session {:x?} has moved to {current}, and no attempt of {write:?} is in doubt",
+                client.session
+            );
             client.write = Some(CurrentWrite { step: Step::Query, ..write });
             return;
         }
         self.counts.sessions_expired += 1;
         // An applied attempt would have kept the session for its TTL, even on a clock that runs twice as fast.
         let is_recent = self.now < write.began + SESSION_TTL_MS * MILLISECOND / 2;
-        assert!(!(is_recent && write.step == Step::Query), "the session {:x?} has expired right after {write:?}", client.session);
+        assert!(
+            !(is_recent && write.step == Step::Query),
+            "the session {:x?} has expired right after {write:?}",
+            client.session
+        );
         if write.in_doubt && !is_recent {
             return self.give_write_up(number, write);
         }
@@ -225,7 +251,10 @@ impl World {
         if writer_of(request_id) == FENCE + write.number {
             return self.fenced(number, write, version);
         }
-        assert!(writer_of(request_id) == write.number, "the session of {write:?} holds {record:?} as version {version}");
+        assert!(
+            writer_of(request_id) == write.number,
+            "the session of {write:?} holds {record:?} as version {version}"
+        );
         self.counts.duplicates_refused += 1;
         self.report_done(number, write, version, (!result.is_empty()).then(|| writer_of(result)));
     }

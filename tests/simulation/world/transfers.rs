@@ -1,7 +1,9 @@
-//! Snapshot transfers: the real reader reads chunks from the sender's disk, and the real writer stores them on the receiver.
+//! Snapshot transfers: the real reader reads chunks from the sender's disk, and the real writer stores them on the
+//! receiver.
 //!
-//! A connection breaks with the link between the two nodes, or when one of them dies. The sender may retry: it resumes after the last chunk
-//! that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot may be offered again.
+//! A connection breaks with the link between the two nodes, or when one of them dies. The sender may retry: it resumes
+//! after the last chunk that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot
+//! may be offered again.
 
 use apexkv::peers::members::identity::{IdentityError, judge};
 use apexkv::peers::wire::handshake::LinkClass;
@@ -58,7 +60,8 @@ pub(crate) struct SnapshotTransfer {
     connection: u64,
     /// The snapshot has arrived completely.
     arrived: bool,
-    /// Whether the sender took its disk for full meanwhile, so that it may have compacted the entries after the snapshot.
+    /// Whether the sender took its disk for full meanwhile, so that it may have compacted the entries after the
+    /// snapshot.
     sender_was_full: bool,
 }
 
@@ -80,7 +83,8 @@ impl World {
         let Some(process) = &self.members[from].process else { return };
         let sender_incarnation = process.incarnation;
         let under_way = |other: &SnapshotTransfer| {
-            (other.from, other.to, other.sender_incarnation) == (from, to, sender_incarnation) && other.snapshot.is_some()
+            (other.from, other.to, other.sender_incarnation) == (from, to, sender_incarnation)
+                && other.snapshot.is_some()
         };
         assert!(!self.transfers.iter().any(under_way), "{from} sends {to} a snapshot while it sends it another");
         self.counts.snapshots_begun += 1;
@@ -109,7 +113,8 @@ impl World {
 
     /// Performs the next step of a transfer.
     pub(crate) fn transfer(&mut self, number: usize, connection: u64, step: TransferStep) {
-        let SnapshotTransfer { from, to, sender_incarnation, receiver_incarnation, connection: current, .. } = self.transfers[number];
+        let SnapshotTransfer { from, to, sender_incarnation, receiver_incarnation, connection: current, .. } =
+            self.transfers[number];
         if current != connection || self.transfers[number].snapshot.is_none() {
             return;
         }
@@ -143,8 +148,8 @@ impl World {
         }
     }
 
-    /// Checks that the leader keeps the entries after a snapshot until the transfer ends, unless its disk was full. Otherwise the receiver
-    /// would immediately need another snapshot.
+    /// Checks that the leader keeps the entries after a snapshot until the transfer ends, unless its disk was full.
+    /// Otherwise the receiver would immediately need another snapshot.
     fn check_log_retained(&self, number: usize) {
         let SnapshotTransfer { from, term, snapshot, sender_was_full, .. } = &self.transfers[number];
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
@@ -161,10 +166,14 @@ impl World {
         member.full_until = 0;
     }
 
-    /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if space is free by then.
+    /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if
+    /// space is free by then.
     pub(crate) fn note_full_sender(&mut self, node: usize) {
         if self.members[node].process.as_ref().is_some_and(|process| process.replica.preparing.is_disk_full()) {
-            self.transfers.iter_mut().filter(|transfer| transfer.from == node).for_each(|transfer| transfer.sender_was_full = true);
+            self.transfers
+                .iter_mut()
+                .filter(|transfer| transfer.from == node)
+                .for_each(|transfer| transfer.sender_was_full = true);
         }
     }
 
@@ -188,7 +197,8 @@ impl World {
         self.transfers[number].receiver_incarnation = receiver.incarnation;
         let welcome = receiver.hello(&bootstrap, LinkClass::Bulk);
         let name = receiver.name.clone();
-        match receiver.watermarks.admit(this_node(&name, &bootstrap), Some(number_of(from)), &hello, &receiver.position) {
+        match receiver.watermarks.admit(this_node(&name, &bootstrap), Some(number_of(from)), &hello, &receiver.position)
+        {
             Ok(Ok(())) => self.check_accepted_peer(to, from),
             Ok(Err(refusal)) => return self.refuse_transfer(number, from, &refusal),
             Err(error) => {
@@ -292,7 +302,10 @@ impl World {
         let SnapshotTransfer { from, to, .. } = self.transfers[number];
         match error {
             SnapshotError::Full(reason) => {
-                assert!(self.members[to].full_until > self.now, "{to} is out of space on a disk that is not full: {reason}");
+                assert!(
+                    self.members[to].full_until > self.now,
+                    "{to} is out of space on a disk that is not full: {reason}"
+                );
                 self.counts.snapshots_full += 1;
             }
             SnapshotError::Bad(reason) => {
@@ -403,7 +416,8 @@ mod tests {
 
     /// Returns a plan of three nodes with many writes and short logs. The second node is down for a while.
     fn plan() -> Plan {
-        let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
+        let plan =
+            (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
         let plan = plan.expect("every third seed is like this");
         let limits = Limits { retain_log_bytes: 0, merge_look_ms: 10, ..plan.limits.clone() };
         let away = Fault::Die { node: 1, death: Death::Kill, down: 3 * SECOND };
@@ -419,7 +433,18 @@ mod tests {
             commands: 0,
         };
         let faults = vec![(SECOND, away)];
-        Plan { time: 5 * SECOND, healed: Healed::All, clients: 4, segment_bytes, value_bytes, think, mix, limits, faults, ..plan }
+        Plan {
+            time: 5 * SECOND,
+            healed: Healed::All,
+            clients: 4,
+            segment_bytes,
+            value_bytes,
+            think,
+            mix,
+            limits,
+            faults,
+            ..plan
+        }
     }
 
     #[test]

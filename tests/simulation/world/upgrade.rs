@@ -1,5 +1,5 @@
-//! The operator who restarts nodes with a new release, and raises the feature level. An old release is the same code, except that it
-//! announces no level and never upgrades the cluster.
+//! The operator who restarts nodes with a new release, and raises the feature level. An old release is the same code,
+//! except that it announces no level and never upgrades the cluster.
 
 use apexkv::replica::event::Event;
 use apexkv::runtime::mailbox::bounded;
@@ -21,7 +21,9 @@ impl World {
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::Upgrade);
         let Some(leader) = self.leader() else { return };
         // An old release does not know the command.
-        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.supports_level_2) else { return };
+        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.supports_level_2) else {
+            return;
+        };
         process.read_queue.request_upgrade(bounded(1).0);
         process.inbox.push(Event::Reads(process.read_queue.clone()));
         self.wake_soon(leader);
@@ -34,7 +36,10 @@ pub(crate) fn upgrade_is_due(world: &World, isolated: u64) -> bool {
         let process = world.members.get(node).and_then(|member| member.process.as_ref());
         isolated >> node & 1 == 0 && process.is_some_and(|process| process.supports_level_2)
     };
-    let all_allow =
-        || world.newest_members().is_some_and(|newest| newest.membership.members.iter().all(|it| allows(position_of(it.number))));
+    let all_allow = || {
+        world
+            .newest_members()
+            .is_some_and(|newest| newest.membership.members.iter().all(|it| allows(position_of(it.number))))
+    };
     world.wants_upgrade && world.oracle.levels.raised_at.is_none() && all_allow()
 }

@@ -1,5 +1,6 @@
-//! Clients that watch keys at any node, and move on when it fails them. The registry, the cursors and the streams are the real code; the
-//! seed determines when the notifier and the connection threads run. A connection reads only when it is woken or its deadline has come.
+//! Clients that watch keys at any node, and move on when it fails them. The registry, the cursors and the streams are
+//! the real code; the seed determines when the notifier and the connection threads run. A connection reads only when it
+//! is woken or its deadline has come.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -91,13 +92,16 @@ impl Watchers {
         let mut random = Random::new(seed, 16);
         let mut watch = |_| {
             let name: Box<[u8]> = random.pick(&["", "", "k", "k", "k0", "k0", "k1", "l", "w"]).as_bytes().into();
-            let range = if name.is_empty() || random.per_mille(700) { KeyRange::Prefix(name) } else { KeyRange::Key(name) };
+            let range =
+                if name.is_empty() || random.per_mille(700) { KeyRange::Prefix(name) } else { KeyRange::Key(name) };
             let (keys_only, with_previous) = (random.per_mille(400), random.per_mille(300));
             (WatchRequest { keys_only, with_previous, ..WatchRequest::new(range) }, Phase::Closed)
         };
         let counts = plan.map_or(&[][..], |plan| &plan.watches);
-        let clients =
-            counts.iter().map(|count| SimulatedWatcher { server: None, watches: (0..*count).map(&mut watch).collect() }).collect();
+        let clients = counts
+            .iter()
+            .map(|count| SimulatedWatcher { server: None, watches: (0..*count).map(&mut watch).collect() })
+            .collect();
         Watchers { clients, random }
     }
 
@@ -133,7 +137,10 @@ impl World {
     }
 
     fn wake_notifier(&mut self, node: usize) {
-        let Some(shared) = self.node_watches(node).filter(|shared| !shared.is_notifying && shared.watches.has_unread()) else { return };
+        let Some(shared) = self.node_watches(node).filter(|shared| !shared.is_notifying && shared.watches.has_unread())
+        else {
+            return;
+        };
         shared.is_notifying = true;
         let (at, incarnation) = (self.after_watch_delay(), self.members[node].incarnations);
         self.schedule(at, SimEvent::Notify { node, incarnation });
@@ -151,10 +158,13 @@ impl World {
         (0..self.watchers.len()).for_each(|number| self.read_if_woken(node, number));
     }
 
-    /// Schedules the thread of a connection if it was woken or its deadline has come. Otherwise it must have nothing to send.
+    /// Schedules the thread of a connection if it was woken or its deadline has come. Otherwise it must have nothing to
+    /// send.
     fn read_if_woken(&mut self, node: usize, number: usize) {
         let clock = self.watch_clock();
-        let Some(connection) = self.watch_connection(node, number).filter(|connection| !connection.is_reading) else { return };
+        let Some(connection) = self.watch_connection(node, number).filter(|connection| !connection.is_reading) else {
+            return;
+        };
         if !connection.wakeup.0.swap(false, Relaxed) && clock < connection.stream.deadline() {
             return self.check_idle_watcher(node, number);
         }
@@ -170,8 +180,12 @@ impl World {
     fn check_idle_watcher(&self, node: usize, number: usize) {
         let Some(NodeProcess { watches: Some(shared), store, .. }) = &self.members[node].process else { return };
         for (watch, phase) in self.watchers.clients[number].watches.iter().filter(|_| !shared.watches.has_unread()) {
-            assert!(!matches!(phase, Phase::State(..) | Phase::Ending), "{watch:?} sleeps at {node} in the phase {phase:?}");
-            let missed = matches!(phase, Phase::Events).then(|| self.oracle.unseen(watch, store.applied()).next()).flatten();
+            assert!(
+                !matches!(phase, Phase::State(..) | Phase::Ending),
+                "{watch:?} sleeps at {node} in the phase {phase:?}"
+            );
+            let missed =
+                matches!(phase, Phase::Events).then(|| self.oracle.unseen(watch, store.applied()).next()).flatten();
             assert!(missed.is_none(), "{watch:?} sleeps at {node}, although it has not been sent {missed:?}");
         }
     }
@@ -181,7 +195,9 @@ impl World {
         let pause = self.watchers.random.between(TURN);
         self.schedule(self.now + pause, SimEvent::Watcher(number));
         let moves = self.watchers.random.per_mille(150);
-        let server = self.watchers.clients[number].server.filter(|node| !moves && self.watch_connection(*node, number).is_some());
+        let server = self.watchers.clients[number]
+            .server
+            .filter(|node| !moves && self.watch_connection(*node, number).is_some());
         let Some(node) = server.or_else(|| self.connect_watcher(number)) else { return };
         if self.members[node].paused_until > self.now {
             return;
@@ -189,9 +205,15 @@ impl World {
         let (clock, Watchers { clients, random }) = (self.watch_clock(), &mut self.watchers);
         let Some(NodeProcess { watches: Some(shared), .. }) = &mut self.members[node].process else { return };
         let connection = shared.connections.get_mut(&number).expect("it is connected");
-        for (id, (watch, phase)) in (0..).zip(&mut clients[number].watches).filter(|(_, (_, phase))| matches!(phase, Phase::Closed)) {
-            (watch.with_state, watch.state_only, *phase) = (random.per_mille(150), !self.quiet && random.per_mille(150), Phase::Opened);
-            connection.stream.open(id, watch.clone(), clock).unwrap_or_else(|fault| panic!("{node} refuses {watch:?}: {fault:?}"));
+        for (id, (watch, phase)) in
+            (0..).zip(&mut clients[number].watches).filter(|(_, (_, phase))| matches!(phase, Phase::Closed))
+        {
+            (watch.with_state, watch.state_only, *phase) =
+                (random.per_mille(150), !self.quiet && random.per_mille(150), Phase::Opened);
+            connection
+                .stream
+                .open(id, watch.clone(), clock)
+                .unwrap_or_else(|fault| panic!("{node} refuses {watch:?}: {fault:?}"));
             connection.wakeup.wake();
         }
         shared.watches.supervise(clock);
@@ -220,7 +242,11 @@ impl World {
     /// Lets the thread of a connection send one message.
     pub(crate) fn read_watches(&mut self, node: usize, incarnation: u64, number: usize) {
         let (clock, is_alive) = (self.watch_clock(), self.alive(node, incarnation));
-        let Some(connection) = self.watch_connection(node, number).filter(|connection| is_alive && connection.is_reading) else { return };
+        let Some(connection) =
+            self.watch_connection(node, number).filter(|connection| is_alive && connection.is_reading)
+        else {
+            return;
+        };
         let Some(message) = connection.stream.next(clock, &|_| true) else {
             connection.is_reading = false;
             if connection.wakeup.0.load(Relaxed) {
@@ -233,20 +259,34 @@ impl World {
         self.receive_watch_message(node, number, message);
     }
 
-    fn receive_watch_message(&mut self, node: usize, number: usize, WatchMessage { id, revision, body, .. }: WatchMessage) {
+    fn receive_watch_message(
+        &mut self,
+        node: usize,
+        number: usize,
+        WatchMessage { id, revision, body, .. }: WatchMessage,
+    ) {
         let (watch, phase) = &mut self.watchers.clients[number].watches[id as usize];
         let asked_for_state = watch.seen == 0 || watch.with_state || watch.state_only;
         let (mut pages, is_last, items) = match (body, std::mem::replace(phase, Phase::Closed)) {
-            (Body::Events(items), before @ (Phase::Opened | Phase::Events)) if matches!(before, Phase::Events) || !asked_for_state => {
+            (Body::Events(items), before @ (Phase::Opened | Phase::Events))
+                if matches!(before, Phase::Events) || !asked_for_state =>
+            {
                 self.counts.watch_events += items.len() as u64;
                 self.oracle.check_events(watch, revision, items);
                 (watch.seen, *phase) = (revision, Phase::Events);
                 return;
             }
-            (Body::State { is_first: true, is_last, items }, before @ (Phase::Opened | Phase::State(..) | Phase::Events)) => {
+            (
+                Body::State { is_first: true, is_last, items },
+                before @ (Phase::Opened | Phase::State(..) | Phase::Events),
+            ) => {
                 if !(asked_for_state && matches!(before, Phase::Opened | Phase::State(..))) {
-                    let oldest = self.members[node].process.as_ref().map_or(0, |process| process.store.history().oldest());
-                    assert!(oldest > watch.seen + 1, "{watch:?} is resynchronized by {node}, whose history begins at {oldest}");
+                    let oldest =
+                        self.members[node].process.as_ref().map_or(0, |process| process.store.history().oldest());
+                    assert!(
+                        oldest > watch.seen + 1,
+                        "{watch:?} is resynchronized by {node}, whose history begins at {oldest}"
+                    );
                     self.counts.watch_resyncs += 1;
                 }
                 (Vec::new(), is_last, items)
@@ -257,7 +297,9 @@ impl World {
                 (pages, is_last, items)
             }
             (Body::Ended, Phase::Ending) => return,
-            (Body::Failed(Failure::Fault(fault)), _) if matches!(fault.kind, FaultKind::Busy(_)) || self.members[node].is_corrupt() => {
+            (Body::Failed(Failure::Fault(fault)), _)
+                if matches!(fault.kind, FaultKind::Busy(_)) || self.members[node].is_corrupt() =>
+            {
                 return self.hang_up_watcher(number);
             }
             (body, phase) => panic!("in the phase {phase:?}, {node} sends {body:?} at {revision} to {watch:?}"),

@@ -10,7 +10,10 @@ fn members_list_each_other_but_not_themselves() {
     assert_eq!(with_etcd.ports()[3..], [(11002, "etcd")]);
     assert!(with_etcd.command_line(Path::new("apexkv")).ends_with(" --listen-etcd localhost:11002"));
     let line = members[1].command_line(Path::new("/bin/apexkv"));
-    assert_eq!(line, "/bin/apexkv --id localhost:8002 --peers localhost:8001,localhost:8003 --data-dir data/localhost-8002");
+    assert_eq!(
+        line,
+        "/bin/apexkv --id localhost:8002 --peers localhost:8001,localhost:8003 --data-dir data/localhost-8002"
+    );
 }
 
 #[test]

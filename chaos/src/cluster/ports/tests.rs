@@ -19,7 +19,8 @@ fn a_busy_port_of_any_kind_is_named_with_its_node() {
 #[test]
 fn free_ports_do_not_collide_with_each_other() {
     let ports = find_free(9).expect("free ports");
-    let mut all: Vec<u16> = ports.iter().flat_map(|port| [*port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET]).collect();
+    let mut all: Vec<u16> =
+        ports.iter().flat_map(|port| [*port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET]).collect();
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 27);

@@ -1,7 +1,9 @@
 use super::*;
 
 fn status(role: &str, term: u64) -> NodeStatus {
-    let text = format!(r#"{{"id":"localhost:8001","role":"{role}","term":{term},"leader":null,"applied_index":5,"pid":77,"new":[]}}"#);
+    let text = format!(
+        r#"{{"id":"localhost:8001","role":"{role}","term":{term},"leader":null,"applied_index":5,"pid":77,"new":[]}}"#
+    );
     NodeStatus::parse(&text).expect("a good STATUS")
 }
 
@@ -14,9 +16,14 @@ fn the_used_fields_of_status_are_read() {
 
 #[test]
 fn an_object_without_a_required_field_is_refused() {
-    for text in
-        ["", "[]", "{}", r#"{"id":"a","role":"leader"}"#, r#"{"id":1,"role":"leader","term":1}"#, r#"{"id":"a","role":"leader","term":-1}"#]
-    {
+    for text in [
+        "",
+        "[]",
+        "{}",
+        r#"{"id":"a","role":"leader"}"#,
+        r#"{"id":1,"role":"leader","term":1}"#,
+        r#"{"id":"a","role":"leader","term":-1}"#,
+    ] {
         assert_eq!(NodeStatus::parse(text), None, "{text}");
     }
 }

@@ -1,6 +1,7 @@
-//! The `failover` command: measures how long writes are unavailable after the leader is killed or paused. All rounds use one scratch
-//! cluster. Each round waits until all nodes are ready, signals the leader, and measures from the signal to the acknowledgement of the
-//! first write sent after it. [`probe`] sends the writes and takes the timestamps, and [`summary`] computes the statistics.
+//! The `failover` command: measures how long writes are unavailable after the leader is killed or paused. All rounds
+//! use one scratch cluster. Each round waits until all nodes are ready, signals the leader, and measures from the
+//! signal to the acknowledgement of the first write sent after it. [`probe`] sends the writes and takes the timestamps,
+//! and [`summary`] computes the statistics.
 
 mod probe;
 mod summary;
@@ -30,7 +31,9 @@ const JITTER: Duration = Duration::from_millis(200);
 pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
     if arguments.scratch.nodes < 3 {
         let nodes = arguments.scratch.nodes;
-        return Err(Error::Usage(format!("with --nodes {nodes} writes cannot continue without the leader: use at least 3")));
+        return Err(Error::Usage(format!(
+            "with --nodes {nodes} writes cannot continue without the leader: use at least 3"
+        )));
     }
     let stop = Stop::install()?;
     let screen = Screen::new(Arc::clone(&stop), false);
@@ -42,7 +45,12 @@ pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
     result
 }
 
-fn measure_and_report(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &Stop, screen: &Screen) -> Result<u8, Error> {
+fn measure_and_report(
+    arguments: &FailoverArguments,
+    scratch: &mut ScratchCluster,
+    stop: &Stop,
+    screen: &Screen,
+) -> Result<u8, Error> {
     let rounds = measure(arguments, scratch, stop, screen)?;
     if let Some(summary) = FailoverSummary::of(&rounds) {
         screen.line(match arguments.output {
@@ -55,7 +63,12 @@ fn measure_and_report(arguments: &FailoverArguments, scratch: &mut ScratchCluste
 }
 
 /// Runs all rounds. After Ctrl-C, returns the rounds completed so far.
-fn measure(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &Stop, screen: &Screen) -> Result<Vec<FailoverRound>, Error> {
+fn measure(
+    arguments: &FailoverArguments,
+    scratch: &mut ScratchCluster,
+    stop: &Stop,
+    screen: &Screen,
+) -> Result<Vec<FailoverRound>, Error> {
     let mut rounds = Vec::new();
     if !scratch.wait_ready(stop)? {
         return Ok(rounds);
@@ -71,8 +84,13 @@ fn measure(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &S
         if arguments.output == OutputFormat::Text {
             let from = short_endpoint(&round.old_leader);
             let to = short_endpoint(&round.acknowledged_by);
-            let terms = if round.elections == 1 { "1 election".to_owned() } else { format!("{} elections", round.elections) };
-            screen.line(format_args!("{number:>4}. leader {from} {}: {} via {to}, {terms}", arguments.how, short_time(round.outage)));
+            let terms =
+                if round.elections == 1 { "1 election".to_owned() } else { format!("{} elections", round.elections) };
+            screen.line(format_args!(
+                "{number:>4}. leader {from} {}: {} via {to}, {terms}",
+                arguments.how,
+                short_time(round.outage)
+            ));
         }
         rounds.push(round);
         if !scratch.wait_ready(stop)? {
@@ -82,9 +100,14 @@ fn measure(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &S
     Ok(rounds)
 }
 
-/// Runs one round: kills or pauses the leader, waits for the next acknowledged write, and brings the node back. Returns `None` if a stop
-/// was requested.
-fn run_round(how: FailureMode, scratch: &mut ScratchCluster, probe: &Probe, stop: &Stop) -> Result<Option<FailoverRound>, Error> {
+/// Runs one round: kills or pauses the leader, waits for the next acknowledged write, and brings the node back. Returns
+/// `None` if a stop was requested.
+fn run_round(
+    how: FailureMode,
+    scratch: &mut ScratchCluster,
+    probe: &Probe,
+    stop: &Stop,
+) -> Result<Option<FailoverRound>, Error> {
     let (leader, before) = leader(scratch)?;
     let old_leader = scratch.client(leader);
     probe.arm();
@@ -133,7 +156,8 @@ fn wait(
         if signalled_at.elapsed() > OUTAGE_TIMEOUT {
             let folder = scratch.folder().display();
             return Err(Error::Failed(format!(
-                "no write was acknowledged within {OUTAGE_TIMEOUT:?} after the leader was {how}; the nodes' output is in {folder}"
+                "no write was acknowledged within {OUTAGE_TIMEOUT:?} after the leader was {how}; the nodes' output is \
+                 in {folder}"
             )));
         }
         if stop.wait(TICK) {

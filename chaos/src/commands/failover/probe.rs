@@ -1,5 +1,6 @@
-//! Writes to all nodes in parallel, with one thread per endpoint, a short timeout and a new key for each attempt. The probe detects the
-//! first node that accepts writes within about a millisecond, so the measurement excludes a client's leader discovery.
+//! Writes to all nodes in parallel, with one thread per endpoint, a short timeout and a new key for each attempt. The
+//! probe detects the first node that accepts writes within about a millisecond, so the measurement excludes a client's
+//! leader discovery.
 
 use crate::error::Error;
 use crate::tls;
@@ -30,8 +31,8 @@ pub(super) struct Acknowledged {
 struct AckTracker {
     /// That time; `None` until it is known.
     sent_from: Option<Instant>,
-    /// Writes acknowledged since the start of the round, each with its send time. They are kept because `sent_from` may be set after they
-    /// were sent.
+    /// Writes acknowledged since the start of the round, each with its send time. They are kept because `sent_from` may
+    /// be set after they were sent.
     candidates: Vec<(Instant, Acknowledged)>,
     armed: bool,
 }
@@ -119,7 +120,8 @@ fn write(endpoint: &str, prefix: &str, tracker: &Mutex<AckTracker>, stopped: &At
     }
 }
 
-/// Sends one write and returns whether it was acknowledged in time. The connection is reused only if a response arrived.
+/// Sends one write and returns whether it was acknowledged in time. The connection is reused only if a response
+/// arrived.
 fn attempt(endpoint: &str, key: &[u8], kept: &mut Option<Connection>, deadline: Instant) -> bool {
     let opened = match kept.take() {
         Some(connection) => Ok(connection),

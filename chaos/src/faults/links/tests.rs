@@ -13,7 +13,11 @@ fn a_partition_blocks_both_directions_between_the_group_and_the_others() {
     let of_five = held(FaultAction::Partition { size: 2, abrupt: false }, Some(4), 5);
     assert_eq!(of_five.len(), 12, "two nodes times three others, both ways");
     assert!(!of_five.contains(&(4, 0)) && !of_five.contains(&(0, 4)), "the group is the victim and the node after it");
-    assert_eq!(held(FaultAction::Partition { size: 1, abrupt: false }, None, 3).len(), 6, "all nodes: no node reaches another");
+    assert_eq!(
+        held(FaultAction::Partition { size: 1, abrupt: false }, None, 3).len(),
+        6,
+        "all nodes: no node reaches another"
+    );
 }
 
 #[test]

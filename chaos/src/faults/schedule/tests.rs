@@ -25,7 +25,8 @@ fn faults_of_a_sequence_do_not_overlap_and_all_end_within_the_run() {
     for seed in 0..200 {
         let faults = schedule(seed, 5, MINUTE, &FaultType::ALL);
         for of_links in [false, true] {
-            let sequence: Vec<&Fault> = faults.iter().filter(|fault| fault.action.kind().targets_links() == of_links).collect();
+            let sequence: Vec<&Fault> =
+                faults.iter().filter(|fault| fault.action.kind().targets_links() == of_links).collect();
             assert!(sequence.len() >= 10, "seed {seed}: only {} faults", sequence.len());
             for pair in sequence.windows(2) {
                 assert!(pair[0].end() + Duration::from_millis(GAP_MS.start) <= pair[1].at, "seed {seed}: {pair:?}");
@@ -66,7 +67,10 @@ fn every_enabled_kind_occurs() {
     for abrupt in [false, true] {
         assert!(faults.iter().any(|fault| fault.action == FaultAction::Partition { size: 2, abrupt }), "{abrupt}");
     }
-    assert!(faults.iter().all(|fault| !matches!(fault.action, FaultAction::Partition { size: 3.., .. })), "at most half of the nodes");
+    assert!(
+        faults.iter().all(|fault| !matches!(fault.action, FaultAction::Partition { size: 3.., .. })),
+        "at most half of the nodes"
+    );
 }
 
 #[test]
@@ -78,9 +82,16 @@ fn a_run_too_short_for_a_fault_has_none() {
 #[test]
 fn a_known_seed_gives_a_known_schedule() {
     let first = schedule(42, 3, MINUTE, &[FaultType::Kill, FaultType::Pause])[0];
-    assert_eq!((first.at, first.action, first.victim, first.length.as_millis()), (LEAD_IN, FaultAction::Pause, Victim::Leader, 1_612));
-    let of_links =
-        schedule(42, 3, MINUTE, &[FaultType::Partition, FaultType::OneWay, FaultType::Bridge, FaultType::Slow, FaultType::Break]);
+    assert_eq!(
+        (first.at, first.action, first.victim, first.length.as_millis()),
+        (LEAD_IN, FaultAction::Pause, Victim::Leader, 1_612)
+    );
+    let of_links = schedule(
+        42,
+        3,
+        MINUTE,
+        &[FaultType::Partition, FaultType::OneWay, FaultType::Bridge, FaultType::Slow, FaultType::Break],
+    );
     let fault = |at, length, action, victim| Fault { at: ms(at), length: ms(length), action, victim };
     let expected = [
         fault(1_500, 1_097, FaultAction::Slow { delay: ms(26) }, Victim::Node(0)),

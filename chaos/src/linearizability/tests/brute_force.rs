@@ -1,19 +1,24 @@
-//! A reference checker that tries every order: slow, but too simple to be wrong. Each operation is tried at every position that real time
-//! allows. Each write of unknown outcome is tried with every version that could matter, and also left out.
+//! A reference checker that tries every order: slow, but too simple to be wrong. Each operation is tried at every
+//! position that real time allows. Each write of unknown outcome is tried with every version that could matter, and
+//! also left out.
 
 use super::*;
 
 /// Returns whether some order of the operations explains all responses.
 pub(super) fn is_linearizable(operations: &[Operation]) -> bool {
     let mentioned = operations.iter().map(newest_version).max().unwrap_or(0);
-    let all: Vec<&Operation> =
-        operations.iter().filter(|one| one.returned.as_ref().is_none_or(|returned| returned.answer != Answer::Refused)).collect();
+    let all: Vec<&Operation> = operations
+        .iter()
+        .filter(|one| one.returned.as_ref().is_none_or(|returned| returned.answer != Answer::Refused))
+        .collect();
     extend(&all, &mut vec![false; all.len()], (0, None), mentioned + operations.len() as u64)
 }
 
 fn newest_version(operation: &Operation) -> u64 {
     let answered = match operation.returned.as_ref().map(|returned| &returned.answer) {
-        Some(Answer::Written { version } | Answer::Deleted { version } | Answer::Conflict { current: version }) => *version,
+        Some(Answer::Written { version } | Answer::Deleted { version } | Answer::Conflict { current: version }) => {
+            *version
+        }
         Some(Answer::Found { version, .. }) => version.unwrap_or(0),
         _ => 0,
     };

@@ -50,17 +50,20 @@ fn a_stale_read_is_reported_with_the_writes_it_refers_to_only() {
     let mut operations: Vec<Operation> = Vec::new();
     for number in 1..=200_u64 {
         operations.push(operation(1, (10 * number, 10 * number + 2), put(&format!("v{number}")), written(number)));
-        operations.push(operation(2, (10 * number + 3, 10 * number + 5), Call::Get, found(number, &format!("v{number}"))));
+        operations.push(operation(
+            2,
+            (10 * number + 3, 10 * number + 5),
+            Call::Get,
+            found(number, &format!("v{number}")),
+        ));
     }
     let stale = operation(3, (1507, 1508), Call::Get, found(149, "v149"));
     operations.push(stale.clone());
     let counterexample = bad(&operations);
     assert!(counterexample.contains(&stale) && counterexample.len() <= 4, "{counterexample:#?}");
-    assert!(
-        counterexample
-            .iter()
-            .any(|shown| shown.returned.as_ref().is_some_and(|returned| returned.at < 1507 && returned.answer != written(149)))
-    );
+    assert!(counterexample.iter().any(|shown| {
+        shown.returned.as_ref().is_some_and(|returned| returned.at < 1507 && returned.answer != written(149))
+    }));
 }
 
 #[test]
@@ -89,9 +92,17 @@ fn a_deletion_needs_something_to_delete() {
     let deleted = Answer::Deleted { version: 6 };
     bad(&[operation(1, (1, 2), Call::Delete, deleted.clone())]);
     let write = operation(1, (1, 2), put("a"), written(5));
-    good(&[write.clone(), operation(1, (3, 4), Call::Delete, deleted.clone()), operation(1, (5, 6), Call::Delete, Answer::Absent)]);
+    good(&[
+        write.clone(),
+        operation(1, (3, 4), Call::Delete, deleted.clone()),
+        operation(1, (5, 6), Call::Delete, Answer::Absent),
+    ]);
     bad(&[write.clone(), operation(1, (3, 4), Call::Delete, Answer::Absent)]);
-    good(&[write.clone(), operation(1, (3, 4), Call::Delete, deleted.clone()), operation(1, (5, 6), cas(0, "b"), written(7))]);
+    good(&[
+        write.clone(),
+        operation(1, (3, 4), Call::Delete, deleted.clone()),
+        operation(1, (5, 6), cas(0, "b"), written(7)),
+    ]);
     bad(&[write, operation(1, (3, 4), Call::Delete, deleted), operation(1, (5, 6), cas(0, "b"), written(6))]);
 }
 
@@ -172,7 +183,8 @@ fn keys_are_checked_independently() {
 
 #[test]
 fn a_history_that_needs_more_steps_is_undecided() {
-    let operations: Vec<Operation> = (1..50).map(|number| operation(1, (number * 2, number * 2 + 1), put("a"), written(number))).collect();
+    let operations: Vec<Operation> =
+        (1..50).map(|number| operation(1, (number * 2, number * 2 + 1), put("a"), written(number))).collect();
     let history: History = operations.into_iter().collect();
     assert_eq!(super::super::check_within(&history, 10), Verdict::Undecided { key: b"k".to_vec(), steps: 10 });
 }

@@ -1,5 +1,5 @@
-//! Tests of the linearizability checker: histories with known verdicts, small random histories compared with brute force, and valid
-//! histories with swapped responses.
+//! Tests of the linearizability checker: histories with known verdicts, small random histories compared with brute
+//! force, and valid histories with swapped responses.
 
 mod brute_force;
 mod hand_made;

@@ -1,5 +1,5 @@
-//! Random histories. The checker must agree with brute force on small ones, accept every history of a real register, and detect most
-//! swapped responses.
+//! Random histories. The checker must agree with brute force on small ones, accept every history of a real register,
+//! and detect most swapped responses.
 
 use super::simulated::{HistoryShape, history};
 use super::*;
@@ -83,7 +83,8 @@ fn swapped_responses_are_mostly_detected_and_never_undecided() {
         for seed in 0..60 {
             let mut operations = history(seed, shape);
             let Some((one, other)) = two_of_a_kind(&operations, seed) else { continue };
-            let answers = [one, other].map(|at| operations[at].returned.as_ref().map(|returned| returned.answer.clone()));
+            let answers =
+                [one, other].map(|at| operations[at].returned.as_ref().map(|returned| returned.answer.clone()));
             for (at, answer) in [(one, answers[1].clone()), (other, answers[0].clone())] {
                 if let (Some(returned), Some(answer)) = (&mut operations[at].returned, answer) {
                     returned.answer = answer;
@@ -128,8 +129,8 @@ fn ten_thousand_operations_of_ten_processes_are_checked_within_the_step_limit() 
     let mut operations = history(7, shape);
     assert_eq!(verdict_of(&operations), Verdict::Linearizable);
     let late = operations.len() - 200;
-    let position =
-        (late..operations.len()).find(|at| matches!(&operations[*at].returned, Some(Returned { answer: Answer::Found { .. }, .. })));
+    let position = (late..operations.len())
+        .find(|at| matches!(&operations[*at].returned, Some(Returned { answer: Answer::Found { .. }, .. })));
     let position = position.expect("some of the last operations are reads");
     let earlier = operations[position - 300..position].iter().filter_map(|earlier| earlier.returned.as_ref());
     let stale = earlier.map(|returned| returned.answer.clone()).find(|answer| matches!(answer, Answer::Found { .. }));

@@ -1,5 +1,5 @@
-//! Generates histories from a real register. Operations of several processes overlap, and each takes effect at one instant between its call
-//! and its response, so the histories are linearizable by construction.
+//! Generates histories from a real register. Operations of several processes overlap, and each takes effect at one
+//! instant between its call and its response, so the histories are linearizable by construction.
 
 use super::*;
 use rand_chacha::ChaCha8Rng;
@@ -76,7 +76,8 @@ pub(super) fn history(seed: u64, shape: HistoryShape) -> Vec<Operation> {
             None => {
                 started += 1;
                 let value = format!("v{}", if shape.values == 0 { started } else { below(shape.values) }).into_bytes();
-                let expected = if below(3) == 0 { 0 } else { register.current.as_ref().map_or(0, |(version, _)| *version) };
+                let expected =
+                    if below(3) == 0 { 0 } else { register.current.as_ref().map_or(0, |(version, _)| *version) };
                 let call = match below(10) {
                     0..=2 => Call::Put { value },
                     3..=5 => Call::CompareAndSet { expected, value },

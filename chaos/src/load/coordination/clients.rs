@@ -1,4 +1,5 @@
-//! Runs the coordination workloads that the cluster supports, each client in its own thread, and collects their findings.
+//! Runs the coordination workloads that the cluster supports, each client in its own thread, and collects their
+//! findings.
 
 use super::features::{self, Features};
 use super::findings::CoordinationFindings;
@@ -18,7 +19,9 @@ type ClientTask<'a> = Box<dyn FnOnce(ChaCha8Rng) + Send + 'a>;
 pub(crate) fn run(session: &LoadSession) -> CoordinationFindings {
     let features = match features::probe(session) {
         Ok(features) => features,
-        Err(error) => return CoordinationFindings { start_failure: Some(error.to_string()), ..CoordinationFindings::default() },
+        Err(error) => {
+            return CoordinationFindings { start_failure: Some(error.to_string()), ..CoordinationFindings::default() };
+        }
     };
     let Features { revision, .. } = features;
     let has_watches = features.watches.is_ok();
@@ -77,7 +80,9 @@ fn run_in_threads(clients: Vec<ClientTask<'_>>, seed: u64) -> Result<(), String>
         for (number, client) in clients.into_iter().enumerate() {
             let rng = ChaCha8Rng::seed_from_u64(seed.wrapping_add(0x636f_6f72_0000 + number as u64));
             let builder = thread::Builder::new().name(format!("coordination-{number}"));
-            builder.spawn_scoped(scope, || client(rng)).map_err(|error| format!("cannot start a client thread: {error}"))?;
+            builder
+                .spawn_scoped(scope, || client(rng))
+                .map_err(|error| format!("cannot start a client thread: {error}"))?;
         }
         Ok(())
     })

@@ -1,5 +1,6 @@
-//! Clients that increment one counter exactly once. Their timeout outlasts most faults, so the library repeats an increment across a
-//! failover, and the counter must end at exactly the acknowledged sum. Each unknown outcome allows one more.
+//! Clients that increment one counter exactly once. Their timeout outlasts most faults, so the library repeats an
+//! increment across a failover, and the counter must end at exactly the acknowledged sum. Each unknown outcome allows
+//! one more.
 
 use super::findings::CounterFindings;
 use crate::load::session::{LoadSession, LoadSettings, client};
@@ -54,7 +55,11 @@ pub(super) fn count(session: &LoadSession, findings: &Mutex<CounterFindings>, mu
 }
 
 /// Reads the counter back and checks it, after the clients have stopped.
-pub(crate) fn verify(findings: &mut CounterFindings, client: &mut Client, settings: &LoadSettings) -> Result<(), Error> {
+pub(crate) fn verify(
+    findings: &mut CounterFindings,
+    client: &mut Client,
+    settings: &LoadSettings,
+) -> Result<(), Error> {
     let stored = client.get(&key(settings))?;
     let checked = check(findings, &String::from_utf8_lossy(stored.as_deref().unwrap_or(b"0")));
     findings.violations.record(checked);
@@ -68,7 +73,9 @@ fn check(findings: &mut CounterFindings, stored: &str) -> Result<(), String> {
     let unknown = findings.unknown as i64;
     if !(acknowledged..=acknowledged + unknown).contains(&value) {
         let what = if value < acknowledged { "lost" } else { "applied twice, or despite a refusal" };
-        return Err(format!("{what}: the counter is {value} after {acknowledged} acknowledged increments and {unknown} unknown ones"));
+        return Err(format!(
+            "{what}: the counter is {value} after {acknowledged} acknowledged increments and {unknown} unknown ones"
+        ));
     }
     // A lost increment and a doubled one would cancel out in the sum.
     findings.sums.sort_unstable();

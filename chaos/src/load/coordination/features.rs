@@ -48,7 +48,9 @@ fn support<T>(tried: Result<T, Error>) -> Result<Result<(), &'static str>, Error
         Err(Error::Refused { status: Status::BadRequest, .. }) => Ok(Err(TOO_OLD)),
         Err(Error::Refused { status: Status::Denied, .. }) => Ok(Err("the user lacks the permission")),
         // The protocol has no status for a feature level that is too low, so only the server's text tells.
-        Err(Error::Refused { message, .. }) if message.contains("upgrade") => Ok(Err("the cluster is at feature level 1")),
+        Err(Error::Refused { message, .. }) if message.contains("upgrade") => {
+            Ok(Err("the cluster is at feature level 1"))
+        }
         Err(error) => Err(error),
     }
 }

@@ -97,10 +97,19 @@ impl CoordinationFindings {
         let workloads = [
             (self.watches.as_ref().map(|found| &found.violations), "a watch contradicts the writes: see Watches"),
             (self.locks.as_ref().map(|found| &found.violations), "a lock did not protect its holder: see Locks"),
-            (self.leases.as_ref().map(|found| &found.violations), "a lease or its keys ended at the wrong time: see Leases"),
-            (self.counter.as_ref().map(|found| &found.violations), "an increment was not applied exactly once: see Counter"),
+            (
+                self.leases.as_ref().map(|found| &found.violations),
+                "a lease or its keys ended at the wrong time: see Leases",
+            ),
+            (
+                self.counter.as_ref().map(|found| &found.violations),
+                "an increment was not applied exactly once: see Counter",
+            ),
         ];
-        workloads.into_iter().find(|(violations, _)| violations.is_some_and(|found| !found.list().is_empty())).map(|(_, what)| what)
+        workloads
+            .into_iter()
+            .find(|(violations, _)| violations.is_some_and(|found| !found.list().is_empty()))
+            .map(|(_, what)| what)
     }
 
     /// Describes a workload that never succeeded and therefore proves nothing, if there is one.
@@ -110,8 +119,14 @@ impl CoordinationFindings {
             (self.watches.as_ref().is_some_and(|found| found.events == 0), "no watcher received an event"),
             (self.watches.as_ref().is_some_and(|found| found.behind > 0), "a watcher did not catch up with the writes"),
             (self.locks.as_ref().is_some_and(|found| found.held == 0), "the lock was never held"),
-            (self.leases.as_ref().is_some_and(|found| found.revoked + found.expired == 0), "no lease was revoked or expired"),
-            (self.counter.as_ref().is_some_and(|found| found.sums.is_empty()), "no increment of the counter was acknowledged"),
+            (
+                self.leases.as_ref().is_some_and(|found| found.revoked + found.expired == 0),
+                "no lease was revoked or expired",
+            ),
+            (
+                self.counter.as_ref().is_some_and(|found| found.sums.is_empty()),
+                "no increment of the counter was acknowledged",
+            ),
         ];
         idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what)
     }

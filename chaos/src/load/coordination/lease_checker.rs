@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 /// The minimum time between two reads of the keys.
 pub(super) const READ_INTERVAL: Duration = Duration::from_millis(20);
-/// A lease must expire within this many successful reads after its TTL. Reads are counted because TTLs pause while there is no leader.
+/// A lease must expire within this many successful reads after its TTL. Reads are counted because TTLs pause while
+/// there is no leader.
 const OVERDUE_READS_MAX: u32 = 500;
 
 pub(super) struct LeaseChecker {
@@ -75,7 +76,11 @@ impl LeaseChecker {
         if self.attached.iter().any(|number| present.get(*number) != Some(&true)) {
             self.ended = Some("its expiry");
             self.gone(now)?;
-            return if any_present { Err("some of its keys were deleted before the others".to_owned()) } else { Ok(()) };
+            return if any_present {
+                Err("some of its keys were deleted before the others".to_owned())
+            } else {
+                Ok(())
+            };
         }
         if now > self.deadline {
             self.overdue_reads += 1;

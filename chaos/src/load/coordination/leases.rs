@@ -1,5 +1,5 @@
-//! The lease clients. Each grants a lease, attaches keys to it and renews it a few times. It then revokes the lease or lets it expire, and
-//! tries to use it afterwards. All the while it reads the keys.
+//! The lease clients. Each grants a lease, attaches keys to it and renews it a few times. It then revokes the lease or
+//! lets it expire, and tries to use it afterwards. All the while it reads the keys.
 
 use super::findings::LeaseFindings;
 use super::lease_checker::{LeaseChecker, READ_INTERVAL};
@@ -122,7 +122,8 @@ impl LeaseUser<'_> {
 
     /// Reads the keys again and again until `until`, their end, or the end of the session.
     fn read_until(&mut self, lease: &mut CheckedLease, until: Option<Instant>) {
-        while lease.checker.has_keys() && self.session.is_writing() && until.is_none_or(|until| Instant::now() < until) {
+        while lease.checker.has_keys() && self.session.is_writing() && until.is_none_or(|until| Instant::now() < until)
+        {
             std::thread::sleep(READ_INTERVAL);
             self.read(lease);
         }

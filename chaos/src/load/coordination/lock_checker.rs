@@ -1,5 +1,5 @@
-//! Checks that the holders of one lock never overlap and that their fencing tokens rise. No I/O and no clock: a holder reports again and
-//! again that it holds the lock, and the order of the reports is the order in time.
+//! Checks that the holders of one lock never overlap and that their fencing tokens rise. No I/O and no clock: a holder
+//! reports again and again that it holds the lock, and the order of the reports is the order in time.
 
 /// One acquisition of the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

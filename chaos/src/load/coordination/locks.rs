@@ -1,5 +1,6 @@
-//! The clients that compete for one lock. A holder makes one write that is conditional on the lock, and keeps reporting to the checker
-//! while it believes that it holds the lock. Some hold it across renewals. Some never renew or release it, as if they had crashed.
+//! The clients that compete for one lock. A holder makes one write that is conditional on the lock, and keeps reporting
+//! to the checker while it believes that it holds the lock. Some hold it across renewals. Some never renew or release
+//! it, as if they had crashed.
 
 use super::findings::LockFindings;
 use super::lock_checker::{Holder, LockChecker, check_fenced_write};
@@ -80,7 +81,8 @@ impl Contender<'_> {
         lock.release()
     }
 
-    /// Acquires the lock by the library's recipe, but with a lease that nobody renews, and holds it until the lease may expire.
+    /// Acquires the lock by the library's recipe, but with a lease that nobody renews, and holds it until the lease may
+    /// expire.
     fn abandon(&mut self) -> Result<(), Error> {
         let deadline = Instant::now() + ABANDONED_TTL * 9 / 10;
         let lease = self.client.grant_lease(ABANDONED_TTL)?;
@@ -120,15 +122,21 @@ impl Contender<'_> {
             state.checker.acquired(holder)
         });
         // Even a holder that has lost the lock writes: the condition alone must keep the tokens in order.
-        let write = Transaction::new().check(key, token).replace(&guarded_key(&self.session.settings), token.to_string().as_bytes());
+        let write = Transaction::new()
+            .check(key, token)
+            .replace(&guarded_key(&self.session.settings), token.to_string().as_bytes());
         match self.client.transact(&write) {
             Ok(Transacted::Done { keys, .. }) => {
                 let findings = &mut state.lock().findings;
                 findings.fenced_writes += 1;
-                findings.violations.record(check_fenced_write(token, keys.first().and_then(|previous| previous.value.as_deref())));
+                findings
+                    .violations
+                    .record(check_fenced_write(token, keys.first().and_then(|previous| previous.value.as_deref())));
             }
             Ok(Transacted::Refused { .. }) => {
-                report(&|_| Err(format!("the key of token {token} vanished while client {} held the lock", holder.client)));
+                report(&|_| {
+                    Err(format!("the key of token {token} vanished while client {} held the lock", holder.client))
+                });
             }
             Err(_) => {}
         }

@@ -1,4 +1,5 @@
-//! The workloads for watches, locks, leases and exactly-once writes. Their checkers do no I/O, and run while the load does.
+//! The workloads for watches, locks, leases and exactly-once writes. Their checkers do no I/O, and run while the load
+//! does.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,7 +1,8 @@
 //! Compares what one watcher receives with the writes to the watched keys. No I/O.
 //!
-//! The keys have a single writer, which learns each write's outcome before it starts the next. So once a write is known, all writes up to
-//! its revision are. A delivery may arrive before the response to its write, and waits here until then.
+//! The keys have a single writer, which learns each write's outcome before it starts the next. So once a write is
+//! known, all writes up to its revision are. A delivery may arrive before the response to its write, and waits here
+//! until then.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -93,7 +94,9 @@ impl WatchChecker {
                     Ok(())
                 }
                 Delivery::Events { revision, events } => self.check_events(revision, &events),
-                Delivery::State { revision, pairs, differences } => self.check_state(revision, &pairs, differences.as_deref()),
+                Delivery::State { revision, pairs, differences } => {
+                    self.check_state(revision, &pairs, differences.as_deref())
+                }
             };
             if let Err(violation) = checked {
                 violations.push(violation);
@@ -158,19 +161,23 @@ impl WatchChecker {
         if !pairs.iter().eq(self.state.values()) {
             let got = list(pairs);
             let real = list(self.state.values());
-            return Err(format!("wrong state: at revision {revision} the keys were [{real}], but the watch got [{got}]"));
+            return Err(format!(
+                "wrong state: at revision {revision} the keys were [{real}], but the watch got [{got}]"
+            ));
         }
         let Some(differences) = differences else { return Ok(()) };
         let puts = self.state.values().filter(|pair| pair.version > before).cloned();
         let gone = reported.iter().filter(|key| !self.state.contains_key(*key));
-        let mut real: Vec<Change> = puts.chain(gone.map(|key| Change { version: revision, key: key.clone(), value: None })).collect();
+        let mut real: Vec<Change> =
+            puts.chain(gone.map(|key| Change { version: revision, key: key.clone(), value: None })).collect();
         let mut got = differences.to_vec();
         real.sort();
         got.sort();
         // A watch that did not start with the state cannot report the deletion of a key that it has never seen.
         self.reported.retain(|key| reported.contains(key) || differences.iter().any(|change| change.key == *key));
-        let is_optional =
-            |change: &Change| change.value.is_none() && !reported.contains(&change.key) && !self.state.contains_key(&change.key);
+        let is_optional = |change: &Change| {
+            change.value.is_none() && !reported.contains(&change.key) && !self.state.contains_key(&change.key)
+        };
         got.retain(|change| !is_optional(change));
         if got != real {
             return Err(format!(
@@ -187,9 +194,14 @@ fn list<'a>(changes: impl IntoIterator<Item = &'a Change>) -> String {
     changes.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Checks a linearizable read that began after an event with version `event`. The key that was read is part of every write.
+/// Checks a linearizable read that began after an event with version `event`. The key that was read is part of every
+/// write.
 pub(super) fn check_read(event: u64, version: u64) -> Result<(), String> {
-    if version < event { Err(format!("stale read: a read after the event at {event} found version {version}")) } else { Ok(()) }
+    if version < event {
+        Err(format!("stale read: a read after the event at {event} found version {version}"))
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! The writer of the watched keys. Every write sets the key `head` and is conditional on its version, so repeating a write reveals
-//! whether it took effect, and at which revision. The watchers' checkers thus know exactly which events exist.
+//! The writer of the watched keys. Every write sets the key `head` and is conditional on its version, so repeating a
+//! write reveals whether it took effect, and at which revision. The watchers' checkers thus know exactly which events
+//! exist.
 //!
-//! Some writes must cause no event: those with a failing condition, deletions of absent keys, and writes to a key next to the prefix.
+//! Some writes must cause no event: those with a failing condition, deletions of absent keys, and writes to a key next
+//! to the prefix.
 
 use super::findings::WatchFindings;
 use super::watch_checker::{Change, WatchChecker};
@@ -107,7 +109,10 @@ impl WatchedWriter<'_> {
                 Ok(version) => break version,
                 Err(Error::Conflict { current }) if in_doubt && current > self.version => break current,
                 Err(Error::Conflict { current }) => {
-                    let text = format!("the only writer left {HEAD} at version {}, but its next write found {current}", self.version);
+                    let text = format!(
+                        "the only writer left {HEAD} at version {}, but its next write found {current}",
+                        self.version
+                    );
                     self.state.lock().findings.violations.record(Err(text));
                     return false;
                 }

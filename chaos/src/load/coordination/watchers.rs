@@ -1,5 +1,5 @@
-//! The watchers. Each node has one that stays with it through faults, and so falls behind. One more roams: it fails over between the
-//! nodes, and regularly opens a new watch where the last one stopped.
+//! The watchers. Each node has one that stays with it through faults, and so falls behind. One more roams: it fails
+//! over between the nodes, and regularly opens a new watch where the last one stopped.
 
 use super::watch_checker::{Change, Delivery, check_read};
 use super::watched::{self, HEAD, WatchState};
@@ -14,10 +14,12 @@ use std::time::{Duration, Instant};
 const POLL: Duration = Duration::from_millis(50);
 /// How long a roaming watcher keeps a watch.
 const ROAMING_TIME: Duration = Duration::from_secs(3);
-/// A watcher whose node has delivered nothing for this long roams for a while. That bounds the writes that its checker must keep.
+/// A watcher whose node has delivered nothing for this long roams for a while. That bounds the writes that its checker
+/// must keep.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
-/// Runs watcher `number` from `revision` on, until it has received the last write. It roams if there is no node with this number.
+/// Runs watcher `number` from `revision` on, until it has received the last write. It roams if there is no node with
+/// this number.
 pub(super) fn watch(session: &LoadSession, state: &Mutex<WatchState>, number: usize, revision: u64, rng: ChaCha8Rng) {
     let mut watcher = Watcher { session, state, number, reader: session.client(false), rng, revision, deadline: None };
     let endpoints = &session.settings.endpoints;
@@ -74,7 +76,10 @@ impl Watcher<'_> {
                 Err(error) => {
                     std::thread::sleep(POLL);
                     // A node of an older release refuses, and one that is down at the end of the run may stay down.
-                    if matches!(error, Error::Refused { .. }) || !self.session.is_writing() || last_delivery.elapsed() > SILENCE_MAX {
+                    if matches!(error, Error::Refused { .. })
+                        || !self.session.is_writing()
+                        || last_delivery.elapsed() > SILENCE_MAX
+                    {
                         return;
                     }
                 }
@@ -83,7 +88,12 @@ impl Watcher<'_> {
     }
 
     /// Opens the watch if necessary, and waits briefly for changes. Returns whether there were any.
-    fn receive(&mut self, watch: &mut Option<Watch>, endpoints: &[String], options: &WatchOptions) -> Result<bool, Error> {
+    fn receive(
+        &mut self,
+        watch: &mut Option<Watch>,
+        endpoints: &[String],
+        options: &WatchOptions,
+    ) -> Result<bool, Error> {
         let watch = match watch {
             Some(watch) => watch,
             None => {
@@ -149,7 +159,8 @@ impl Watcher<'_> {
             key: text(key.strip_prefix(&prefix[..]).unwrap_or(key)),
             value: value.map(text),
         };
-        let events = changes.events.iter().map(|event| change(&event.key, event.value.as_deref(), event.version)).collect();
+        let events =
+            changes.events.iter().map(|event| change(&event.key, event.value.as_deref(), event.version)).collect();
         let Some(state) = changes.state else { return Delivery::Events { revision: changes.revision, events } };
         let pairs = state.pairs.iter().map(|pair| change(&pair.key, Some(&pair.value), pair.version)).collect();
         Delivery::State { revision: state.revision, pairs, differences: changes.resynchronized.then_some(events) }

@@ -32,7 +32,9 @@ pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
             Err(Error::Connect(_)) => Outcome::Refused,
             // etcd's errors share a few status codes, so its clients tell them apart by their text.
             Err(Error::Status { message, .. }) if message == "etcdserver: request timed out" => Outcome::Unknown,
-            Err(Error::Status { message, .. }) if message.ends_with("compacted") && matches!(request.mode, Mode::ReadAt(_)) => {
+            Err(Error::Status { message, .. })
+                if message.ends_with("compacted") && matches!(request.mode, Mode::ReadAt(_)) =>
+            {
                 Outcome::Refused
             }
             Err(error) => {
@@ -60,7 +62,8 @@ pub(super) fn random_keys(rng: &mut ChaCha8Rng) -> Range<u8> {
 }
 
 fn random_request(rng: &mut ChaCha8Rng, known: &[Pair], revisions: Range<i64>) -> Request {
-    let range = |mode, keys| Request { mode, compares: Vec::new(), success: vec![Operation::Get(keys)], failure: Vec::new() };
+    let range =
+        |mode, keys| Request { mode, compares: Vec::new(), success: vec![Operation::Get(keys)], failure: Vec::new() };
     let mode = match rng.random_range(0..10) {
         0 | 1 => return range(Mode::Read, random_keys(rng)),
         2 => return range(Mode::Serializable, random_keys(rng)),
@@ -104,17 +107,26 @@ fn random_branch(rng: &mut ChaCha8Rng, mode: Mode) -> Vec<Operation> {
 fn to_json(round: &Round<'_>, id: u64, request: &Request) -> (&'static str, Value) {
     if let Some(keys) = only_range(request) {
         let revision = if let Mode::ReadAt(revision) = request.mode { revision } else { 0 };
-        return ("kv/range", round.range(keys, json!({"revision": revision, "serializable": request.mode == Mode::Serializable})));
+        return (
+            "kv/range",
+            round.range(keys, json!({"revision": revision, "serializable": request.mode == Mode::Serializable})),
+        );
     }
     let compare = |compare: &Compare| match compare {
         Compare::ModifiedIs(keys, number) => round.range(keys, json!({"target": "MOD", "mod_revision": number})),
-        Compare::ModifiedBefore(keys, number) => round.range(keys, json!({"target": "MOD", "result": "LESS", "mod_revision": number})),
+        Compare::ModifiedBefore(keys, number) => {
+            round.range(keys, json!({"target": "MOD", "result": "LESS", "mod_revision": number}))
+        }
         Compare::CreatedIs(keys, number) => round.range(keys, json!({"target": "CREATE", "create_revision": number})),
-        Compare::VersionAbove(keys, number) => round.range(keys, json!({"target": "VERSION", "result": "GREATER", "version": number})),
+        Compare::VersionAbove(keys, number) => {
+            round.range(keys, json!({"target": "VERSION", "result": "GREATER", "version": number}))
+        }
     };
     let operation = |operation: &Operation| match operation {
         Operation::Get(keys) => json!({"request_range": round.range(keys, json!({}))}),
-        Operation::Put(key) => json!({"request_put": {"key": round.key(*key), "value": encode(id.to_string()), "prev_kv": true}}),
+        Operation::Put(key) => {
+            json!({"request_put": {"key": round.key(*key), "value": encode(id.to_string()), "prev_kv": true}})
+        }
         Operation::Delete(keys) => json!({"request_delete_range": round.range(keys, json!({"prev_kv": true}))}),
     };
     let branch = |operations: &[Operation], succeeded: bool| -> Value {
@@ -125,7 +137,14 @@ fn to_json(round: &Round<'_>, id: u64, request: &Request) -> (&'static str, Valu
         branch.into()
     };
     let compares: Value = request.compares.iter().map(compare).collect();
-    ("kv/txn", json!({"compare": compares, "success": branch(&request.success, true), "failure": branch(&request.failure, false)}))
+    (
+        "kv/txn",
+        json!({
+            "compare": compares,
+            "success": branch(&request.success, true),
+            "failure": branch(&request.failure, false),
+        }),
+    )
 }
 
 fn only_range(request: &Request) -> Option<&Range<u8>> {
@@ -143,7 +162,11 @@ fn parse_reply(round: &Round<'_>, request: &Request, reply: &Value) -> Reply {
     }
     let result = |response: &Value| match response["response_put"].get("prev_kv") {
         Some(previous) => vec![round.parse_pair(previous)],
-        None => [pairs(list(&response["response_range"]["kvs"])), pairs(list(&response["response_delete_range"]["prev_kvs"]))].concat(),
+        None => [
+            pairs(list(&response["response_range"]["kvs"])),
+            pairs(list(&response["response_delete_range"]["prev_kvs"])),
+        ]
+        .concat(),
     };
     let mut results: Vec<_> = list(&reply["responses"]).iter().map(result).collect();
     if request.mode == Mode::Write {

@@ -1,5 +1,6 @@
-//! Checks a round. The receipts give the order of the writes, so no search is needed: replaying them yields the state and the events of
-//! every revision. The calls are strictly serializable if each reply is that of its revision, and revisions agree with real time.
+//! Checks a round. The receipts give the order of the writes, so no search is needed: replaying them yields the state
+//! and the events of every revision. The calls are strictly serializable if each reply is that of its revision, and
+//! revisions agree with real time.
 
 use super::history::{Call, Compare, Delivery, Event, History, Mode, Operation, Outcome, Pair, Reply, Request};
 use std::collections::BTreeMap;
@@ -83,7 +84,8 @@ fn execute(state: &mut State, request: &Request, id: u64, revision: i64) -> (Rep
             Operation::Get(keys) => pairs(state, keys),
             &Operation::Put(key) => {
                 let previous = state.get(&key).copied();
-                let (created, version) = previous.map_or((revision, 1), |previous| (previous.created, previous.version + 1));
+                let (created, version) =
+                    previous.map_or((revision, 1), |previous| (previous.created, previous.version + 1));
                 let pair = Pair { key, value: id, created, modified: revision, version };
                 state.insert(key, pair);
                 events.push(Event { pair, previous });
@@ -92,7 +94,10 @@ fn execute(state: &mut State, request: &Request, id: u64, revision: i64) -> (Rep
             Operation::Delete(keys) => {
                 let deleted = pairs(state, keys);
                 state.retain(|key, _| !keys.contains(key));
-                let event = |old: &Pair| Event { pair: Pair { key: old.key, modified: revision, ..Pair::default() }, previous: Some(*old) };
+                let event = |old: &Pair| Event {
+                    pair: Pair { key: old.key, modified: revision, ..Pair::default() },
+                    previous: Some(*old),
+                };
                 events.extend(deleted.iter().map(event));
                 deleted
             }
@@ -108,13 +113,19 @@ fn check_read(call: &Call, revisions: &Revisions) -> Result<(), String> {
     let revision = if let Mode::ReadAt(revision) = call.request.mode { revision } else { reply.revision };
     let mut state = revisions.range(..=revision).next_back().map(|(_, (state, _))| state.clone()).unwrap_or_default();
     let (expected, _) = execute(&mut state, &call.request, call.id, reply.revision);
-    if *reply == expected { Ok(()) } else { Err(format!("a read is not that of its revision: {call:?}; expected {expected:?}")) }
+    if *reply == expected {
+        Ok(())
+    } else {
+        Err(format!("a read is not that of its revision: {call:?}; expected {expected:?}"))
+    }
 }
 
-/// Once any client has seen a revision, even in a stale read or a watch, later reads must include it, and later writes must follow it.
+/// Once any client has seen a revision, even in a stale read or a watch, later reads must include it, and later writes
+/// must follow it.
 fn check_real_time(history: &History) -> Result<(), String> {
     let replied = |call: &Call| if let Outcome::Replied(reply) = &call.outcome { Some(reply.revision) } else { None };
-    let mut seen: Vec<(u64, i64)> = history.calls.iter().filter_map(|call| Some((call.returned, replied(call)?))).collect();
+    let mut seen: Vec<(u64, i64)> =
+        history.calls.iter().filter_map(|call| Some((call.returned, replied(call)?))).collect();
     seen.extend(history.deliveries.iter().map(|delivery| (delivery.received, delivery.reached)));
     seen.sort_unstable();
     let mut highest = 0;
@@ -140,7 +151,8 @@ fn check_real_time(history: &History) -> Result<(), String> {
     Ok(())
 }
 
-/// A watch is ordered, unique, reliable, atomic, resumable and bookmarkable if each reply has exactly the events since the one before.
+/// A watch is ordered, unique, reliable, atomic, resumable and bookmarkable if each reply has exactly the events since
+/// the one before.
 fn check_delivery(delivery: &Delivery, revisions: &Revisions, end: i64) -> Result<(), String> {
     let Delivery { node, keys, from, reached, events, .. } = delivery;
     let watch = format!("a watch of the keys {keys:?} at node {}", node + 1);
@@ -154,7 +166,10 @@ fn check_delivery(delivery: &Delivery, revisions: &Revisions, end: i64) -> Resul
     let mut known: Vec<Event> =
         events.iter().filter(|event| event.pair.modified <= end || event.pair.modified > *reached).copied().collect();
     known.sort_by_key(|event| (event.pair.modified, event.pair.key));
-    let due = revisions.range(from + 1..).take_while(|(revision, _)| *revision <= reached).flat_map(|(_, (_, events))| events);
+    let due = revisions
+        .range(from + 1..)
+        .take_while(|(revision, _)| *revision <= reached)
+        .flat_map(|(_, (_, events))| events);
     let due: Vec<Event> = due.filter(|event| keys.contains(&event.pair.key)).copied().collect();
     for at in 0..known.len().max(due.len()) {
         let got = known.get(at);

@@ -1,4 +1,5 @@
-//! What one round records. Keys are numbers, values are the ids of the calls that wrote them, and times are microseconds.
+//! What one round records. Keys are numbers, values are the ids of the calls that wrote them, and times are
+//! microseconds.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -1,7 +1,9 @@
-//! The workload for the etcd API: transactions, ranges and watches at every node, checked against etcd's published guarantees.
+//! The workload for the etcd API: transactions, ranges and watches at every node, checked against etcd's published
+//! guarantees.
 //!
-//! Each writing transaction also puts a *receipt*, a key of its own that names the branch taken. So one read at the end reveals the order
-//! and the outcome of all writes, including those without a reply. The load runs in rounds on fresh keys, which bounds its memory.
+//! Each writing transaction also puts a *receipt*, a key of its own that names the branch taken. So one read at the end
+//! reveals the order and the outcome of all writes, including those without a reply. The load runs in rounds on fresh
+//! keys, which bounds its memory.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -85,7 +85,10 @@ impl Round<'_> {
     }
 
     pub(super) fn put_receipt(&self, id: u64, succeeded: bool) -> Value {
-        json!({"request_put": {"key": encode(format!("{}{id}", self.receipt_prefix())), "value": encode(succeeded.to_string())}})
+        json!({"request_put": {
+            "key": encode(format!("{}{id}", self.receipt_prefix())),
+            "value": encode(succeeded.to_string()),
+        }})
     }
 
     pub(super) fn parse_receipt(&self, pair: &Value) -> (u64, Receipt) {

@@ -65,12 +65,17 @@ fn run_round(session: &LoadSession, findings: &Mutex<EtcdFindings>, round_number
 }
 
 /// Starts the watchers and the clients, and waits for the clients. Returns the range of the receipts.
-fn run_clients<'scope>(scope: &'scope Scope<'scope, '_>, round: &'scope Round<'_>, round_number: u64) -> Result<Value, String> {
+fn run_clients<'scope>(
+    scope: &'scope Scope<'scope, '_>,
+    round: &'scope Round<'_>,
+    round_number: u64,
+) -> Result<Value, String> {
     let settings = &round.session.settings;
     let spawn_at_each_node = |name: &str, salt: u64, client: fn(&Round<'_>, usize, ChaCha8Rng)| {
         let mut threads = Vec::new();
         for node in 0..settings.etcd_endpoints.len() {
-            let rng = ChaCha8Rng::seed_from_u64(settings.seed ^ (salt << 56) ^ (round_number << 40) ^ ((node as u64) << 32));
+            let rng =
+                ChaCha8Rng::seed_from_u64(settings.seed ^ (salt << 56) ^ (round_number << 40) ^ ((node as u64) << 32));
             let builder = thread::Builder::new().name(format!("etcd-{name}-{node}"));
             let spawned = builder.spawn_scoped(scope, move || client(round, node, rng));
             threads.push(spawned.map_err(|error| format!("cannot start a client thread: {error}"))?);

@@ -1,5 +1,6 @@
-//! The watchers. Each has two watches in one stream, and keeps moving it to another node, where it resumes from the revisions that it was
-//! sent. A progress request follows the two creations, so it often meets watches that are still catching up.
+//! The watchers. Each has two watches in one stream, and keeps moving it to another node, where it resumes from the
+//! revisions that it was sent. A progress request follows the two creations, so it often meets watches that are still
+//! catching up.
 
 use super::calls::random_keys;
 use super::history::{Delivery, Event, KEYS};
@@ -24,7 +25,8 @@ struct Watch {
 
 /// Watches until it has everything up to the end of the round, or the timeout has passed.
 pub(super) fn run(round: &Round<'_>, mut node: usize, mut rng: ChaCha8Rng) {
-    let mut watches = [0..KEYS, random_keys(&mut rng)].map(|keys| Watch { keys, position: round.start, compactions: 0 });
+    let mut watches =
+        [0..KEYS, random_keys(&mut rng)].map(|keys| Watch { keys, position: round.start, compactions: 0 });
     while !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
         if round.is_overdue() {
             round.findings.lock().behind += 1;
@@ -49,16 +51,21 @@ fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut 
     let starts_anywhere = rng.random_bool(0.2) && round.is_calling();
     let starts = [watches[0].position + 1, if starts_anywhere { 0 } else { watches[1].position + 1 }];
     let create = |at: usize| {
-        let fields = json!({"watch_id": at + 1, "start_revision": starts[at], "prev_kv": true, "progress_notify": true});
+        let fields =
+            json!({"watch_id": at + 1, "start_revision": starts[at], "prev_kv": true, "progress_notify": true});
         json!({"create_request": round.range(&watches[at].keys, fields)})
     };
     let requests = [create(0), create(1), json!({"progress_request": {}})];
-    let mut stream = Client::new(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
+    let mut stream =
+        Client::new(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
     round.findings.lock().streams += 1;
     let was_calling = round.is_calling();
     let until = Instant::now() + Duration::from_millis(rng.random_range(200..1_500));
     let mut is_open = [false; 2];
-    while Instant::now() < until && was_calling == round.is_calling() && !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
+    while Instant::now() < until
+        && was_calling == round.is_calling()
+        && !watches.iter().all(|watch| round.has_ended_at(watch.position))
+    {
         let Some(reply) = stream.receive_within(POLL)? else { continue };
         let id = number(&reply["watch_id"]);
         let revision = number(&reply["header"]["revision"]);
@@ -93,7 +100,11 @@ fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut 
 /// A restart shortens the history of a node. Another node may still have it.
 fn skip_if_compacted_everywhere(round: &Round<'_>, node: usize, watch: &mut Watch, compacted: i64) {
     if compacted <= watch.position + 1 {
-        round.violated(format!("node {} canceled a watch at revision {} as compacted up to {compacted}", node + 1, watch.position));
+        round.violated(format!(
+            "node {} canceled a watch at revision {} as compacted up to {compacted}",
+            node + 1,
+            watch.position
+        ));
     }
     watch.compactions += 1;
     if watch.compactions >= round.session.settings.etcd_endpoints.len() {

@@ -73,7 +73,10 @@ fn another_value_under_the_acknowledged_version_is_found() {
     let mut history = two_acknowledged();
     history.unknown(3);
     let found = history.read(Some((20, b"data_3")));
-    assert_eq!(found, Err(Violation::OtherValue { version: 20, read: "data_3".to_owned(), certain: "data_2".to_owned() }));
+    assert_eq!(
+        found,
+        Err(Violation::OtherValue { version: 20, read: "data_3".to_owned(), certain: "data_2".to_owned() })
+    );
 }
 
 #[test]
@@ -99,8 +102,14 @@ fn an_unknown_write_that_was_seen_counts_like_an_acknowledged_one() {
     let mut history = two_acknowledged();
     history.unknown(3);
     assert_eq!(history.read(Some((21, b"data_3"))), Ok(()));
-    assert!(matches!(history.clone().read(Some((20, b"data_2"))), Err(Violation::VersionBack { .. })), "a later read goes back");
-    assert!(matches!(history.clone().read(Some((22, b"data_3"))), Err(Violation::Impossible { .. })), "one write, two effects");
+    assert!(
+        matches!(history.clone().read(Some((20, b"data_2"))), Err(Violation::VersionBack { .. })),
+        "a later read goes back"
+    );
+    assert!(
+        matches!(history.clone().read(Some((22, b"data_3"))), Err(Violation::Impossible { .. })),
+        "one write, two effects"
+    );
     assert!(history.clone().acknowledged(4, 21).is_err());
     assert!(history.acknowledged(4, 22).is_ok());
 }

@@ -24,13 +24,18 @@ fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
     }
     client.delete(&name(&session.settings, KEYS)).expect("an answer");
     let rng = ChaCha8Rng::seed_from_u64(1);
-    let mut mixed_client = MixedClient { session: &session, client, direct: None, number: 0, rng, seen: [0; KEYS as usize], key_set: 0 };
+    let mut mixed_client =
+        MixedClient { session: &session, client, direct: None, number: 0, rng, seen: [0; KEYS as usize], key_set: 0 };
     // More than a million operations, on two new sets.
     mixed_client.call_once(sets * OPERATIONS_PER_KEY_SET);
     mixed_client.call_once((sets + 1) * OPERATIONS_PER_KEY_SET);
     let record = std::mem::take(&mut *session.record.lock());
     assert_eq!((record.sets.len(), record.sets.first_key_value().map(|(set, _)| *set)), (SETS_MAX + 2, Some(2)));
-    assert_eq!(keys(&record.suspicious), [name(&session.settings, KEYS)].into(), "only the second one has lost a write");
+    assert_eq!(
+        keys(&record.suspicious),
+        [name(&session.settings, KEYS)].into(),
+        "only the second one has lost a write"
+    );
     let (history, counts) = record.finish();
     assert_eq!((counts.operations, counts.keys), (sets + 2, (sets + 2) * KEYS));
     assert!(matches!(linearizability::check(&history), Verdict::Violation { .. }));

@@ -13,14 +13,20 @@ impl Clock {
 fn with_leader() -> (OutageTracker, Clock) {
     let clock = Clock(Instant::now());
     let mut tracker = OutageTracker::default();
-    assert_eq!(tracker.acknowledged("a:1", clock.at(0), clock.at(10)), Some(LeaderEvent::Found { leader: "a:1".to_owned() }));
+    assert_eq!(
+        tracker.acknowledged("a:1", clock.at(0), clock.at(10)),
+        Some(LeaderEvent::Found { leader: "a:1".to_owned() })
+    );
     (tracker, clock)
 }
 
 #[test]
 fn an_outage_lasts_from_the_failed_attempt_to_the_next_acknowledgement() {
     let (mut tracker, clock) = with_leader();
-    assert_eq!(tracker.failed("a:1", clock.at(100), clock.at(101)), Some(LeaderEvent::Down { leader: "a:1".to_owned() }));
+    assert_eq!(
+        tracker.failed("a:1", clock.at(100), clock.at(101)),
+        Some(LeaderEvent::Down { leader: "a:1".to_owned() })
+    );
     assert_eq!(tracker.failed("b:1", clock.at(101), clock.at(102)), None, "reported once");
     assert_eq!(tracker.failed("a:1", clock.at(102), clock.at(103)), None, "reported once");
     let Some(LeaderEvent::Back(outage)) = tracker.acknowledged("b:1", clock.at(290), clock.at(300)) else {
@@ -47,8 +53,16 @@ fn a_late_failure_at_the_old_leader_begins_no_outage() {
     tracker.failed("a:1", clock.at(100), clock.at(110));
     tracker.acknowledged("b:1", clock.at(200), clock.at(210));
     assert_eq!(tracker.failed("a:1", clock.at(90), clock.at(1_000)), None, "it was sent before the failover");
-    assert_eq!(tracker.failed("a:1", clock.at(300), clock.at(310)), None, "this writer did not know the new leader yet");
-    assert_eq!(tracker.acknowledged("a:1", clock.at(90), clock.at(1_000)), None, "a late response does not move the leader back");
+    assert_eq!(
+        tracker.failed("a:1", clock.at(300), clock.at(310)),
+        None,
+        "this writer did not know the new leader yet"
+    );
+    assert_eq!(
+        tracker.acknowledged("a:1", clock.at(90), clock.at(1_000)),
+        None,
+        "a late response does not move the leader back"
+    );
     assert_eq!((tracker.leader(), tracker.failovers()), (Some("b:1"), 1));
 }
 

@@ -1,5 +1,5 @@
-//! Clients that transfer money between accounts: with SETs under WATCH, and with DECRBY and EVALSHA inside MULTI. Accounts are initially
-//! absent and may be overdrawn, so every snapshot of them must add up to 0.
+//! Clients that transfer money between accounts: with SETs under WATCH, and with DECRBY and EVALSHA inside MULTI.
+//! Accounts are initially absent and may be overdrawn, so every snapshot of them must add up to 0.
 
 use super::connection::{RedisClient, RedisConnection};
 use super::reply::RedisReply;
@@ -101,8 +101,8 @@ fn with_watch(client: &RedisClient<'_>, connection: &mut RedisConnection, transf
     Ok(())
 }
 
-/// Transfers with EVALSHA. Like a client library, it loads the script only if `sha` is unset. The script's text is unique, so that other
-/// nodes cannot have received it from their own clients.
+/// Transfers with EVALSHA. Like a client library, it loads the script only if `sha` is unset. The script's text is
+/// unique, so that other nodes cannot have received it from their own clients.
 fn with_script(
     client: &mut RedisClient<'_>,
     connection: &mut RedisConnection,
@@ -119,7 +119,12 @@ fn with_script(
     };
     let Transfer { from, to, .. } = transfer;
     let amount = transfer.amount.to_string();
-    match connection.call(&[&["MULTI"], &["DECRBY", from, &amount], &["EVALSHA", &loaded, "1", to, &amount], &["EXEC"]])? {
+    match connection.call(&[
+        &["MULTI"],
+        &["DECRBY", from, &amount],
+        &["EVALSHA", &loaded, "1", to, &amount],
+        &["EXEC"],
+    ])? {
         RedisReply::List(replies) if matches!(replies[..], [RedisReply::Number(_), RedisReply::Number(_)]) => {
             client.findings.lock().scripted += 1
         }

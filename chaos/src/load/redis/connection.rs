@@ -73,8 +73,8 @@ impl RedisConnection {
         self.receive_last(commands.len())
     }
 
-    /// Like [`RedisConnection::call`], for a read whose reply may reach 64 KiB. A follower passes such a reply on as it arrives, and so has
-    /// to close the connection if the leader fails in the middle of it.
+    /// Like [`RedisConnection::call`], for a read whose reply may reach 64 KiB. A follower passes such a reply on as it
+    /// arrives, and so has to close the connection if the leader fails in the middle of it.
     pub(super) fn call_for_long_reply(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
         self.awaits_long_reply = true;
         let reply = self.call(commands)?;
@@ -152,7 +152,8 @@ impl<'a, F: Findings> RedisClient<'a, F> {
             while self.session.is_writing() {
                 if let Err(error) = step(self, &mut connection) {
                     self.check_error(&error);
-                    let by_us = matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
+                    let by_us =
+                        matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
                     let is_excused = by_us || connection.awaits_long_reply;
                     closed_by = if is_excused { None } else { connection.run_id };
                     break;

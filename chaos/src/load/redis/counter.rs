@@ -1,5 +1,5 @@
-//! Redis clients that share keys with the native ones. One increments the bank's counter. The other reads the keys of the mixed clients
-//! with KEYS, which scans the whole keyspace and must not see an older state than GET.
+//! Redis clients that share keys with the native ones. One increments the bank's counter. The other reads the keys of
+//! the mixed clients with KEYS, which scans the whole keyspace and must not see an older state than GET.
 
 use super::connection::RedisClient;
 use super::reply::RedisReply;
@@ -50,14 +50,17 @@ pub(super) fn read(client: &mut RedisClient<'_>) {
     });
 }
 
-/// Combines the results of KEYS and GET in one transaction into the result of a read. Returns `None` if nothing was read.
+/// Combines the results of KEYS and GET in one transaction into the result of a read. Returns `None` if nothing was
+/// read.
 fn found(exec: &RedisReply) -> Option<Answer> {
     let RedisReply::List(replies) = exec else { return None };
     match &replies[..] {
         [RedisReply::List(names), _] if names.is_empty() => Some(Answer::Absent),
         // The key was removed between KEYS and GET: the transaction proves that it was absent then.
         [RedisReply::List(_), RedisReply::Nil] => Some(Answer::Absent),
-        [RedisReply::List(_), RedisReply::Text(value)] => Some(Answer::Found { version: None, value: value.clone().into_bytes() }),
+        [RedisReply::List(_), RedisReply::Text(value)] => {
+            Some(Answer::Found { version: None, value: value.clone().into_bytes() })
+        }
         _ => None,
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! * No message arrives twice, and none arrives that was refused or never sent.
 //! * Messages arrive in order. Only one with an unknown outcome may be late.
-//! * An acknowledged message that was sent after the reply to SUBSCRIBE must arrive, or else the connection must close before a later
-//!   message arrives.
+//! * An acknowledged message that was sent after the reply to SUBSCRIBE must arrive, or else the connection must close
+//!   before a later message arrives.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -52,7 +52,9 @@ impl Received {
 
     /// Returns whether the last acknowledged message has arrived, or was sent before the subscription started.
     pub(super) fn is_complete(&self, published: &Published) -> bool {
-        published.last_acknowledged().is_none_or(|last| last < self.first_due || self.runs.iter().any(|run| run.end > last))
+        published
+            .last_acknowledged()
+            .is_none_or(|last| last < self.first_due || self.runs.iter().any(|run| run.end > last))
     }
 
     /// Fails with the first violation. `ended` means that the subscriber saw its connection close.
@@ -68,14 +70,20 @@ impl Received {
                 return Err(format!("message {number} arrived twice"));
             }
             match published.failed.get(&number) {
-                Some(PublishFailure::Refused) => return Err(format!("message {number} arrived, although PUBLISH was refused")),
+                Some(PublishFailure::Refused) => {
+                    return Err(format!("message {number} arrived, although PUBLISH was refused"));
+                }
                 None if number < end => return Err(format!("message {number} arrived after message {}", end - 1)),
                 None | Some(PublishFailure::Unknown) => end = end.max(number + 1),
             }
         }
         let due_end = if ended { end } else { published.count };
-        match (self.first_due..due_end).find(|number| !arrived.contains(number) && !published.failed.contains_key(number)) {
-            Some(missed) => Err(format!("message {missed} was acknowledged and never arrived, but the connection stayed open")),
+        match (self.first_due..due_end)
+            .find(|number| !arrived.contains(number) && !published.failed.contains_key(number))
+        {
+            Some(missed) => {
+                Err(format!("message {missed} was acknowledged and never arrived, but the connection stayed open"))
+            }
             None => Ok(()),
         }
     }

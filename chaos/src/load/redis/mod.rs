@@ -1,4 +1,5 @@
-//! Redis clients. Each node has one client per workload, which stays connected to that node regardless of which node is the leader.
+//! Redis clients. Each node has one client per workload, which stays connected to that node regardless of which node is
+//! the leader.
 //!
 //! | file | what it does |
 //! |---|---|

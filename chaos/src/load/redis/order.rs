@@ -1,12 +1,13 @@
-//! Checks that a history of Redis commands on a few keys is linearizable, and that each client's commands take effect in the order in which
-//! it sent them, including within a pipeline. No I/O.
+//! Checks that a history of Redis commands on a few keys is linearizable, and that each client's commands take effect
+//! in the order in which it sent them, including within a pipeline. No I/O.
 //!
-//! The library's checker cannot be used here. It needs versions, which Redis replies lack, and it checks one key at a time, which hides
-//! reordering across keys. This is the same depth-first search with memoisation, but over all keys together.
+//! The library's checker cannot be used here. It needs versions, which Redis replies lack, and it checks one key at a
+//! time, which hides reordering across keys. This is the same depth-first search with memoisation, but over all keys
+//! together.
 //!
-//! A write of unknown outcome may take effect at any time after the answered commands that its client sent before it, or never. The search
-//! applies such a write only where an answered command needs it; anywhere else it could be delayed or left out. This requires that no two
-//! SETs write the same value, and that INCR has its own key.
+//! A write of unknown outcome may take effect at any time after the answered commands that its client sent before it,
+//! or never. The search applies such a write only where an answered command needs it; anywhere else it could be delayed
+//! or left out. This requires that no two SETs write the same value, and that INCR has its own key.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -113,7 +114,9 @@ pub(super) fn check(clients: &[Vec<RedisOperation>], states_max: usize) -> Order
         for operation in operations {
             match operation.answered {
                 Some(_) => search.answered[client].push(operation),
-                None => search.unknown.push(UnknownWrite { operation, client, position: search.answered[client].len() }),
+                None => {
+                    search.unknown.push(UnknownWrite { operation, client, position: search.answered[client].len() })
+                }
             }
         }
     }
@@ -138,9 +141,13 @@ pub(super) fn check(clients: &[Vec<RedisOperation>], states_max: usize) -> Order
             }
         }
     }
-    let values = KEYS.iter().zip(furthest.values).map(|(key, value)| format!("{key} = {value}")).collect::<Vec<_>>().join(", ");
-    let heads: String = search.heads(&furthest).map(|(client, operation)| format!("\n  client {client}, {operation}")).collect();
-    OrderVerdict::Violation(format!("the longest valid order ends with {values} (0: absent); none of these can follow:{heads}"))
+    let values =
+        KEYS.iter().zip(furthest.values).map(|(key, value)| format!("{key} = {value}")).collect::<Vec<_>>().join(", ");
+    let heads: String =
+        search.heads(&furthest).map(|(client, operation)| format!("\n  client {client}, {operation}")).collect();
+    OrderVerdict::Violation(format!(
+        "the longest valid order ends with {values} (0: absent); none of these can follow:{heads}"
+    ))
 }
 
 impl OrderSearch<'_> {
@@ -153,8 +160,10 @@ impl OrderSearch<'_> {
     fn successors(&self, state: &SearchState) -> Vec<SearchState> {
         // Real-time order: an operation sent after the earliest pending reply cannot come next.
         let limit = self.heads(state).filter_map(|(_, operation)| operation.answered).min().unwrap_or(u64::MAX);
-        let (mut ready, blocked): (Vec<_>, Vec<_>) =
-            self.heads(state).filter(|(_, operation)| operation.sent <= limit).partition(|(_, operation)| state.allows(operation));
+        let (mut ready, blocked): (Vec<_>, Vec<_>) = self
+            .heads(state)
+            .filter(|(_, operation)| operation.sent <= limit)
+            .partition(|(_, operation)| state.allows(operation));
         let take = |&(client, operation): &(usize, &RedisOperation)| {
             let mut next = state.after(operation);
             next.done[client] += 1;
@@ -167,9 +176,12 @@ impl OrderSearch<'_> {
         ready.sort_by_key(|(_, operation)| operation.answered);
         let mut next: Vec<SearchState> = ready.iter().map(take).collect();
         let is_available = |(number, write): &(usize, &UnknownWrite<'_>)| {
-            !state.applied.contains(number) && write.operation.sent <= limit && write.position <= state.done[write.client]
+            !state.applied.contains(number)
+                && write.operation.sent <= limit
+                && write.position <= state.done[write.client]
         };
-        let available: Vec<_> = self.unknown.iter().enumerate().filter(is_available).map(|(at, write)| (at, write.operation)).collect();
+        let available: Vec<_> =
+            self.unknown.iter().enumerate().filter(is_available).map(|(at, write)| (at, write.operation)).collect();
         let mut tried = Vec::new();
         for &(number, write) in &available {
             let is_needed = blocked.iter().any(|(_, operation)| unblocks(write, operation, state, &available));
@@ -186,9 +198,15 @@ impl OrderSearch<'_> {
 }
 
 /// Returns whether an unknown write is a step towards the value that `blocked` observed.
-fn unblocks(write: &RedisOperation, blocked: &RedisOperation, state: &SearchState, available: &[(usize, &RedisOperation)]) -> bool {
-    let provides =
-        |write: &RedisOperation| write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value));
+fn unblocks(
+    write: &RedisOperation,
+    blocked: &RedisOperation,
+    state: &SearchState,
+    available: &[(usize, &RedisOperation)],
+) -> bool {
+    let provides = |write: &RedisOperation| {
+        write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value))
+    };
     if write.key != blocked.key {
         return false;
     }

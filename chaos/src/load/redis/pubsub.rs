@@ -16,7 +16,8 @@ const PIPELINE_MAX: u64 = 4;
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long a short subscription lasts.
 const SHORT: Duration = Duration::from_millis(300);
-/// After the publishers have stopped, a responsive node has this long to deliver their messages or close the connection.
+/// After the publishers have stopped, a responsive node has this long to deliver their messages or close the
+/// connection.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One connection of a subscriber.
@@ -53,7 +54,8 @@ impl Channel {
         client.repeat(|client, connection| {
             let count = client.random.random_range(1..=PIPELINE_MAX);
             let in_multi = client.random.random_ratio(1, 4);
-            // Count the messages before sending them, so that a subscriber that reads the count knows it must receive all later ones.
+            // Count the messages before sending them, so that a subscriber that reads the count knows it must receive
+            // all later ones.
             let first = published.lock().count;
             published.lock().count += count;
             let texts: Vec<String> = (first..first + count).map(|number| format!("{} {number}", client.node)).collect();
@@ -76,8 +78,11 @@ impl Channel {
                     RedisReply::Number(_) => client.findings.lock().published += 1,
                     other => {
                         client.unexpected("PUBLISH", other);
-                        let failure =
-                            if matches!(other, RedisReply::Refused(_)) { PublishFailure::Refused } else { PublishFailure::Unknown };
+                        let failure = if matches!(other, RedisReply::Refused(_)) {
+                            PublishFailure::Refused
+                        } else {
+                            PublishFailure::Unknown
+                        };
                         published.lock().failed.insert(number, failure);
                     }
                 }
@@ -88,20 +93,25 @@ impl Channel {
         self.publishers_running.fetch_sub(1, SeqCst);
     }
 
-    /// Subscribes until the session ends, resubscribing whenever the connection closes. If `is_short`, the client itself closes the
-    /// connection soon, which tests the moment right after SUBSCRIBE.
+    /// Subscribes until the session ends, resubscribing whenever the connection closes. If `is_short`, the client
+    /// itself closes the connection soon, which tests the moment right after SUBSCRIBE.
     pub(super) fn subscribe(&self, client: &mut RedisClient<'_>, is_short: bool) {
         while let Some(mut connection) = client.connect() {
             let command = if client.random.random_ratio(1, 2) { "subscribe" } else { "psubscribe" };
             match connection.call(&[&[command, &self.name]]) {
                 Ok(RedisReply::List(parts)) if parts.first() == Some(&RedisReply::Text(command.to_owned())) => {
-                    let mut received: Vec<_> = self.published.iter().map(|published| Received::new(published.lock().count)).collect();
+                    let mut received: Vec<_> =
+                        self.published.iter().map(|published| Received::new(published.lock().count)).collect();
                     let listened = self.listen(client, &mut connection, &mut received, is_short);
                     if let Err(error) = &listened {
                         client.check_error(error);
                         client.findings.lock().disconnected += 1;
                     }
-                    self.subscriptions.lock().push(Subscription { node: client.node, received, ended: is_short || listened.is_err() });
+                    self.subscriptions.lock().push(Subscription {
+                        node: client.node,
+                        received,
+                        ended: is_short || listened.is_err(),
+                    });
                 }
                 Ok(other) => client.unexpected(command, &other),
                 Err(error) => client.check_error(&error),
@@ -110,7 +120,13 @@ impl Channel {
         }
     }
 
-    fn listen(&self, client: &RedisClient<'_>, connection: &mut RedisConnection, received: &mut [Received], is_short: bool) -> Result<()> {
+    fn listen(
+        &self,
+        client: &RedisClient<'_>,
+        connection: &mut RedisConnection,
+        received: &mut [Received],
+        is_short: bool,
+    ) -> Result<()> {
         let mut deadline = is_short.then(|| Instant::now() + SHORT);
         loop {
             let is_late = deadline.is_some_and(|deadline| Instant::now() > deadline);
@@ -119,7 +135,11 @@ impl Channel {
                 return Ok(());
             }
             if !client.session.is_writing() && self.publishers_running.load(SeqCst) == 0 {
-                if received.iter().zip(&self.published).all(|(received, published)| received.is_complete(&published.lock())) {
+                if received
+                    .iter()
+                    .zip(&self.published)
+                    .all(|(received, published)| received.is_complete(&published.lock()))
+                {
                     return Ok(());
                 }
                 deadline.get_or_insert_with(|| Instant::now() + DELIVERY_TIMEOUT);
@@ -134,25 +154,34 @@ impl Channel {
             findings.subscriptions += 1;
             for ((received, published), publisher) in received.iter().zip(&self.published).zip(&settings.endpoints) {
                 if let Err(text) = received.check(&published.lock(), ended) {
-                    findings.violation(format!("{}: from the publisher at {publisher}, {text}", settings.endpoints[node]));
+                    findings
+                        .violation(format!("{}: from the publisher at {publisher}, {text}", settings.endpoints[node]));
                 }
             }
         }
     }
 }
 
-/// Sends PING and records the messages that arrive before its reply. The PING makes a subscriber time out if its node hangs.
-fn receive_until_pong(client: &RedisClient<'_>, connection: &mut RedisConnection, received: &mut [Received]) -> Result<()> {
+/// Sends PING and records the messages that arrive before its reply. The PING makes a subscriber time out if its node
+/// hangs.
+fn receive_until_pong(
+    client: &RedisClient<'_>,
+    connection: &mut RedisConnection,
+    received: &mut [Received],
+) -> Result<()> {
     connection.send(&[["PING"]])?;
     loop {
         let reply = connection.receive()?;
         let parts = if let RedisReply::List(parts) = &reply { &parts[..] } else { &[] };
         let message = match parts {
             [RedisReply::Text(kind), _] if kind == "pong" => return Ok(()),
-            [RedisReply::Text(kind), .., RedisReply::Text(text)] if kind == "message" || kind == "pmessage" => text.split_once(' '),
+            [RedisReply::Text(kind), .., RedisReply::Text(text)] if kind == "message" || kind == "pmessage" => {
+                text.split_once(' ')
+            }
             _ => None,
         };
-        let parsed = message.and_then(|(node, number)| Some((received.get_mut(node.parse::<usize>().ok()?)?, number.parse().ok()?)));
+        let parsed = message
+            .and_then(|(node, number)| Some((received.get_mut(node.parse::<usize>().ok()?)?, number.parse().ok()?)));
         let Some((received, number)) = parsed else {
             client.unexpected("the PING of a subscriber", &reply);
             return Ok(());

@@ -1,6 +1,8 @@
-//! Clients that send SET, GET, SET NX, DEL, INCR and transactions under WATCH on three shared keys, one at a time and in pipelines.
+//! Clients that send SET, GET, SET NX, DEL, INCR and transactions under WATCH on three shared keys, one at a time and
+//! in pipelines.
 //!
-//! They move on to new keys after a round of commands, which keeps each history short. The last client to leave a round checks it.
+//! They move on to new keys after a round of commands, which keeps each history short. The last client to leave a round
+//! checks it.
 
 use super::connection::{RedisClient, RedisConnection};
 use super::findings::RedisFindings;
@@ -46,25 +48,32 @@ impl RegisterCommand {
             RegisterCommand::SetNx(value) => vec![args(&["SET", key, &value.to_string(), "NX"])],
             RegisterCommand::Del => vec![args(&["DEL", key])],
             RegisterCommand::Incr => vec![args(&["INCR", key])],
-            RegisterCommand::Exec { value, .. } => vec![args(&["MULTI"]), args(&["SET", key, &value.to_string()]), args(&["EXEC"])],
+            RegisterCommand::Exec { value, .. } => {
+                vec![args(&["MULTI"]), args(&["SET", key, &value.to_string()]), args(&["EXEC"])]
+            }
         }
     }
 
-    /// Derives from the reply what the command observed and did. Returns `None` if the reply is invalid for this command.
+    /// Derives from the reply what the command observed and did. Returns `None` if the reply is invalid for this
+    /// command.
     fn meaning(self, reply: &RedisReply) -> Option<(PriorValue, Effect)> {
         let may_be_done = reply.only().is_ok() || *reply == RedisReply::Unknown;
         Some(match (self, reply) {
             // EXEC may abort although nothing has changed.
-            (_, RedisReply::Refused(_)) | (RegisterCommand::Get, RedisReply::Unknown) | (RegisterCommand::Exec { .. }, RedisReply::Nil) => {
-                (PriorValue::Any, Effect::None)
-            }
+            (_, RedisReply::Refused(_))
+            | (RegisterCommand::Get, RedisReply::Unknown)
+            | (RegisterCommand::Exec { .. }, RedisReply::Nil) => (PriorValue::Any, Effect::None),
             (RegisterCommand::Get, _) => (PriorValue::Is(reply.stored()?), Effect::None),
             (RegisterCommand::Set(value), _) if may_be_done => (PriorValue::Any, Effect::Set(value)),
             (RegisterCommand::SetNx(value), _) if may_be_done => (PriorValue::Is(ABSENT), Effect::Set(value)),
             (RegisterCommand::SetNx(_), RedisReply::Nil) => (PriorValue::Present, Effect::None),
             (RegisterCommand::Del, RedisReply::Number(0)) => (PriorValue::Is(ABSENT), Effect::None),
-            (RegisterCommand::Del, RedisReply::Number(1) | RedisReply::Unknown) => (PriorValue::Present, Effect::Set(ABSENT)),
-            (RegisterCommand::Incr, RedisReply::Number(sum)) => (PriorValue::Is(sum.checked_sub(1)?), Effect::Increment),
+            (RegisterCommand::Del, RedisReply::Number(1) | RedisReply::Unknown) => {
+                (PriorValue::Present, Effect::Set(ABSENT))
+            }
+            (RegisterCommand::Incr, RedisReply::Number(sum)) => {
+                (PriorValue::Is(sum.checked_sub(1)?), Effect::Increment)
+            }
             (RegisterCommand::Incr, RedisReply::Unknown) => (PriorValue::Any, Effect::Increment),
             (RegisterCommand::Exec { read, value }, _) if may_be_done => (PriorValue::Is(read), Effect::Set(value)),
             _ => return None,
@@ -72,9 +81,16 @@ impl RegisterCommand {
     }
 }
 
-/// Adds a command and its reply to a client's history, unless it neither observed nor changed anything. Returns false if the reply is
-/// invalid for the command.
-fn record(history: &mut Vec<RedisOperation>, key: usize, command: RegisterCommand, reply: &RedisReply, sent: u64, answered: u64) -> bool {
+/// Adds a command and its reply to a client's history, unless it neither observed nor changed anything. Returns false
+/// if the reply is invalid for the command.
+fn record(
+    history: &mut Vec<RedisOperation>,
+    key: usize,
+    command: RegisterCommand,
+    reply: &RedisReply,
+    sent: u64,
+    answered: u64,
+) -> bool {
     let Some((before, effect)) = command.meaning(reply) else { return false };
     if before != PriorValue::Any || effect != Effect::None {
         let answered = (*reply != RedisReply::Unknown).then_some(answered);
@@ -159,7 +175,12 @@ impl Registers {
         self.current.into_inner().leave(findings);
     }
 
-    fn step(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &RegisterRound) -> Result<()> {
+    fn step(
+        &self,
+        client: &mut RedisClient<'_>,
+        connection: &mut RedisConnection,
+        round: &RegisterRound,
+    ) -> Result<()> {
         let length = match client.random.random_range(0..5u32) {
             0 => return self.transact(client, connection, round),
             1 | 2 => 1,
@@ -183,9 +204,15 @@ impl Registers {
         }
     }
 
-    fn transact(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &RegisterRound) -> Result<()> {
+    fn transact(
+        &self,
+        client: &mut RedisClient<'_>,
+        connection: &mut RedisConnection,
+        round: &RegisterRound,
+    ) -> Result<()> {
         let key = client.random.random_range(0..COUNTER);
-        let watching = connection.call(&[&["UNWATCH"], &["WATCH", &name(&client.session.settings, round.number, KEYS[key])]])?;
+        let watching =
+            connection.call(&[&["UNWATCH"], &["WATCH", &name(&client.session.settings, round.number, KEYS[key])]])?;
         if !watching.is_ok() {
             client.unexpected("WATCH", &watching);
         } else if let Some(read) = exchange(client, connection, round, &[(key, RegisterCommand::Get)])?.stored() {
@@ -199,7 +226,8 @@ impl Registers {
     }
 }
 
-/// Sends a pipeline, records its replies, and returns the last one. After an I/O error, all further outcomes are unknown.
+/// Sends a pipeline, records its replies, and returns the last one. After an I/O error, all further outcomes are
+/// unknown.
 fn exchange(
     client: &RedisClient<'_>,
     connection: &mut RedisConnection,
@@ -207,7 +235,10 @@ fn exchange(
     commands: &[(usize, RegisterCommand)],
 ) -> Result<RedisReply> {
     let session = client.session;
-    let wire: Vec<_> = commands.iter().map(|(key, command)| command.wire(&name(&session.settings, round.number, KEYS[*key]))).collect();
+    let wire: Vec<_> = commands
+        .iter()
+        .map(|(key, command)| command.wire(&name(&session.settings, round.number, KEYS[*key])))
+        .collect();
     let sent = session.microseconds();
     let mut last = connection.send(&wire.concat()).map(|()| RedisReply::Nil);
     for (&(key, command), parts) in commands.iter().zip(&wire) {

@@ -35,7 +35,9 @@ impl RedisReply {
             },
             (":", Ok(number)) => RedisReply::Number(number),
             ("*" | "$", Ok(-1)) => RedisReply::Nil,
-            ("*", Ok(count @ 0..)) => RedisReply::List((0..count).map(|_| RedisReply::read(input)).collect::<Result<_>>()?),
+            ("*", Ok(count @ 0..)) => {
+                RedisReply::List((0..count).map(|_| RedisReply::read(input)).collect::<Result<_>>()?)
+            }
             ("$", Ok(length @ 0..)) => {
                 let length_with_crlf = length.unsigned_abs() + 2;
                 let mut bytes = Vec::new();
@@ -79,7 +81,10 @@ impl RedisReply {
     /// Returns the strings of an array that has nothing else.
     pub(super) fn texts(&self) -> Option<Vec<&str>> {
         let RedisReply::List(replies) = self else { return None };
-        replies.iter().map(|reply| if let RedisReply::Text(text) = reply { Some(text.as_str()) } else { None }).collect()
+        replies
+            .iter()
+            .map(|reply| if let RedisReply::Text(text) = reply { Some(text.as_str()) } else { None })
+            .collect()
     }
 
     /// Describes a reply that the caller cannot use.

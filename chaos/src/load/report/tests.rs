@@ -58,8 +58,9 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
 fn a_run_with_an_idle_workload_or_without_faults_proves_nothing() {
     let ledger = BankLedger { transfers: 1, added: 1, ..BankLedger::default() };
     let (mut evidence, read_back) = evidence(ledger.clone(), 5, 0, &[]);
-    let code =
-        |evidence: &Evidence| RunVerdict::of(&settings(4), evidence, &read_back, &linearizability::Verdict::Linearizable).exit_code();
+    let code = |evidence: &Evidence| {
+        RunVerdict::of(&settings(4), evidence, &read_back, &linearizability::Verdict::Linearizable).exit_code()
+    };
     assert_eq!(code(&evidence), 4, "no mixed operation was answered");
     evidence.mixed.answered = 1;
     assert_eq!(code(&evidence), 0);
@@ -77,7 +78,14 @@ fn a_run_with_an_idle_workload_or_without_faults_proves_nothing() {
 #[test]
 fn the_findings_of_redis_clients_decide_the_exit_code() {
     let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
-    let good = redis::findings::RedisFindings { answered: 1, watched: 1, scripted: 1, sums: 1, received: 1, ..Default::default() };
+    let good = redis::findings::RedisFindings {
+        answered: 1,
+        watched: 1,
+        scripted: 1,
+        sums: 1,
+        received: 1,
+        ..Default::default()
+    };
     let idle = redis::findings::RedisFindings { received: 0, ..good.clone() };
     let undecided = redis::findings::RedisFindings { undecided: 1, ..good.clone() };
     let mut violated = good.clone();
@@ -85,7 +93,8 @@ fn the_findings_of_redis_clients_decide_the_exit_code() {
     for (findings, code) in [(good, 0), (idle, 4), (undecided, 4), (violated, 1)] {
         evidence.redis = Some(findings);
         let report = compose(&settings(0), &evidence, &read_back);
-        let is_shown = report.rows.iter().any(|row| row.is_bad && row.lines.iter().any(|line| line.contains("arrived twice")));
+        let is_shown =
+            report.rows.iter().any(|row| row.is_bad && row.lines.iter().any(|line| line.contains("arrived twice")));
         assert_eq!((report.verdict.exit_code(), is_shown), (code, code == 1), "{report:?}");
     }
 }
@@ -125,10 +134,15 @@ fn a_violation_of_each_coordination_workload_is_in_its_row_and_in_the_verdict() 
             };
             violations.record(Err("wrong".to_owned()));
         });
-        let bad: Vec<_> = report.rows.iter().filter(|row| row.is_bad).map(|row| (row.label, row.lines.last().cloned())).collect();
+        let bad: Vec<_> =
+            report.rows.iter().filter(|row| row.is_bad).map(|row| (row.label, row.lines.last().cloned())).collect();
         assert_eq!(bad, [(label, Some("wrong".to_owned()))]);
         assert!(report.verdict.is_violation() && report.headline.ends_with(label), "{report:?}");
-        assert_eq!((&json["verdict"], &json[label.to_lowercase()]["violations"][0]), (&"violated".into(), &"wrong".into()), "{json}");
+        assert_eq!(
+            (&json["verdict"], &json[label.to_lowercase()]["violations"][0]),
+            (&"violated".into(), &"wrong".into()),
+            "{json}"
+        );
     }
 }
 
@@ -148,7 +162,10 @@ fn an_idle_coordination_workload_proves_nothing_but_a_skipped_one_passes() {
         findings.watches = None;
     });
     let lines = |label| report.rows.iter().find(|row| row.label == label).map(|row| row.lines.join("\n"));
-    assert_eq!((report.verdict, lines("Watches"), lines("Skipped").as_deref()), (RunVerdict::Passed, None, Some("watches: too old")));
+    assert_eq!(
+        (report.verdict, lines("Watches"), lines("Skipped").as_deref()),
+        (RunVerdict::Passed, None, Some("watches: too old"))
+    );
     assert_eq!(lines("Counter").as_deref(), Some("3 after 1 acknowledged (0 repeated), 2 unknown"));
     assert!(json["verdict"] == "passed" && json["watches"].is_null() && json["counter"]["unknown"] == 2, "{json}");
 }
@@ -167,9 +184,13 @@ fn the_findings_of_the_queues_decide_the_exit_code() {
     assert_eq!(outcome(|_| ()).0, 0);
     assert_eq!(outcome(|found| found.brpop = Some(JobCounts::default())).0, 4);
     assert_eq!(outcome(|found| found.failure = Some("no leader".to_owned())).0, 4);
-    let (code, json) = outcome(|found| found.anomalies.push(Anomaly { text: "twice".to_owned(), during: Duration::ZERO..Duration::ZERO }));
+    let (code, json) = outcome(|found| {
+        found.anomalies.push(Anomaly { text: "twice".to_owned(), during: Duration::ZERO..Duration::ZERO })
+    });
     assert!(code == 1 && json["queues"]["violations"][0].to_string().contains("twice"), "{json}");
-    let (code, json) = outcome(|found| *found = QueueFindings { skipped: vec!["queues: too old".to_owned()], ..QueueFindings::default() });
+    let (code, json) = outcome(|found| {
+        *found = QueueFindings { skipped: vec!["queues: too old".to_owned()], ..QueueFindings::default() }
+    });
     assert!(code == 0 && json["queues"].is_null() && json["skipped"][0] == "queues: too old", "{json}");
 }
 
@@ -177,14 +198,23 @@ fn the_findings_of_the_queues_decide_the_exit_code() {
 fn the_findings_of_the_etcd_clients_decide_the_exit_code() {
     let outcome = |change: fn(&mut EtcdFindings)| {
         let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
-        change(evidence.etcd.insert(EtcdFindings { writes: 1, reads: 1, events: 1, bookmarks: 1, ..EtcdFindings::default() }));
+        change(evidence.etcd.insert(EtcdFindings {
+            writes: 1,
+            reads: 1,
+            events: 1,
+            bookmarks: 1,
+            ..EtcdFindings::default()
+        }));
         compose(&settings(0), &evidence, &read_back).verdict.exit_code()
     };
     assert_eq!(outcome(|_| ()), 0);
     assert_eq!(outcome(|found| found.violations.record(Err("a gap".to_owned()))), 1);
     let idle = [outcome(|found| found.writes = 0), outcome(|found| found.reads = 0), outcome(|found| found.events = 0)];
-    let incomplete =
-        [outcome(|found| found.bookmarks = 0), outcome(|found| found.behind = 1), outcome(|found| found.failure = Some(String::new()))];
+    let incomplete = [
+        outcome(|found| found.bookmarks = 0),
+        outcome(|found| found.behind = 1),
+        outcome(|found| found.failure = Some(String::new())),
+    ];
     assert_eq!([idle, incomplete], [[4; 3]; 2]);
 }
 

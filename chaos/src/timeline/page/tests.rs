@@ -3,10 +3,17 @@ use super::*;
 use crate::load::report::{ReportRow, RunVerdict};
 
 fn page(verdict: RunVerdict) -> String {
-    let rows = vec![ReportRow { label: "Writes", lines: vec!["900 acknowledged".to_owned(), "and <none> lost".to_owned()], is_bad: false }];
+    let rows = vec![ReportRow {
+        label: "Writes",
+        lines: vec!["900 acknowledged".to_owned(), "and <none> lost".to_owned()],
+        is_bad: false,
+    }];
     let report = RunReport { verdict, headline: "lost = 0".to_owned(), details: vec!["a & b".to_owned()], rows };
-    let heading =
-        Heading { subject: "A <run>".to_owned(), facts: vec!["seed 7".to_owned()], command: "apexkv-chaos run --seed 7".to_owned() };
+    let heading = Heading {
+        subject: "A <run>".to_owned(),
+        facts: vec!["seed 7".to_owned()],
+        command: "apexkv-chaos run --seed 7".to_owned(),
+    };
     render(&heading, &report, &example())
 }
 
@@ -34,7 +41,16 @@ fn check_well_formed(page: &str) {
 fn the_page_is_well_formed_and_complete() {
     let page = page(RunVerdict::Passed);
     check_well_formed(&page);
-    for expected in ["A &lt;run&gt;", "seed 7", "verdict good", "lost = 0", "a &amp; b", "and &lt;none&gt; lost", "--seed 7", ":9002"] {
+    for expected in [
+        "A &lt;run&gt;",
+        "seed 7",
+        "verdict good",
+        "lost = 0",
+        "a &amp; b",
+        "and &lt;none&gt; lost",
+        "--seed 7",
+        ":9002",
+    ] {
         assert!(page.contains(expected), "{expected} is missing");
     }
     assert!(page.contains("slow &lt;everything&gt; &amp; &quot;all&quot;"), "the faults, escaped");

@@ -35,7 +35,10 @@ fn nothing_is_drawn_outside_the_plot() {
         let height = ABOVE + BARS + 4.0 * LANE + BELOW;
         for line in rectangles {
             assert!(attribute(line, "x") >= LEFT && attribute(line, "x") + attribute(line, "width") <= width, "{line}");
-            assert!(attribute(line, "y") >= ABOVE && attribute(line, "y") + attribute(line, "height") <= height, "{line}");
+            assert!(
+                attribute(line, "y") >= ABOVE && attribute(line, "y") + attribute(line, "height") <= height,
+                "{line}"
+            );
         }
     }
 }
@@ -48,7 +51,13 @@ fn the_scale_ends_at_a_round_number() {
 
 #[test]
 fn an_empty_run_has_an_empty_plot() {
-    let empty =
-        Timeline { length: Duration::from_millis(100), nodes: vec![], slices: vec![], leaders: vec![], faults: vec![], outages: vec![] };
+    let empty = Timeline {
+        length: Duration::from_millis(100),
+        nodes: vec![],
+        slices: vec![],
+        leaders: vec![],
+        faults: vec![],
+        outages: vec![],
+    };
     assert!(!draw(&empty, 960.0, "wide").contains("NaN"));
 }

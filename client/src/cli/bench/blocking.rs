@@ -72,6 +72,10 @@ impl<'a> BlockingWorker<'a> {
         }
         self.client.set(key, value).map_err(name)?;
         // Without a session the client falls back to plain writes, which must not pass for exactly-once ones.
-        if self.options.client == ClientKind::ExactlyOnce && !self.client.has_session() { Err("no_session") } else { Ok(()) }
+        if self.options.client == ClientKind::ExactlyOnce && !self.client.has_session() {
+            Err("no_session")
+        } else {
+            Ok(())
+        }
     }
 }

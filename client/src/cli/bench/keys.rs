@@ -1,5 +1,5 @@
-//! Picks the key of each request from a uniform or Zipfian distribution. The generator is seeded with the connection number, so two runs
-//! with the same flags use the same keys in the same order.
+//! Picks the key of each request from a uniform or Zipfian distribution. The generator is seeded with the connection
+//! number, so two runs with the same flags use the same keys in the same order.
 
 use super::options::{BenchOptions, Distribution};
 use super::zipf::Zipf;

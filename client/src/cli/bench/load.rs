@@ -42,11 +42,16 @@ impl RequestGenerator {
         let key_min = PREFIX.len() + digits;
         let BenchOptions { key_size, value_size, .. } = *options;
         if key_size < key_min as u64 || key_size > LARGEST_KEY as u64 {
-            let reason = format!("--key-size {key_size} does not fit; {} keys need {key_min} to {LARGEST_KEY} bytes each", options.keys);
+            let reason = format!(
+                "--key-size {key_size} does not fit; {} keys need {key_min} to {LARGEST_KEY} bytes each",
+                options.keys
+            );
             return Err(Error::Usage(reason));
         }
         if value_size > LARGEST_VALUE as u64 {
-            return Err(Error::Usage(format!("--value-size {value_size} is too large; a value has at most {LARGEST_VALUE} bytes")));
+            return Err(Error::Usage(format!(
+                "--value-size {value_size} is too large; a value has at most {LARGEST_VALUE} bytes"
+            )));
         }
         let mut key = vec![b'0'; key_size as usize];
         key[..PREFIX.len()].copy_from_slice(PREFIX);

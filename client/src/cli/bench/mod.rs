@@ -1,8 +1,8 @@
 //! The `bench` command: a load generator with one thread per connection, all connected to the leader.
 //!
-//! In a closed loop (the default), a connection sends a request whenever it receives a response. This measures maximum throughput. In an
-//! open loop (`--rate`), requests follow a fixed schedule and latency is measured from the scheduled time, even if the request was sent
-//! late. This avoids coordinated omission.
+//! In a closed loop (the default), a connection sends a request whenever it receives a response. This measures maximum
+//! throughput. In an open loop (`--rate`), requests follow a fixed schedule and latency is measured from the scheduled
+//! time, even if the request was sent late. This avoids coordinated omission.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -78,8 +78,9 @@ fn measure(
                 Box::new(move || worker.run(ready, &window))
             };
             let builder = thread::Builder::new().name(format!("bench-{number}"));
-            let thread =
-                builder.spawn_scoped(scope, work).map_err(|error| CliError::LocalIo("start a thread for each connection", error))?;
+            let thread = builder
+                .spawn_scoped(scope, work)
+                .map_err(|error| CliError::LocalIo("start a thread for each connection", error))?;
             workers.push((start, thread));
         }
         drop(ready);

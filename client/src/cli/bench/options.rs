@@ -33,14 +33,26 @@ pub(crate) struct BenchOptions {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) connections: u32,
     /// Pipeline depth: the maximum number of requests in flight per connection
-    #[arg(long, env = "APEXKV_DEPTH", value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=65_536))]
+    #[arg(
+        long,
+        env = "APEXKV_DEPTH",
+        value_name = "D",
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=65_536)
+    )]
     pub(crate) depth: u32,
-    /// Open loop: total requests per second, for example 500 or 10k. Each request is sent when it is due, if --depth permits, and its
-    /// latency is measured from the time it was due [default: as fast as responses arrive]
+    /// Open loop: total requests per second, for example 500 or 10k. Each request is sent when it is due, if --depth
+    /// permits, and its latency is measured from the time it was due [default: as fast as responses arrive]
     #[arg(long, env = "APEXKV_RATE", value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
     /// Number of distinct keys. They remain in the cluster, with the prefix bench:
-    #[arg(long, env = "APEXKV_KEYS", value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(
+        long,
+        env = "APEXKV_KEYS",
+        value_name = "N",
+        default_value_t = 10_000,
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
     pub(crate) keys: u64,
     /// How keys are chosen
     #[arg(long, env = "APEXKV_DISTRIBUTION", value_enum, default_value = "uniform")]
@@ -169,7 +181,9 @@ impl BenchOptions {
             return Err(Error::Usage("--reads needs --workload mixed; add it, or leave out --reads".to_owned()));
         }
         if self.keys_per_txn.is_some() && self.workload != Workload::Txn {
-            return Err(Error::Usage("--keys-per-txn needs --workload txn; add it, or leave out --keys-per-txn".to_owned()));
+            return Err(Error::Usage(
+                "--keys-per-txn needs --workload txn; add it, or leave out --keys-per-txn".to_owned(),
+            ));
         }
         if self.ttl.is_some() && !matches!(self.workload, Workload::Set | Workload::Txn) {
             return Err(Error::Usage("--ttl needs --workload set or txn; add it, or leave out --ttl".to_owned()));
@@ -177,7 +191,10 @@ impl BenchOptions {
         let is_plain = matches!(self.workload, Workload::Set | Workload::Get | Workload::Mixed) && self.ttl.is_none();
         if self.client != ClientKind::Pipeline && !(is_plain && self.depth == 1 && self.rate.is_none()) {
             let remedy = "use --workload set, get or mixed, and leave out --depth, --rate and --ttl";
-            return Err(Error::Usage(format!("--client {} sends one SET or GET after another; {remedy}", self.client.name())));
+            return Err(Error::Usage(format!(
+                "--client {} sends one SET or GET after another; {remedy}",
+                self.client.name()
+            )));
         }
         if self.csv && output.is_json() {
             return Err(Error::Usage("the result is either CSV or JSON; leave out --csv or --output json".to_owned()));

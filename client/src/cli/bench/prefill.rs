@@ -1,6 +1,6 @@
-//! Writes every key once before the measurement, so that each GET finds its key. Uses one pipelined connection to the leader. Writes that
-//! fail or have an unknown outcome are retried, which is harmless. After a broken connection or a leader change, the remaining keys go to
-//! the new leader. A permanent error aborts the prefill.
+//! Writes every key once before the measurement, so that each GET finds its key. Uses one pipelined connection to the
+//! leader. Writes that fail or have an unknown outcome are retried, which is harmless. After a broken connection or a
+//! leader change, the remaining keys go to the new leader. A permanent error aborts the prefill.
 
 use super::load::{RequestGenerator, RequestKind};
 use super::progress::BenchProgress;
@@ -19,8 +19,8 @@ const BYTES_IN_FLIGHT: u64 = 4 << 20;
 /// Pause after a BUSY.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
 
-/// Writes the keys `0..keys` and returns the current leader. Fails if the cluster accepts no key for `--timeout`, or immediately on a
-/// permanent error.
+/// Writes the keys `0..keys` and returns the current leader. Fails if the cluster accepts no key for `--timeout`, or
+/// immediately on a permanent error.
 pub(crate) fn fill(
     cluster: &ConnectionOptions,
     load: &RequestGenerator,
@@ -32,8 +32,16 @@ pub(crate) fn fill(
     let timeout = cluster.timeout;
     let depth = (BYTES_IN_FLIGHT / value_size.max(1)).clamp(1, DEPTH as u64) as usize;
     let deadline = Instant::now() + timeout;
-    let mut fill =
-        PrefillState { load: load.clone(), keys, depth, next_key: 0, sent: VecDeque::new(), retry: Vec::new(), timeout, deadline };
+    let mut fill = PrefillState {
+        load: load.clone(),
+        keys,
+        depth,
+        next_key: 0,
+        sent: VecDeque::new(),
+        retry: Vec::new(),
+        timeout,
+        deadline,
+    };
     while let Err(error) = fill.write_keys(cluster, &leader, progress) {
         fill.retry.extend(fill.sent.drain(..));
         let is_permanent = matches!(&error, Error::Refused { status, .. } if *status != Status::NotLeader);
@@ -64,7 +72,8 @@ struct PrefillState {
 }
 
 impl PrefillState {
-    /// Writes over one connection until all keys are written. After an error, the keys in `sent` may or may not be written.
+    /// Writes over one connection until all keys are written. After an error, the keys in `sent` may or may not be
+    /// written.
     fn write_keys(&mut self, cluster: &ConnectionOptions, leader: &str, progress: &BenchProgress) -> Result<(), Error> {
         let lost = |error: &dyn ToString| Error::Unknown { endpoint: leader.to_owned(), reason: error.to_string() };
         let connection = cluster.open(leader, self.deadline).map_err(|error| lost(&error))?;
@@ -93,7 +102,10 @@ impl PrefillState {
                     thread::sleep(BUSY_PAUSE);
                 }
                 status => {
-                    let message = format!("writing the keys before the measurement: {}", String::from_utf8_lossy(response.payload));
+                    let message = format!(
+                        "writing the keys before the measurement: {}",
+                        String::from_utf8_lossy(response.payload)
+                    );
                     return Err(Error::Refused { status, endpoint: leader.to_owned(), message });
                 }
             }

@@ -1,4 +1,5 @@
-//! The progress line on a terminal, and its counters. Each connection updates only its own counter, once per socket read.
+//! The progress line on a terminal, and its counters. Each connection updates only its own counter, once per socket
+//! read.
 
 use super::options::BenchOptions;
 use super::schedule::Window;
@@ -33,7 +34,8 @@ pub(crate) struct BenchProgress {
 impl BenchProgress {
     pub(crate) fn new(options: &BenchOptions) -> BenchProgress {
         let bar = if std::io::stderr().is_terminal() {
-            let style = ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
+            let style =
+                ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
             Some(ProgressBar::new_spinner().with_style(style))
         } else {
             None
@@ -84,7 +86,11 @@ fn message(window: &Window, now: Instant, rate: f64) -> String {
     if now < window.begin {
         format!("warming up, {:.1} s left: {rate:.0} responses/s", seconds(now, window.begin))
     } else {
-        format!("{:.1} of {:.1} s: {rate:.0} responses/s", seconds(window.begin, now), seconds(window.begin, window.end))
+        format!(
+            "{:.1} of {:.1} s: {rate:.0} responses/s",
+            seconds(window.begin, now),
+            seconds(window.begin, window.end)
+        )
     }
 }
 

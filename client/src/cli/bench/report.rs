@@ -8,10 +8,16 @@ use crate::cli::json;
 use crate::cli::output::Output;
 use serde_json::{Map, Value, json};
 
-const CSV_HEADER: &str = "workload,reads,keys_per_txn,ttl_ms,connections,depth,keys,key_size,value_size,distribution,theta,rate,\
-seconds,endpoint,operations,operations_per_second,p50_us,p90_us,p99_us,p999_us,max_us,errors";
+const CSV_HEADER: &str = "workload,reads,keys_per_txn,ttl_ms,connections,depth,keys,key_size,value_size,\
+                          distribution,theta,rate,seconds,endpoint,operations,operations_per_second,\
+                          p50_us,p90_us,p99_us,p999_us,max_us,errors";
 
-pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, stats: &BenchStats) -> Result<(), CliError> {
+pub(crate) fn print(
+    output: &mut Output,
+    options: &BenchOptions,
+    leader: &str,
+    stats: &BenchStats,
+) -> Result<(), CliError> {
     if output.is_json() {
         return output.object(object(options, leader, stats));
     }
@@ -45,25 +51,38 @@ fn text(options: &BenchOptions, leader: &str, stats: &BenchStats) -> Vec<String>
         Distribution::Uniform => String::new(),
         Distribution::Zipfian => format!(", zipfian {}", options.theta),
     };
-    let writes = if *workload == Workload::Txn { format!(" of {} keys", options.keys_per_txn()) } else { String::new() };
+    let writes =
+        if *workload == Workload::Txn { format!(" of {} keys", options.keys_per_txn()) } else { String::new() };
     let ttl = options.ttl.map_or_else(String::new, |ttl| format!(", TTL {} s", ttl.as_secs_f64()));
-    let rate = options.rate.map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the scheduled send time"));
+    let rate = options
+        .rate
+        .map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the scheduled send time"));
     let operations = stats.operations();
     let mut lines = vec![
-        format!("{}{writes}: {load}{ttl}{distribution}{rate}, {} s, to {leader}", workload.name(), options.duration.as_secs_f64()),
+        format!(
+            "{}{writes}: {load}{ttl}{distribution}{rate}, {} s, to {leader}",
+            workload.name(),
+            options.duration.as_secs_f64()
+        ),
         format!("  {:.0} ops/s ({operations} operations)", per_second(options, operations)),
         format!("  {}", percentiles(&stats.latencies())),
     ];
     for (name, operation) in kinds(options) {
         let latencies = stats.latencies_of(*operation);
-        lines.push(format!("  {name}: {:.0} ops/s   {}", per_second(options, latencies.count), percentiles(&latencies)));
+        lines.push(format!(
+            "  {name}: {:.0} ops/s   {}",
+            per_second(options, latencies.count),
+            percentiles(&latencies)
+        ));
     }
     let errors: Vec<String> = stats.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     lines.push(format!("  errors: {}", if errors.is_empty() { "none".to_owned() } else { errors.join(", ") }));
     if let Some(rate) = options.rate
         && let Some(unsent) = stats.errors.get("unsent")
     {
-        lines.push(format!("  {rate} requests/s not reached: {unsent} due requests were not sent and are not in the latencies"));
+        lines.push(format!(
+            "  {rate} requests/s not reached: {unsent} due requests were not sent and are not in the latencies"
+        ));
     }
     lines
 }

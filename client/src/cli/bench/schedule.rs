@@ -1,5 +1,5 @@
-//! The schedule of the open loop: when each request is due, regardless of earlier responses. Latency is measured from these times, so it
-//! includes the time a request spends queued behind a slow one. Reads no clock.
+//! The schedule of the open loop: when each request is due, regardless of earlier responses. Latency is measured from
+//! these times, so it includes the time a request spends queued behind a slow one. Reads no clock.
 
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,8 @@ impl Schedule {
         while turns > 0 && self.due_at(self.next + (turns - 1) * self.connections) >= window.end {
             turns -= 1;
         }
-        let before = (0..turns).take_while(|turn| self.due_at(self.next + turn * self.connections) < window.begin).count();
+        let before =
+            (0..turns).take_while(|turn| self.due_at(self.next + turn * self.connections) < window.begin).count();
         turns - before as u64
     }
 

@@ -1,5 +1,5 @@
-//! Benchmark statistics: the latencies of successful requests and a count of each kind of error. Recording takes no lock and allocates
-//! nothing.
+//! Benchmark statistics: the latencies of successful requests and a count of each kind of error. Recording takes no
+//! lock and allocates nothing.
 
 use super::load::RequestKind;
 use apexkv_client::protocol::Status;

@@ -1,5 +1,5 @@
-//! Drives one benchmark connection: keeps `--depth` requests in flight, records their latencies, and reconnects after a leader change.
-//! Responses that arrive together share one clock read, one socket read and one write.
+//! Drives one benchmark connection: keeps `--depth` requests in flight, records their latencies, and reconnects after a
+//! leader change. Responses that arrive together share one clock read, one socket read and one write.
 
 use super::keys::{KeyPicker, Rng};
 use super::load::{RequestGenerator, RequestKind};
@@ -81,7 +81,8 @@ impl<'a> BenchWorker<'a> {
         }
     }
 
-    /// Connects, drops `ready`, waits to receive the window, and sends requests until the window ends. Reconnects as needed.
+    /// Connects, drops `ready`, waits to receive the window, and sends requests until the window ends. Reconnects as
+    /// needed.
     pub(crate) fn run(mut self, mut leader: String, ready: Sender<()>, window: &Receiver<Window>) -> BenchStats {
         let mut pipeline = self.connect(&leader);
         drop(ready);
@@ -111,7 +112,10 @@ impl<'a> BenchWorker<'a> {
     }
 
     fn connect(&self, leader: &str) -> Result<Pipeline, Disconnect> {
-        self.cluster.open(leader, Instant::now() + self.cluster.timeout).map(Pipeline::new).map_err(|_| Disconnect("connect"))
+        self.cluster
+            .open(leader, Instant::now() + self.cluster.timeout)
+            .map(Pipeline::new)
+            .map_err(|_| Disconnect("connect"))
     }
 
     fn drive(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
@@ -134,8 +138,9 @@ impl<'a> BenchWorker<'a> {
         }
     }
 
-    /// The open loop: sends each request when it is due, unless `--depth` requests are in flight. Runs until every request sent has its
-    /// response, or until the connection fails. Requests that are still waiting at the end of the window are not sent.
+    /// The open loop: sends each request when it is due, unless `--depth` requests are in flight. Runs until every
+    /// request sent has its response, or until the connection fails. Requests that are still waiting at the end of the
+    /// window are not sent.
     fn drive_open(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
         let _ = disable_timer_slack();
         let depth = self.options.depth as usize;
@@ -153,7 +158,11 @@ impl<'a> BenchWorker<'a> {
             now = match next {
                 Some(due) if due > now && !pipeline.has_response() => {
                     self.flush(pipeline, now)?;
-                    if wait_readable(pipeline, due - now)? { self.collect_if_any(pipeline, now)? } else { Instant::now() }
+                    if wait_readable(pipeline, due - now)? {
+                        self.collect_if_any(pipeline, now)?
+                    } else {
+                        Instant::now()
+                    }
                 }
                 None if pipeline.outstanding() == 0 => return self.finish(),
                 // `--depth` is reached, or there is nothing more to send: wait for a response.
@@ -199,7 +208,8 @@ impl<'a> BenchWorker<'a> {
         pipeline.flush(now + self.cluster.timeout).map_err(|error| Disconnect::from(&error.source))
     }
 
-    /// Sends the buffered requests, waits for the next response, and reads all that arrived with it. Returns their arrival time.
+    /// Sends the buffered requests, waits for the next response, and reads all that arrived with it. Returns their
+    /// arrival time.
     fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
         self.flush(pipeline, now)?;
         let deadline = now + self.cluster.timeout;
@@ -225,8 +235,9 @@ impl<'a> BenchWorker<'a> {
         }
     }
 
-    /// Whether a request is part of the measurement. In a closed loop, its response must arrive within the window. In an open loop, the
-    /// request must be due within it; otherwise the slowest requests, still in flight at the end, would be missed.
+    /// Whether a request is part of the measurement. In a closed loop, its response must arrive within the window. In
+    /// an open loop, the request must be due within it; otherwise the slowest requests, still in flight at the end,
+    /// would be missed.
     fn is_measured(&self, from: Instant, arrived: Instant) -> bool {
         let moment = if self.schedule.is_some() { from } else { arrived };
         moment >= self.window.begin && moment < self.window.end
@@ -254,8 +265,8 @@ fn wait_readable(pipeline: &Pipeline, timeout: Duration) -> Result<bool, Disconn
     }
 }
 
-/// Turns off timer slack for this thread. Otherwise Linux wakes it up to 50 microseconds late, which would count as latency. A failure only
-/// makes the timing less precise.
+/// Turns off timer slack for this thread. Otherwise Linux wakes it up to 50 microseconds late, which would count as
+/// latency. A failure only makes the timing less precise.
 fn disable_timer_slack() -> Result<(), rustix::io::Errno> {
     #[cfg(target_os = "linux")]
     rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1))?;

@@ -1,8 +1,9 @@
 //! Samples ranks from a Zipf distribution: the probability of rank k is proportional to k to the power of -theta.
 //!
-//! Uses rejection-inversion (W. Hörmann and G. Derflinger, *Rejection-inversion to generate variates from monotone discrete distributions*,
-//! 1996), which is exact for every theta above 0, takes constant time and needs no table. It inverts the area under a smooth hull of the
-//! probabilities and rejects samples that fall between the hull and the probabilities. The caller provides the random numbers.
+//! Uses rejection-inversion (W. Hörmann and G. Derflinger, *Rejection-inversion to generate variates from monotone
+//! discrete distributions*, 1996), which is exact for every theta above 0, takes constant time and needs no table. It
+//! inverts the area under a smooth hull of the probabilities and rejects samples that fall between the hull and the
+//! probabilities. The caller provides the random numbers.
 
 /// The distribution over a number of ranks.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! The guard: a process that ends COMMAND's process group if the client cannot, because it was killed or is stopped.
 //!
-//! The client writes to the guard's standard input when to send SIGTERM and SIGKILL, and postpones both with each renewal. If the pipe
-//! closes before the guard is dismissed, the client has died.
+//! The client writes to the guard's standard input when to send SIGTERM and SIGKILL, and postpones both with each
+//! renewal. If the pipe closes before the guard is dismissed, the client has died.
 
 use super::helper;
 use crate::cli::exit::Exit;
@@ -20,7 +20,8 @@ const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const CLOCK: ClockId = ClockId::Monotonic;
 
-/// The longest wait between two looks at the clock, in milliseconds. A wait does not count the time during which the machine is suspended.
+/// The longest wait between two looks at the clock, in milliseconds. A wait does not count the time during which the
+/// machine is suspended.
 const WAIT_MAX: u64 = 100;
 
 /// When to send SIGTERM and when SIGKILL, in milliseconds of [`now`].
@@ -58,12 +59,14 @@ impl Guard {
 
     pub(super) fn set(&mut self, deadlines: Deadlines) {
         // The same deadline varies by a rounding error from call to call.
-        let has_moved = deadlines.kill.abs_diff(self.sent.kill) > 2 || deadlines.terminate.abs_diff(self.sent.terminate) > 2;
+        let has_moved =
+            deadlines.kill.abs_diff(self.sent.kill) > 2 || deadlines.terminate.abs_diff(self.sent.terminate) > 2;
         if !has_moved {
             return;
         }
         let message = [deadlines.terminate, deadlines.kill].map(u64::to_le_bytes);
-        // Ignore errors: while the client runs, it keeps the deadlines itself. A pipe takes so short a message whole or not at all.
+        // Ignore errors: while the client runs, it keeps the deadlines itself. A pipe takes so short a message whole or
+        // not at all.
         if self.pipe.write_all(message.as_flattened()).is_ok() {
             self.sent = deadlines;
         }

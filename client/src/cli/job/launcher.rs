@@ -1,4 +1,5 @@
-//! The launcher: a process that prepares itself, and then becomes COMMAND. It does what safe code cannot do between fork and exec.
+//! The launcher: a process that prepares itself, and then becomes COMMAND. It does what safe code cannot do between
+//! fork and exec.
 
 use super::helper;
 use crate::cli::exit::Exit;
@@ -15,8 +16,8 @@ pub(crate) const NOT_EXECUTABLE: i32 = 126;
 /// The exit code of sh for a command that does not exist.
 pub(crate) const NOT_FOUND: i32 = 127;
 
-/// Starts a launcher, which stops itself, and runs `command` when it is continued. Returns its process id, which is also that of its group.
-/// Only the main thread may call this, because the process dies when the calling thread ends.
+/// Starts a launcher, which stops itself, and runs `command` when it is continued. Returns its process id, which is
+/// also that of its group. Only the main thread may call this, because the process dies when the calling thread ends.
 pub(super) fn start(command: &[OsString], variables: &[(&str, &OsStr)]) -> io::Result<Pid> {
     let mut launcher = helper::command(helper::LAUNCHER);
     launcher.arg(std::process::id().to_string()).args(command).envs(variables.iter().copied());
@@ -38,7 +39,8 @@ pub(super) fn main(arguments: &[OsString]) -> Exit {
         return Exit::Local;
     }
     let error = Command::new(program).args(arguments).exec();
-    let remedy = if program.to_string_lossy().contains(' ') { "; for a shell command, write -- sh -c 'COMMAND'" } else { "" };
+    let remedy =
+        if program.to_string_lossy().contains(' ') { "; for a shell command, write -- sh -c 'COMMAND'" } else { "" };
     complain(&format!("cannot run {}: {error}{remedy}", program.display()));
     Exit::Command(if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE })
 }

@@ -1,4 +1,5 @@
-//! Runs the COMMAND of `lock`, `elect`, `register` and `watch` in a process group of its own, which never outlives this process.
+//! Runs the COMMAND of `lock`, `elect`, `register` and `watch` in a process group of its own, which never outlives this
+//! process.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -8,7 +8,9 @@ use crate::cli::output::warn;
 use crate::cli::signals;
 use apexkv_client::{Cancel, Error, LeaseMonitor};
 use nix::errno::Errno;
-use nix::sys::signal::Signal::{self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU};
+use nix::sys::signal::Signal::{
+    self, SIGCHLD, SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU,
+};
 use nix::sys::signal::killpg;
 use nix::unistd::{Pid, getpgrp};
 use rustix::process::{WaitOptions, WaitStatus, wait, waitpid};
@@ -96,7 +98,10 @@ impl Job<'_> {
                 }
                 if ended_at.elapsed() > LINGER && !has_warned {
                     has_warned = true;
-                    warn(&format!("the command has ended; waiting for the processes that it left in its group {}", supervisor.group));
+                    warn(&format!(
+                        "the command has ended; waiting for the processes that it left in its group {}",
+                        supervisor.group
+                    ));
                 }
             }
             tick();
@@ -107,7 +112,8 @@ impl Job<'_> {
 impl Supervisor {
     /// Starts the launcher and the guard. The launcher is then stopped, so COMMAND never runs unguarded.
     fn start(job: &Job<'_>) -> io::Result<Supervisor> {
-        // Adopt orphans: a dead process stays in its group until its parent reaps it, which the init of a container may never do.
+        // Adopt orphans: a dead process stays in its group until its parent reaps it, which the init of a container may
+        // never do.
         #[cfg(target_os = "linux")]
         nix::sys::prctl::set_child_subreaper(job.whole_group)?;
         let group = launcher::start(job.command, job.variables)?;
@@ -150,15 +156,16 @@ impl Supervisor {
         }
     }
 
-    /// Sends SIGTERM at half of the TTL and SIGKILL at nine tenths, and tells the guard these times. It prints nothing, because a write to
-    /// standard error can block.
+    /// Sends SIGTERM at half of the TTL and SIGKILL at nine tenths, and tells the guard these times. It prints nothing,
+    /// because a write to standard error can block.
     fn enforce(&mut self, lease: &LeaseMonitor) {
         if lease.check().is_err() {
             self.was_stopped = true;
             self.send(SIGKILL);
             return;
         }
-        // If this process was stopped past the guard's deadline, the group has had its SIGTERM, even if a renewal has succeeded since.
+        // If this process was stopped past the guard's deadline, the group has had its SIGTERM, even if a renewal has
+        // succeeded since.
         if self.guard.is_overdue() {
             self.was_stopped = true;
             self.is_terminated = true;
@@ -223,7 +230,8 @@ impl Supervisor {
                         signals::act_by_default(SIGTTIN);
                     }
                 }
-                // Ctrl-Z has reached only COMMAND. Pass it on to the job that the user's shell waits for, which includes this process.
+                // Ctrl-Z has reached only COMMAND. Pass it on to the job that the user's shell waits for, which
+                // includes this process.
                 Some(_) if self.terminal.is_lent() => {
                     let _ = killpg(getpgrp(), SIGTSTP);
                 }
@@ -237,7 +245,8 @@ impl Supervisor {
         let was_stopped = self.was_stopped || self.guard.is_overdue();
         self.guard.dismiss();
         self.terminal.take_back(status.signaled());
-        let code = status.exit_status().or(status.terminating_signal().map(|signal| SIGNALLED + signal)).unwrap_or(SIGNALLED);
+        let code =
+            status.exit_status().or(status.terminating_signal().map(|signal| SIGNALLED + signal)).unwrap_or(SIGNALLED);
         Ended { code, was_stopped }
     }
 }

@@ -15,5 +15,9 @@ fn commands_and_flags_complete() {
     assert!(words.candidates(&["no such command"], "").is_empty());
     let history = rustyline::history::DefaultHistory::new();
     let context = Context::new(&history);
-    assert_eq!(words.complete("get\u{3000}--no", 10, &context).ok(), Some((6, Vec::new())), "a three-byte space character");
+    assert_eq!(
+        words.complete("get\u{3000}--no", 10, &context).ok(),
+        Some((6, Vec::new())),
+        "a three-byte space character"
+    );
 }

@@ -2,8 +2,16 @@ use super::*;
 
 #[test]
 fn a_narrow_table_leaves_out_columns_in_their_order() {
-    let node = json!({"role": "leader", "term": 7, "leader": "localhost:9001", "commit_index": 123456, "keys": 9000, "version": "0.1.0"});
-    let refused = Error::Usage("refused for a reason that is longer than any column of the table would ever be".to_owned());
+    let node = json!({
+        "role": "leader",
+        "term": 7,
+        "leader": "localhost:9001",
+        "commit_index": 123456,
+        "keys": 9000,
+        "version": "0.1.0",
+    });
+    let refused =
+        Error::Usage("refused for a reason that is longer than any column of the table would ever be".to_owned());
     let nodes = [("localhost:9001".to_owned(), Ok(node)), ("localhost:9002".to_owned(), Err(refused))];
     let heads = |width: usize| table(&nodes, width)[0].text.clone();
     assert!(heads(usize::MAX).ends_with("UPTIME  VERSION"), "{}", heads(usize::MAX));

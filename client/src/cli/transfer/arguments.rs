@@ -22,8 +22,8 @@ pub(crate) struct ImportArguments {
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) prefix: OsString,
     // No value parser, because clap would print the password with the error.
-    /// redis://HOST:PORT for all databases, redis://HOST:PORT/DB for one, or etcd://HOST:PORT. With TLS: rediss:// and etcds://.
-    /// USER:PASSWORD@ may come before the host, but other users of this machine can see it there
+    /// redis://HOST:PORT for all databases, redis://HOST:PORT/DB for one, or etcd://HOST:PORT. With TLS: rediss:// and
+    /// etcds://. USER:PASSWORD@ may come before the host, but other users of this machine can see it there
     #[arg(long, value_name = "URL", help_heading = SOURCE)]
     pub(super) from: Option<String>,
     /// Log in to the source as this user
@@ -42,7 +42,13 @@ pub(crate) struct ImportArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "file", requires = "from_cert", help_heading = SOURCE)]
     pub(super) from_key: Option<PathBuf>,
     /// Store the keys in this database, 0 to 15. For Redis, the URL must name one [default: the same as in the source]
-    #[arg(long, value_name = "DB", conflicts_with = "file", value_parser = clap::value_parser!(u8).range(..16), help_heading = SOURCE)]
+    #[arg(
+        long,
+        value_name = "DB",
+        conflicts_with = "file",
+        value_parser = clap::value_parser!(u8).range(..16),
+        help_heading = SOURCE
+    )]
     pub(super) into_db: Option<u8>,
     /// Accept a node of a Redis Cluster, which has only its own share of the keys; run the import for each master
     #[arg(long, conflicts_with = "file", help_heading = SOURCE)]

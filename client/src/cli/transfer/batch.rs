@@ -1,5 +1,5 @@
-//! The commands that store some keys of one database. They are grouped into *writes*, each of which is atomic and can be repeated, so that
-//! a batch can be sent again from any write whose outcome is unknown.
+//! The commands that store some keys of one database. They are grouped into *writes*, each of which is atomic and can
+//! be repeated, so that a batch can be sent again from any write whose outcome is unknown.
 
 use super::record::{Bytes, Element, Kind, Origin};
 use super::resp::encode;
@@ -81,7 +81,8 @@ impl Batch {
         self.writes.push(Write { key, origin, start, commands: 1, part, length: None });
     }
 
-    /// Returns a batch that removes a key. It counts as a first part, because the key may be stored afterwards and must then stay.
+    /// Returns a batch that removes a key. It counts as a first part, because the key may be stored afterwards and must
+    /// then stay.
     pub(super) fn removal(database: u8, key: &[u8]) -> Batch {
         let mut batch = Batch::new(database);
         let part = Part { is_first: true, is_last: false, offset: 0 };
@@ -100,7 +101,8 @@ impl Batch {
         origin: Origin,
     ) -> u64 {
         let start = self.bytes.len();
-        let added = elements.iter().filter(|element| matches!(element, Element::Plain(_) | Element::Entry { .. })).count();
+        let added =
+            elements.iter().filter(|element| matches!(element, Element::Plain(_) | Element::Entry { .. })).count();
         let length = part.offset + added as u64;
         self.command(&[b"MULTI"]);
         if part.is_first || (kind == Kind::List && part.offset == 0) {
@@ -136,7 +138,14 @@ impl Batch {
         }
         self.command(&[b"EXEC"]);
         let commands = std::mem::take(&mut self.commands);
-        self.writes.push(Write { key: key.to_vec(), origin, start, commands, part, length: is_checked.then_some(length) });
+        self.writes.push(Write {
+            key: key.to_vec(),
+            origin,
+            start,
+            commands,
+            part,
+            length: is_checked.then_some(length),
+        });
         length
     }
 
@@ -167,7 +176,10 @@ impl Batch {
                 self.command_with(&[b"XSETID", key, &text(last_id)], &options);
             }
             Element::Group { name, last_delivered_id, entries_read } => {
-                self.command_with(&[b"XGROUP", b"CREATE", key, name, &text(last_delivered_id)], &[("ENTRIESREAD", entries_read.map(text))]);
+                self.command_with(
+                    &[b"XGROUP", b"CREATE", key, name, &text(last_delivered_id)],
+                    &[("ENTRIESREAD", entries_read.map(text))],
+                );
             }
             Element::Consumer { group, name } => self.command(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
             Element::Pending { group, id, consumer, delivered_at_ms, deliveries } => {

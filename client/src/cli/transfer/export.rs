@@ -76,9 +76,13 @@ fn open(options: &ConnectionOptions, client: &mut Client, prefix: &[u8]) -> Resu
     loop {
         let leader = find_leader(client)?;
         match open_at(options, &leader, prefix) {
-            Err(error) if error.exit() == Exit::Unavailable && started.elapsed() < options.timeout => thread::sleep(RETRY_PAUSE),
+            Err(error) if error.exit() == Exit::Unavailable && started.elapsed() < options.timeout => {
+                thread::sleep(RETRY_PAUSE)
+            }
             Err(CliError::Client(Error::Refused { status: status @ Status::BadRequest, endpoint, .. })) => {
-                let message = "the leader runs release 0.1.0, which cannot export: update the nodes; the feature level may stay".to_owned();
+                let message =
+                    "the leader runs release 0.1.0, which cannot export: update the nodes; the feature level may stay"
+                        .to_owned();
                 return Err(Error::Refused { status, endpoint, message }.into());
             }
             opened => return opened,
@@ -92,7 +96,8 @@ fn open_at(options: &ConnectionOptions, leader: &str, prefix: &[u8]) -> Result<(
     Ok((connection, payload))
 }
 
-/// Copies all chunks, and returns the number of keys and of bytes. A thread writes them, because the reader may pause for long.
+/// Copies all chunks, and returns the number of keys and of bytes. A thread writes them, because the reader may pause
+/// for long.
 fn copy(connection: &mut Connection, timeout: Duration, output: &Output) -> Result<(u64, u64), CliError> {
     let mut file = output.file().map_err(CliError::from_output)?;
     let bar = progress::start(!file.is_terminal());
@@ -105,7 +110,10 @@ fn copy(connection: &mut Connection, timeout: Duration, output: &Output) -> Resu
             let _ = results.send(result);
         }
     };
-    thread::Builder::new().name("export".to_owned()).spawn(write).map_err(|error| CliError::LocalIo("start a thread", error))?;
+    thread::Builder::new()
+        .name("export".to_owned())
+        .spawn(write)
+        .map_err(|error| CliError::LocalIo("start a thread", error))?;
     let mut bytes = 0;
     let mut is_writing = false;
     loop {
@@ -138,7 +146,11 @@ fn write_chunk(file: &mut File, text: &[u8], has_more: bool) -> io::Result<()> {
 }
 
 /// Waits until a chunk is written, and keeps the export on `connection` open meanwhile.
-fn wait(written: &Receiver<io::Result<()>>, mut connection: Option<&mut Connection>, timeout: Duration) -> Result<(), CliError> {
+fn wait(
+    written: &Receiver<io::Result<()>>,
+    mut connection: Option<&mut Connection>,
+    timeout: Duration,
+) -> Result<(), CliError> {
     loop {
         match written.recv_timeout(KEEP_INTERVAL) {
             Ok(result) => return result.map_err(CliError::from_output),

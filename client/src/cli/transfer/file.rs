@@ -1,4 +1,5 @@
-//! Imports JSON lines. The parts of a key must be complete and in order, and an export that has a header must have its end.
+//! Imports JSON lines. The parts of a key must be complete and in order, and an export that has a header must have its
+//! end.
 
 use super::format::{self, Line};
 use super::lines::{LineError, Lines};
@@ -53,7 +54,8 @@ pub(super) fn open(path: &Path) -> Result<File, Stop> {
 }
 
 fn open_file(path: &Path) -> io::Result<File> {
-    let file = if path == Path::new("-") { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
+    let file =
+        if path == Path::new("-") { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
     if file.metadata()?.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
@@ -82,7 +84,9 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
         is_empty = false;
         match (next_part.take(), &line) {
             (Some(next), Line::Key(record, number)) if next == NextPart::of(record, *number) => {}
-            (Some(next), _) => return Err(bad(format!("{}; a line with \"more\" must be followed by the next part", next.missing()))),
+            (Some(next), _) => {
+                return Err(bad(format!("{}; a line with \"more\" must be followed by the next part", next.missing())));
+            }
             (None, Line::Key(record, number @ 2..)) => return Err(bad(NextPart::of(record, number - 1).missing())),
             (None, _) => {}
         }
@@ -100,7 +104,11 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
                     && let Some(found) = found
                     && count != found
                 {
-                    loader.warn(&format!("line {}: the export was written with {}, and has {found} here", lines.number, keys(count)));
+                    loader.warn(&format!(
+                        "line {}: the export was written with {}, and has {found} here",
+                        lines.number,
+                        keys(count)
+                    ));
                 }
             }
             Line::Key(record, number) => {

@@ -1,4 +1,5 @@
-//! Parses one line of an export; `docs/migrating.md` specifies it. An unknown field is an error, so that a misspelt TTL is not lost.
+//! Parses one line of an export; `docs/migrating.md` specifies it. An unknown field is an error, so that a misspelt TTL
+//! is not lost.
 
 use super::record::{Bytes, Contents, DATABASES, Element, Kind, Record, StreamId};
 use apexkv_client::protocol::TXN_LIFE_MAX;
@@ -26,14 +27,23 @@ struct Fields {
 
 impl Fields {
     fn new(value: Value, what: &str, is_base64: bool) -> Result<Fields, String> {
-        if let Value::Object(object) = value { Ok(Fields { object, is_base64 }) } else { Err(format!("{what} must be a JSON object")) }
+        if let Value::Object(object) = value {
+            Ok(Fields { object, is_base64 })
+        } else {
+            Err(format!("{what} must be a JSON object"))
+        }
     }
 
     fn take(&mut self, name: &str) -> Option<Value> {
         if self.object.is_empty() { None } else { self.object.swap_remove(name).filter(|value| !value.is_null()) }
     }
 
-    fn optional<T>(&mut self, name: &str, wanted: &str, convert: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, String> {
+    fn optional<T>(
+        &mut self,
+        name: &str,
+        wanted: &str,
+        convert: impl Fn(&Value) -> Option<T>,
+    ) -> Result<Option<T>, String> {
         self.take(name).map(|value| convert(&value).ok_or_else(|| format!("\"{name}\" must be {wanted}"))).transpose()
     }
 
@@ -62,7 +72,12 @@ impl Fields {
     }
 
     /// Converts each object in the array `name`.
-    fn each(&mut self, name: &str, out: &mut Vec<Element>, convert: fn(&mut Fields) -> Result<Element, String>) -> Result<(), String> {
+    fn each(
+        &mut self,
+        name: &str,
+        out: &mut Vec<Element>,
+        convert: fn(&mut Fields) -> Result<Element, String>,
+    ) -> Result<(), String> {
         let Some(items) = self.take(name) else { return Ok(()) };
         let in_array = |reason: String| format!("in \"{name}\", {reason}");
         for item in array(items, name)? {
@@ -78,7 +93,9 @@ impl Fields {
         match self.object.iter().find(|(_, value)| !value.is_null()).map(|(name, _)| name.as_str()) {
             None => Ok(()),
             Some("ttl") => Err("there is no field \"ttl\"; give \"ttl_ms\", in milliseconds".to_owned()),
-            Some(name @ ("key_base64" | "value_base64")) => Err(format!("\"{name}\" is given in addition to its text form")),
+            Some(name @ ("key_base64" | "value_base64")) => {
+                Err(format!("\"{name}\" is given in addition to its text form"))
+            }
             Some(name) => Err(format!("there is no field \"{}\"", name.chars().take(50).collect::<String>())),
         }
     }
@@ -86,7 +103,9 @@ impl Fields {
 
 /// Also takes `1000.0`, as pandas writes an integer in a column with gaps.
 fn whole(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_f64().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64))
+    value
+        .as_u64()
+        .or_else(|| value.as_f64().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64))
 }
 
 fn missing(name: &str) -> String {
@@ -100,25 +119,30 @@ fn array(value: Value, name: &str) -> Result<Vec<Value>, String> {
 /// Converts a byte string. An integer stands for its digits; any other number has several spellings.
 fn bytes(value: Value, name: &str, is_base64: bool) -> Result<Bytes, String> {
     match value {
-        Value::String(text) if is_base64 => from_base64(&text).ok_or_else(|| format!("\"{name}\" is not valid base64 with padding")),
+        Value::String(text) if is_base64 => {
+            from_base64(&text).ok_or_else(|| format!("\"{name}\" is not valid base64 with padding"))
+        }
         Value::String(text) => Ok(text.into_bytes()),
         Value::Number(number) if !is_base64 && !number.is_f64() => Ok(number.to_string().into_bytes()),
-        Value::Array(_) | Value::Object(_) => {
-            Err(format!("\"{name}\" has an array or an object in place of a string: give the \"type\" of a collection, or use jq's tojson"))
-        }
+        Value::Array(_) | Value::Object(_) => Err(format!(
+            "\"{name}\" has an array or an object in place of a string: give the \"type\" of a collection, or use jq's \
+             tojson"
+        )),
         other => Err(format!("\"{name}\" has {other} in place of a string: put it in quotes")),
     }
 }
 
 fn score(value: &Value) -> Result<Bytes, String> {
     let score = value.as_f64().or_else(|| value.as_str()?.parse().ok()).filter(|score| !score.is_nan());
-    score.map(|score| format!("{score:e}").into_bytes()).ok_or_else(|| "a score must be a number, \"inf\" or \"-inf\"".to_owned())
+    score
+        .map(|score| format!("{score:e}").into_bytes())
+        .ok_or_else(|| "a score must be a number, \"inf\" or \"-inf\"".to_owned())
 }
 
 pub(super) fn parse(text: &str) -> Result<Line, String> {
     let value = serde_json::from_str(text).map_err(|error| explain(text, &error))?;
-    let mut fields =
-        Fields::new(value, "each line", false).map_err(|reason| format!("{reason}; jq -c '.[]' splits an array into lines"))?;
+    let mut fields = Fields::new(value, "each line", false)
+        .map_err(|reason| format!("{reason}; jq -c '.[]' splits an array into lines"))?;
     let type_name = fields.take("type");
     let kind = match type_name.as_ref().map(|name| name.as_str().unwrap_or_default()) {
         None | Some("string") => None,
@@ -126,7 +150,9 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
         Some("header") => {
             let format = fields.take("format");
             if format.is_none_or(|format| format != FORMAT) {
-                return Err(format!("this release reads only exports of format {FORMAT}: use the client that wrote it"));
+                return Err(format!(
+                    "this release reads only exports of format {FORMAT}: use the client that wrote it"
+                ));
             }
             return Ok(Line::Header);
         }
@@ -145,8 +171,10 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
         Some(kind) => Contents::Collection(kind, elements(kind, value, name, is_base64)?),
     };
     let is_ttl = |ttl_ms: &u64| (1..=TXN_LIFE_MAX).contains(ttl_ms);
-    let ttl_ms = fields.optional("ttl_ms", "an integer from 1 to 2^62, or null for no TTL", |ttl_ms| whole(ttl_ms).filter(is_ttl))?;
-    let database = fields.optional("db", "0 to 15", |db| u8::try_from(whole(db)?).ok().filter(|db| *db < DATABASES))?.unwrap_or(0);
+    let ttl_ms = fields
+        .optional("ttl_ms", "an integer from 1 to 2^62, or null for no TTL", |ttl_ms| whole(ttl_ms).filter(is_ttl))?;
+    let database =
+        fields.optional("db", "0 to 15", |db| u8::try_from(whole(db)?).ok().filter(|db| *db < DATABASES))?.unwrap_or(0);
     let part = fields.optional("part", "a positive integer", |part| whole(part).filter(|part| *part > 0))?.unwrap_or(1);
     let has_more = fields.optional("more", "true or false", Value::as_bool)?.unwrap_or(false);
     let is_leased = fields.optional("leased", "true or false", Value::as_bool)?.unwrap_or(false);
@@ -203,7 +231,8 @@ fn stream(mut stream: Fields) -> Result<Vec<Element>, String> {
         if fields.is_empty() || !fields.len().is_multiple_of(2) {
             return Err("\"fields\" must have one or more names, each followed by its value".to_owned());
         }
-        let fields = fields.into_iter().map(|field| bytes(field, "fields", entry.is_base64)).collect::<Result<_, _>>()?;
+        let fields =
+            fields.into_iter().map(|field| bytes(field, "fields", entry.is_base64)).collect::<Result<_, _>>()?;
         Ok(Element::Entry { id: entry.required_id("id")?, fields })
     })?;
     let last_id = stream.id("last_id")?;

@@ -41,11 +41,16 @@ pub(crate) fn import(
     let result = load(options, client, arguments, &mut summary);
     let ImportSummary { counts, revision } = summary;
     if counts.dropped_pending > 0 {
-        warn(&format!("pending entries of streams that are left out, because their entries are deleted: {}", counts.dropped_pending));
+        warn(&format!(
+            "pending entries of streams that are left out, because their entries are deleted: {}",
+            counts.dropped_pending
+        ));
     }
     let stop = match result {
         Ok(()) if counts.skipped == 0 => None,
-        Ok(()) => Some(Stop::failed(format!("{} could not be copied; imported {}", keys(counts.skipped), keys(counts.keys)))),
+        Ok(()) => {
+            Some(Stop::failed(format!("{} could not be copied; imported {}", keys(counts.skipped), keys(counts.keys))))
+        }
         Err(stop) => Some(Stop { message: format!("{}{}", stop.message, so_far(&counts, stop.exit)), ..stop }),
     };
     if output.is_json() {
@@ -68,13 +73,20 @@ pub(crate) fn import(
     Ok(stop.map_or(Exit::Success, |stop| stop.exit))
 }
 
-fn load(options: &ConnectionOptions, client: &mut Client, arguments: &ImportArguments, summary: &mut ImportSummary) -> Result<(), Stop> {
+fn load(
+    options: &ConnectionOptions,
+    client: &mut Client,
+    arguments: &ImportArguments,
+    summary: &mut ImportSummary,
+) -> Result<(), Stop> {
     let input = open(options, arguments)?;
     let is_typed = matches!(&input, Input::File(file) if file.is_terminal());
     let mut loader = Loader::new(Target::connect(options, client)?, progress::start(!is_typed));
     let read = match input {
         Input::File(file) => file::import(file, arguments.prefix.as_bytes(), &mut loader).map(|()| None),
-        Input::Server(source) if source.product == Product::Redis => redis::copy(&source, arguments, &mut loader).map(|()| None),
+        Input::Server(source) if source.product == Product::Redis => {
+            redis::copy(&source, arguments, &mut loader).map(|()| None)
+        }
         Input::Server(source) => etcd::copy(&source, arguments, &mut loader).map(Some),
     };
     if let Ok(revision) = &read {

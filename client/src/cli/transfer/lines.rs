@@ -39,7 +39,13 @@ pub(super) struct Lines {
 
 impl Lines {
     pub(super) fn new(file: File) -> Lines {
-        Lines { input: BufReader::with_capacity(BUFFER_BYTES, file), encoding: Encoding::Utf8, bytes: Vec::new(), number: 0, position: 0 }
+        Lines {
+            input: BufReader::with_capacity(BUFFER_BYTES, file),
+            encoding: Encoding::Utf8,
+            bytes: Vec::new(),
+            number: 0,
+            position: 0,
+        }
     }
 
     /// Whether the next line would have to be waited for, as with a pipe from a slow program.
@@ -50,12 +56,16 @@ impl Lines {
         poll(&mut [PollFd::new(self.input.get_ref(), PollFlags::IN)], Some(&IDLE_TIME)) == Ok(0)
     }
 
-    /// Appends to `bytes`, up to and including the next byte of a line feed. Returns false if the input has ended before.
+    /// Appends to `bytes`, up to and including the next byte of a line feed. Returns false if the input has ended
+    /// before.
     fn read_until_line_feed(&mut self) -> Result<bool, LineError> {
         let space = (LINE_BYTES_MAX + 1).saturating_sub(self.bytes.len());
         let count = self.input.by_ref().take(space as u64).read_until(b'\n', &mut self.bytes)?;
         if self.bytes.len() > LINE_BYTES_MAX {
-            return Err(LineError::Invalid(format!("it is longer than {} MiB; split a collection into parts", LINE_BYTES_MAX >> 20)));
+            return Err(LineError::Invalid(format!(
+                "it is longer than {} MiB; split a collection into parts",
+                LINE_BYTES_MAX >> 20
+            )));
         }
         Ok(count > 0 && self.bytes.ends_with(b"\n"))
     }
@@ -87,7 +97,8 @@ impl Lines {
         self.position += self.bytes.len() as u64;
         let invalid = |encoding| LineError::Invalid(format!("it is not valid {encoding}: save the file as UTF-8"));
         if let Encoding::Utf16(low) = self.encoding {
-            let units: Vec<u16> = self.bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
+            let units: Vec<u16> =
+                self.bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
             self.bytes = String::from_utf16(&units).map_err(|_| invalid("UTF-16"))?.into_bytes();
         }
         let text = std::str::from_utf8(&self.bytes).map_err(|_| invalid("UTF-8"))?;
@@ -105,7 +116,9 @@ fn detect(start: &[u8]) -> Result<Encoding, &'static str> {
         [0x1f, 0x8b, ..] => Err("the file is compressed: pipe `gzip -dc FILE` to `apexkv-client import -`"),
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Err("the file is compressed: pipe `zstd -dc FILE` to `apexkv-client import -`"),
         _ if start.starts_with(b"ApexKVbk") => Err("the file is a backup, not an export: `apexkv restore` reads it"),
-        _ if start.starts_with(b"REDIS0") => Err("the file is an RDB file: start a redis-server on it, and use --from redis://HOST:PORT"),
+        _ if start.starts_with(b"REDIS0") => {
+            Err("the file is an RDB file: start a redis-server on it, and use --from redis://HOST:PORT")
+        }
         _ => Ok(Encoding::Utf8),
     }
 }

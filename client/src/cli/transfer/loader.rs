@@ -1,6 +1,7 @@
 //! Takes the records of an import, cuts them into batches, and counts what is stored.
 //!
-//! If a collection has several parts, each is sent alone, once all earlier writes are acknowledged. So only the last can be unknown.
+//! If a collection has several parts, each is sent alone, once all earlier writes are acknowledged. So only the last
+//! can be unknown.
 
 use super::batch::{Batch, Part, Write};
 use super::record::{Bytes, Contents, Element, Kind, Origin, Record, quote};
@@ -10,13 +11,14 @@ use crate::cli::output::warn;
 use apexkv_client::protocol::{LARGEST_KEY, LARGEST_VALUE};
 use indicatif::ProgressBar;
 
-/// One transaction ends with the element that reaches one of these. It holds up the other transactions of the cluster only briefly.
+/// One transaction ends with the element that reaches one of these. It holds up the other transactions of the cluster
+/// only briefly.
 const PART_ELEMENTS: usize = 1_000;
 const PART_BYTES: usize = 1 << 20;
 /// Further skipped keys are only counted.
 const NAMED_SKIPS_MAX: u64 = 100;
-const NEEDS_UPGRADE: &str = "collections and databases other than 0 need feature level 2, and this cluster is at level 1. When all nodes \
-                             run this release, run `apexkv-client upgrade`";
+const NEEDS_UPGRADE: &str = "collections and databases other than 0 need feature level 2, and this cluster is at level \
+                             1. When all nodes run this release, run `apexkv-client upgrade`";
 
 /// What an import has done so far.
 #[derive(Default)]
@@ -50,7 +52,14 @@ pub(super) struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     pub(super) fn new(target: Target<'a>, bar: ProgressBar) -> Loader<'a> {
-        Loader { target, counts: Counts::default(), bar, next: Batch::default(), in_flight: Batch::default(), offset: None }
+        Loader {
+            target,
+            counts: Counts::default(),
+            bar,
+            next: Batch::default(),
+            in_flight: Batch::default(),
+            offset: None,
+        }
     }
 
     pub(super) fn warn(&self, text: &str) {
@@ -116,7 +125,8 @@ impl<'a> Loader<'a> {
     /// Deals with a record that no cluster takes: a line of a file stops the import, and a key of a server is skipped.
     fn refuse_oversized(&mut self, database: u8, key: &[u8], is_first: bool, origin: Origin) -> Result<(), Stop> {
         self.flush()?;
-        let error = format!("no cluster takes a key of more than {LARGEST_KEY} bytes, or a value of more than {LARGEST_VALUE}");
+        let error =
+            format!("no cluster takes a key of more than {LARGEST_KEY} bytes, or a value of more than {LARGEST_VALUE}");
         if origin != Origin::Server {
             return Err(Stop::failed(format!("{}: {error}", place(origin, database, key))));
         }
@@ -129,7 +139,8 @@ impl<'a> Loader<'a> {
         if is_first { Ok(()) } else { self.remove(database, key) }
     }
 
-    /// Removes a collection of which only some parts are stored. A refusal does not matter: the key is reported, or copied again.
+    /// Removes a collection of which only some parts are stored. A refusal does not matter: the key is reported, or
+    /// copied again.
     pub(super) fn remove(&mut self, database: u8, key: &[u8]) -> Result<(), Stop> {
         self.flush()?;
         self.target.settle(&Batch::removal(database, key), |_, _| Ok(()))
@@ -171,7 +182,12 @@ impl<'a> Loader<'a> {
                 // `ERR` concerns this key. A full disk or a missing permission would refuse many more.
                 Outcome::Refused(error) if write.origin == Origin::Server && error.starts_with("ERR") => {
                     let key = write.key.clone();
-                    refused.push(RefusedWrite { key, is_last: write.part.is_last, is_collection: write.commands > 1, error });
+                    refused.push(RefusedWrite {
+                        key,
+                        is_last: write.part.is_last,
+                        is_collection: write.commands > 1,
+                        error,
+                    });
                 }
                 Outcome::Refused(error) => {
                     counts.has_later_writes = Some(write.start) != last_start;

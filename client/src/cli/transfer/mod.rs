@@ -1,5 +1,5 @@
-//! The commands `export` and `import`. A node writes the lines of an export. An import takes *records* from a file or a server, and stores
-//! them with Redis commands, which are the only ones for collections and databases.
+//! The commands `export` and `import`. A node writes the lines of an export. An import takes *records* from a file or a
+//! server, and stores them with Redis commands, which are the only ones for collections and databases.
 //!
 //! | file | what it does |
 //! |---|---|

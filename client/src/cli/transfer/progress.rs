@@ -3,7 +3,8 @@
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::io::{self, IsTerminal};
 
-/// Returns a line that counts keys. It is hidden unless `is_wanted` and standard error is a terminal, and vanishes when it is dropped.
+/// Returns a line that counts keys. It is hidden unless `is_wanted` and standard error is a terminal, and vanishes when
+/// it is dropped.
 pub(super) fn start(is_wanted: bool) -> ProgressBar {
     let bar = if is_wanted && io::stderr().is_terminal() { ProgressBar::no_length() } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{spinner} {human_pos} keys in {elapsed}{msg}");

@@ -1,4 +1,5 @@
-//! The client's side of the Redis protocol, RESP2. Memory grows with the bytes that arrive, never with an announced length.
+//! The client's side of the Redis protocol, RESP2. Memory grows with the bytes that arrive, never with an announced
+//! length.
 
 use super::record::Bytes;
 use super::socket::{self, Socket, invalid};

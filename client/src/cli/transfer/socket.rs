@@ -39,7 +39,12 @@ pub(super) fn cause<E: std::error::Error + 'static>(error: &io::Error) -> Option
 }
 
 /// Connects to `host:port` within `connect_timeout`. Each later read and write may take `timeout`.
-pub(super) fn connect(address: &str, tls: Option<&Arc<ClientConfig>>, connect_timeout: Duration, timeout: Duration) -> io::Result<Socket> {
+pub(super) fn connect(
+    address: &str,
+    tls: Option<&Arc<ClientConfig>>,
+    connect_timeout: Duration,
+    timeout: Duration,
+) -> io::Result<Socket> {
     let mut socket = connect_tcp(address, connect_timeout)?;
     socket.set_nodelay(true)?;
     let Some(tls) = tls else {

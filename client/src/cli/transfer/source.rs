@@ -16,8 +16,12 @@ use std::time::Duration;
 /// A source may be slow without being gone, and a copy that fails starts again.
 const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 /// Where systems keep their CAs: Debian, Red Hat, SUSE, and Alpine and the BSDs.
-const SYSTEM_CAS: [&str; 4] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
+const SYSTEM_CAS: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
 const SCHEMES: &str = "--from takes redis://HOST:PORT or etcd://HOST:PORT, and with TLS rediss:// or etcds://";
 const CLIENT_CERTIFICATE_REMEDY: &str = "it may need a client certificate, or another one: --from-cert and --from-key";
 
@@ -47,20 +51,28 @@ impl Source {
             "rediss" | "valkeys" => (Product::Redis, true),
             "etcd" => (Product::Etcd, false),
             "etcds" => (Product::Etcd, true),
-            "http" | "https" => return Err("for etcd, write etcd:// in place of http://, and etcds:// in place of https://".to_owned()),
+            "http" | "https" => {
+                return Err("for etcd, write etcd:// in place of http://, and etcds:// in place of https://".to_owned());
+            }
             _ => return Err(SCHEMES.to_owned()),
         };
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         if rest.contains([',', '?', '#']) {
-            return Err("the URL of --from takes one server, and no options; any member of an etcd cluster will do".to_owned());
+            return Err(
+                "the URL of --from takes one server, and no options; any member of an etcd cluster will do".to_owned()
+            );
         }
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         let default_port = if product == Product::Redis { 6379 } else { 2379 };
-        let address = if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:{default_port}") };
-        check_endpoint(&address).map_err(|_| "the URL of --from has no valid HOST:PORT; an IPv6 address needs brackets")?;
+        let address =
+            if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:{default_port}") };
+        check_endpoint(&address)
+            .map_err(|_| "the URL of --from has no valid HOST:PORT; an IPv6 address needs brackets")?;
         let database = match (product, path.trim_end_matches('/')) {
             (_, "") => None,
-            (Product::Redis, number) => Some(number.parse().map_err(|_| "the path of a Redis URL must be the number of a database")?),
+            (Product::Redis, number) => {
+                Some(number.parse().map_err(|_| "the path of a Redis URL must be the number of a database")?)
+            }
             (Product::Etcd, _) => return Err("an etcd URL has no path; --prefix selects keys".to_owned()),
         };
         if product == Product::Redis && database.is_none() && arguments.into_db.is_some() {
@@ -68,7 +80,9 @@ impl Source {
         }
         let separate = password(arguments.from_password_file.as_deref())?;
         let (user, password) = match login.split_once(':') {
-            Some((user, password)) => (user, Some(unescape(password)).filter(|password| !password.is_empty()).or(separate)),
+            Some((user, password)) => {
+                (user, Some(unescape(password)).filter(|password| !password.is_empty()).or(separate))
+            }
             // As for redis-cli, a single word is the password, unless that is given elsewhere.
             None if product == Product::Redis && separate.is_none() && !login.is_empty() => ("", Some(unescape(login))),
             None => (login, separate),
@@ -79,7 +93,9 @@ impl Source {
             None => Some(unescape(user)),
         };
         if user.is_some() && password.is_none() {
-            return Err("the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned());
+            return Err(
+                "the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned()
+            );
         }
         if product == Product::Etcd && user.is_none() && password.is_some() {
             return Err("a password for etcd needs --from-user".to_owned());
@@ -148,7 +164,9 @@ fn read_text(path: &Path) -> Result<String, String> {
 
 fn password(file: Option<&Path>) -> Result<Option<Bytes>, String> {
     let Some(file) = file else {
-        return Ok(std::env::var_os("APEXKV_FROM_PASSWORD").map(std::ffi::OsString::into_encoded_bytes).filter(|bytes| !bytes.is_empty()));
+        return Ok(std::env::var_os("APEXKV_FROM_PASSWORD")
+            .map(std::ffi::OsString::into_encoded_bytes)
+            .filter(|bytes| !bytes.is_empty()));
     };
     match read_text(file)?.trim_matches(['\r', '\n']) {
         "" => Err(format!("{}: the file is empty", file.display())),
@@ -158,7 +176,10 @@ fn password(file: Option<&Path>) -> Result<Option<Bytes>, String> {
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = CertificateDer::pem_slice_iter(read_text(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
-    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{}: holds no certificate in PEM format", path.display()))
+    found
+        .ok()
+        .filter(|found| !found.is_empty())
+        .ok_or_else(|| format!("{}: holds no certificate in PEM format", path.display()))
 }
 
 /// Returns the file with the CAs of this system.
@@ -169,7 +190,11 @@ fn system_cas() -> Option<PathBuf> {
 
 /// Unlike a node, a source may have only TLS 1.2.
 fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientConfig, String> {
-    let cas = arguments.from_cacert.clone().or_else(system_cas).ok_or("this system has no CAs; give the source's with --from-cacert")?;
+    let cas = arguments
+        .from_cacert
+        .clone()
+        .or_else(system_cas)
+        .ok_or("this system has no CAs; give the source's with --from-cacert")?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&cas)?);
     let builder = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
@@ -179,10 +204,16 @@ fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientCon
         Some(path) => {
             let chain = certificates(path)?;
             let key_path = arguments.from_key.as_ref().unwrap_or(path);
-            let key = PrivateKeyDer::from_pem_slice(read_text(key_path)?.as_bytes())
-                .map_err(|_| format!("{}: holds no unencrypted private key in PEM format; see --from-key", key_path.display()))?;
-            let unusable =
-                |error| format!("{} must be an X.509 v3 certificate for the key in {}: {error}", path.display(), key_path.display());
+            let key = PrivateKeyDer::from_pem_slice(read_text(key_path)?.as_bytes()).map_err(|_| {
+                format!("{}: holds no unencrypted private key in PEM format; see --from-key", key_path.display())
+            })?;
+            let unusable = |error| {
+                format!(
+                    "{} must be an X.509 v3 certificate for the key in {}: {error}",
+                    path.display(),
+                    key_path.display()
+                )
+            };
             builder.with_client_auth_cert(chain, key).map_err(unusable)?
         }
     };

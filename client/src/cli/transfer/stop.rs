@@ -33,7 +33,11 @@ impl Stop {
     /// Classifies an error reply of the Redis protocol, which is quoted after `context`.
     pub(super) fn from_reply(context: &str, error: &str) -> Stop {
         let is_denial = ["NOAUTH", "NOPERM", "WRONGPASS", "DENIED"].iter().any(|code| error.starts_with(code));
-        if is_denial { Stop::denied(format!("{context}: {error}")) } else { Stop::failed(format!("{context}: {error}")) }
+        if is_denial {
+            Stop::denied(format!("{context}: {error}"))
+        } else {
+            Stop::failed(format!("{context}: {error}"))
+        }
     }
 }
 

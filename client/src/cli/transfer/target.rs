@@ -1,8 +1,9 @@
-//! The cluster that an import writes to. One batch is in flight while the next is prepared. After a failover or an overload, it is sent
-//! again from the first write that is not acknowledged.
+//! The cluster that an import writes to. One batch is in flight while the next is prepared. After a failover or an
+//! overload, it is sent again from the first write that is not acknowledged.
 //!
-//! An abandoned attempt may still take effect much later: a leader that was paused reads it when it resumes, and forwards it. The DEL or
-//! LTRIM of a part would then remove the later parts of its key. So a part is sent only once a WATCH of its key is acknowledged.
+//! An abandoned attempt may still take effect much later: a leader that was paused reads it when it resumes, and
+//! forwards it. The DEL or LTRIM of a part would then remove the later parts of its key. So a part is sent only once a
+//! WATCH of its key is acknowledged.
 
 use super::batch::{Batch, Write};
 use super::resp::{Reply, RespConnection};
@@ -20,7 +21,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long an import goes on without an acknowledged write, in multiples of `--timeout`. Starting again costs more than waiting.
+/// How long an import goes on without an acknowledged write, in multiples of `--timeout`. Starting again costs more
+/// than waiting.
 const RETRY_TIMEOUTS: u32 = 12;
 /// A node answers a bulk load within its `--request-timeout`, 5 s by default.
 const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(10);
@@ -68,12 +70,15 @@ pub(super) struct Target<'a> {
 
 impl<'a> Target<'a> {
     pub(super) fn connect(options: &'a ConnectionOptions, client: &'a mut Client) -> Result<Target<'a>, Stop> {
-        let config = |dir| client_config(&CaBundle::read(dir)?, CertificateAndKey::read_user(dir)?.as_ref()).map(Arc::new);
+        let config =
+            |dir| client_config(&CaBundle::read(dir)?, CertificateAndKey::read_user(dir)?.as_ref()).map(Arc::new);
         let tls = options.tls.as_ref().map(|dir| config(&dir.path)).transpose().map_err(Stop::usage)?;
         let leader = find_leader(client)?;
         let status: Value = serde_json::from_str(&client.status(&leader)?).unwrap_or_default();
         let Some(cluster_id) = status["cluster_id"].as_str() else {
-            let message = "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)".to_owned();
+            let message =
+                "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)"
+                    .to_owned();
             return Err(Error::Refused { status: Status::Denied, endpoint: leader, message }.into());
         };
         let level = status["feature_level"].as_u64().unwrap_or(1);
@@ -91,7 +96,11 @@ impl<'a> Target<'a> {
     }
 
     /// Waits until the batch that has begun is done, and reports the outcome of each write in order.
-    pub(super) fn settle(&mut self, batch: &Batch, mut report: impl FnMut(&Write, Outcome) -> Result<(), Stop>) -> Result<(), Stop> {
+    pub(super) fn settle(
+        &mut self,
+        batch: &Batch,
+        mut report: impl FnMut(&Write, Outcome) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
         let mut done = 0;
         let mut progressed = Instant::now();
         let mut is_repeat = false;
@@ -107,7 +116,8 @@ impl<'a> Target<'a> {
             if failure.is_none()
                 && let Some((connection, _)) = &mut self.connection
             {
-                // After a transient error, the other replies are awaited too, so that none of these writes overtakes its repetition.
+                // After a transient error, the other replies are awaited too, so that none of these writes overtakes
+                // its repetition.
                 for write in &batch.writes[before..] {
                     match receive(connection, write, is_repeat) {
                         Ok(Outcome::Refused(error)) if is_transient(&error) => failure = failure.or(Some(error)),
@@ -173,18 +183,22 @@ impl<'a> Target<'a> {
         Ok(Ok(()))
     }
 
-    /// Connects to the leader, and logs in. The search for it refuses to send a secret to another machine in plain text.
+    /// Connects to the leader, and logs in. The search for it refuses to send a secret to another machine in plain
+    /// text.
     fn open(&mut self) -> Result<Result<RespConnection, String>, Stop> {
         let leader = match find_leader(self.client) {
             Err(error @ Error::Unavailable { .. }) => return Ok(Err(error.to_string())),
             found => found?,
         };
         let timeout = self.options.timeout;
-        let mut connection = match socket::connect(&leader, self.tls.as_ref(), timeout, timeout.max(REPLY_TIMEOUT_MIN)) {
+        let mut connection = match socket::connect(&leader, self.tls.as_ref(), timeout, timeout.max(REPLY_TIMEOUT_MIN))
+        {
             Ok(socket) => RespConnection::new(socket),
             Err(error) => return Ok(Err(format!("{leader}: {}", describe(&error)))),
         };
-        let Some((user, secret)) = self.options.user.as_ref().zip(self.options.secret_file.as_ref()) else { return Ok(Ok(connection)) };
+        let Some((user, secret)) = self.options.user.as_ref().zip(self.options.secret_file.as_ref()) else {
+            return Ok(Ok(connection));
+        };
         let logged_in = prepare(&mut connection, &[b"AUTH", user.as_bytes(), &secret.0])?;
         Ok(logged_in.map(|()| connection))
     }
@@ -223,13 +237,20 @@ fn receive(connection: &mut RespConnection, write: &Write, is_repeat: bool) -> i
         return Err(io::Error::other("another client keeps changing a key during its import"));
     }
     let results = results.unwrap_or_default();
-    let is_expected = |error: &str| is_repeat && !write.part.is_first && REPEATED.iter().any(|start| error.starts_with(start));
-    let mut errors = results.iter().filter_map(|reply| if let Reply::Error(error) = reply { Some(error) } else { None });
+    let is_expected =
+        |error: &str| is_repeat && !write.part.is_first && REPEATED.iter().any(|start| error.starts_with(start));
+    let mut errors =
+        results.iter().filter_map(|reply| if let Reply::Error(error) = reply { Some(error) } else { None });
     let refusal = refusal.or_else(|| errors.find(|error| !is_expected(error)).cloned());
-    let has_other_length = write.length.is_some_and(|length| results.last().and_then(Reply::int) != i64::try_from(length).ok());
+    let has_other_length =
+        write.length.is_some_and(|length| results.last().and_then(Reply::int) != i64::try_from(length).ok());
     Ok(match refusal {
         Some(error) => Outcome::Refused(error),
-        None if has_other_length => Outcome::Refused("ERR another client has changed the key during its import".to_owned()),
-        None => Outcome::Stored(results.iter().filter(|reply| matches!(reply, Reply::Array(ids) if ids.is_empty())).count() as u64),
+        None if has_other_length => {
+            Outcome::Refused("ERR another client has changed the key during its import".to_owned())
+        }
+        None => Outcome::Stored(
+            results.iter().filter(|reply| matches!(reply, Reply::Array(ids) if ids.is_empty())).count() as u64,
+        ),
     })
 }

@@ -1,6 +1,7 @@
 use super::*;
 
-/// Resolves `written` as the value of a variable, given that `files` exist. Returns the path and whether there is a warning.
+/// Resolves `written` as the value of a variable, given that `files` exist. Returns the path and whether there is a
+/// warning.
 fn read(written: &str, files: &[&str]) -> (String, bool) {
     let written = Path::new(written);
     let home = Some(Path::new("/home/u"));
@@ -13,11 +14,14 @@ fn read(written: &str, files: &[&str]) -> (String, bool) {
 
 #[test]
 fn a_new_path_is_cleaned_and_expanded() {
-    for (written, used) in [("~/kv", "/home/u/kv"), ("\"~/kv\"\r", "/home/u/kv"), ("data\r", "data"), ("./~/kv", "./~/kv"), ("a/~", "a/~")]
+    for (written, used) in
+        [("~/kv", "/home/u/kv"), ("\"~/kv\"\r", "/home/u/kv"), ("data\r", "data"), ("./~/kv", "./~/kv"), ("a/~", "a/~")]
     {
         assert_eq!(read(written, &[]), (used.to_owned(), false), "{written:?}");
     }
-    assert!(resolve(Path::new("~/kv"), Path::new("~/kv"), None, &|_| false).is_err_and(|reason| reason.contains("HOME")));
+    assert!(
+        resolve(Path::new("~/kv"), Path::new("~/kv"), None, &|_| false).is_err_and(|reason| reason.contains("HOME"))
+    );
 }
 
 #[test]
@@ -25,7 +29,11 @@ fn what_exists_under_the_literal_name_stays_in_use() {
     assert_eq!(read("~/kv", &["~", "~/kv", "/home/u/kv"]), ("~/kv".to_owned(), true));
     assert_eq!(read("~/new", &["~"]), ("~/new".to_owned(), true));
     assert_eq!(read("data\r", &["data\r", "data"]), ("data\r".to_owned(), true));
-    assert_eq!(read("~/kv", &["~", "/home/u/kv"]), ("/home/u/kv".to_owned(), false), "it was moved, as the warning says");
+    assert_eq!(
+        read("~/kv", &["~", "/home/u/kv"]),
+        ("/home/u/kv".to_owned(), false),
+        "it was moved, as the warning says"
+    );
 }
 
 #[test]

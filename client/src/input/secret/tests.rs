@@ -5,12 +5,20 @@ const SECRET: &str = "0123456789abcdef0123456789abcdef";
 #[test]
 fn what_editors_add_is_removed_and_named() {
     let utf16: Vec<u8> = format!("\u{feff}{SECRET}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let forms =
-        [("\u{feff}", "\r\n", "BOM"), ("\n", "", "line end"), (" ", "", "blanks"), ("", "\n", "line end"), ("\"", "\"\r", "quotes")];
+    let forms = [
+        ("\u{feff}", "\r\n", "BOM"),
+        ("\n", "", "line end"),
+        (" ", "", "blanks"),
+        ("", "\n", "line end"),
+        ("\"", "\"\r", "quotes"),
+    ];
     let forms = forms.map(|(before, after, cause)| (format!("{before}{SECRET}{after}").into_bytes(), cause));
     for (written, cause) in forms.into_iter().chain([(utf16, "UTF-16")]) {
         assert_eq!(clean_secret(&written).as_deref(), Some(SECRET.as_bytes()), "{written:?}");
-        assert!(secret_warning(&written).is_some_and(|text| text.contains(cause) && !text.contains(SECRET)), "{written:?}");
+        assert!(
+            secret_warning(&written).is_some_and(|text| text.contains(cause) && !text.contains(SECRET)),
+            "{written:?}"
+        );
     }
 }
 

@@ -10,7 +10,9 @@ fn windows_encodings_are_decoded() {
 
 #[test]
 fn only_quotes_around_the_whole_value_are_removed() {
-    for (text, clean) in [("\"5s\"\r", "5s"), (" '5s'", "5s"), ("\"", "\""), ("\"a\",\"b\"", "\"a\",\"b\""), ("'a\"", "'a\"")] {
+    for (text, clean) in
+        [("\"5s\"\r", "5s"), (" '5s'", "5s"), ("\"", "\""), ("\"a\",\"b\"", "\"a\",\"b\""), ("'a\"", "'a\"")]
+    {
         assert_eq!(unquote(text), clean, "{text:?}");
     }
 }

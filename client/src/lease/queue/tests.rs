@@ -9,7 +9,15 @@ fn keys_are_named_like_those_of_etcd() {
 #[test]
 fn the_queue_is_ordered_by_creation_and_then_by_key_and_has_no_other_keys() {
     let overwritten = WatchItem { created: 3, ..put("l/f", 9) };
-    let items = vec![put("l/", 1), put("l/1", 8), put("l/a/b", 1), put("l/c", 5), put("l/b", 5), put("l/config", 2), overwritten];
+    let items = vec![
+        put("l/", 1),
+        put("l/1", 8),
+        put("l/a/b", 1),
+        put("l/c", 5),
+        put("l/b", 5),
+        put("l/config", 2),
+        overwritten,
+    ];
     let place = |key: &str, token, slots| place(in_order(b"l/", items.clone()), key.as_bytes(), token, slots);
     assert_eq!(place("l/f", 9, 1), Place::Holder);
     assert_eq!(place("l/f", 3, 1), Place::Gone);

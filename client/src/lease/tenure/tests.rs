@@ -29,7 +29,9 @@ fn a_late_renewal_does_not_bring_a_lease_back() {
 
 #[test]
 fn a_changed_key_loses_the_lease_unless_the_holder_changed_it_during_the_read() {
-    for (version, loss) in [(7, None), (0, Some(Loss::KeyChanged(b"k".to_vec()))), (8, Some(Loss::KeyChanged(b"k".to_vec())))] {
+    for (version, loss) in
+        [(7, None), (0, Some(Loss::KeyChanged(b"k".to_vec()))), (8, Some(Loss::KeyChanged(b"k".to_vec())))]
+    {
         let mut tenure = holding(b"k", 7);
         tenure.confirm(at(110), &tenure.checks(), &[version], at(111));
         assert_eq!(tenure.loss(at(111)), loss.as_ref());

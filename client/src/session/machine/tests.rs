@@ -1,5 +1,5 @@
-//! An exhaustive model of one write. The real machine runs against a cluster that may refuse any attempt, lose any reply, and apply a lost
-//! request at any later time, while the session expires or a copy of the client uses it.
+//! An exhaustive model of one write. The real machine runs against a cluster that may refuse any attempt, lose any
+//! reply, and apply a lost request at any later time, while the session expires or a copy of the client uses it.
 
 use super::*;
 use crate::fixture::search;
@@ -116,7 +116,8 @@ impl World {
                     for reply in [Reply::NotNow, Reply::Refused] {
                         add(&|world| {
                             world.network.remove(own);
-                            world.has_excuse |= reply == Reply::Refused && matches!(step, Step::Fence(_) | Step::Query(_));
+                            world.has_excuse |=
+                                reply == Reply::Refused && matches!(step, Step::Fence(_) | Step::Query(_));
                             world.phase = Phase::Replied(reply);
                         });
                     }
@@ -172,7 +173,9 @@ impl World {
             (Verdict::Applied | Verdict::Recovered(_), []) => Err("not applied, but reported as done"),
             (Verdict::Recovered(version), [applied]) if version != *applied => Err("the wrong version"),
             (Verdict::Unknown(_), _) if !self.has_excuse => Err("unknown without a reason"),
-            _ if !self.is_forked && self.machine.session().is_some_and(is_stale) => Err("the next write would have a stale version"),
+            _ if !self.is_forked && self.machine.session().is_some_and(is_stale) => {
+                Err("the next write would have a stale version")
+            }
             _ => Ok(()),
         }
     }
@@ -197,11 +200,18 @@ fn explore(bug: Bug) -> Result<HashSet<World>, &'static str> {
 fn in_every_schedule_a_write_is_applied_at_most_once_and_reported_truthfully() {
     let worlds = explore(Bug::None).expect("no violation");
     eprintln!("{} states", worlds.len());
-    let reaches =
-        |verdict, is_wanted: fn(&World) -> bool| worlds.iter().any(|world| world.phase == Phase::Ended(verdict) && is_wanted(world));
-    assert!(reaches(Verdict::Applied, |world| world.machine.session().is_some_and(|session| session.id > 1)), "a retry in a new session");
+    let reaches = |verdict, is_wanted: fn(&World) -> bool| {
+        worlds.iter().any(|world| world.phase == Phase::Ended(verdict) && is_wanted(world))
+    };
+    assert!(
+        reaches(Verdict::Applied, |world| world.machine.session().is_some_and(|session| session.id > 1)),
+        "a retry in a new session"
+    );
     assert!(reaches(Verdict::Recovered(2), |world| world.machine.is_refused), "an attempt that overtakes the fence");
-    assert!(reaches(Verdict::Refused, |world| world.machine.is_refused && !world.network.is_empty()), "an attempt behind the fence");
+    assert!(
+        reaches(Verdict::Refused, |world| world.machine.is_refused && !world.network.is_empty()),
+        "an attempt behind the fence"
+    );
 }
 
 #[test]

@@ -7,7 +7,9 @@ fn only_printable_characters_stand_for_themselves() {
         assert_eq!(escape(text.as_bytes()), text);
     }
     assert_eq!(escape(b"\\#\n\r\t\0\x1b\x7f\xff\xc3"), r"\\#\n\r\t\x00\x1b\x7f\xff\xc3");
-    for hidden in "\u{85}\u{a0}\u{61c}\u{200b}\u{200f}\u{2028}\u{202e}\u{2066}\u{feff}\u{e0041}".chars().map(String::from) {
+    for hidden in
+        "\u{85}\u{a0}\u{61c}\u{200b}\u{200f}\u{2028}\u{202e}\u{2066}\u{feff}\u{e0041}".chars().map(String::from)
+    {
         assert_eq!(escape(hidden.as_bytes()), hidden.as_bytes().escape_ascii().to_string());
     }
 }
@@ -28,7 +30,10 @@ fn a_stray_backslash_is_kept() {
 
 proptest! {
     #[test]
-    fn any_bytes_come_back(bytes in prop::collection::vec(prop_oneof![any::<u8>(), prop::sample::select(&b"\\#xn0"[..])], 0..40)) {
+    fn any_bytes_come_back(bytes in prop::collection::vec(
+        prop_oneof![any::<u8>(), prop::sample::select(&b"\\#xn0"[..])],
+        0..40
+    )) {
         let text = escape(&bytes);
         prop_assert_eq!(unescape(&text), (bytes, None));
     }

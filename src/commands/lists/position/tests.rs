@@ -50,7 +50,8 @@ fn insertions_between_the_last_two_end_below_256_bytes() {
 fn position() -> impl Strategy<Value = Position> {
     let digit = || prop_oneof![0..3_u64, u64::MAX - 2..=u64::MAX, any::<u64>()];
     let is_valid = |(_, rest): &(u64, Vec<u64>)| rest.last() != Some(&0);
-    let digits = (MIDDLE..MIDDLE + 3, prop::collection::vec(digit(), 0..4)).prop_filter("a last digit is not 0", is_valid);
+    let digits =
+        (MIDDLE..MIDDLE + 3, prop::collection::vec(digit(), 0..4)).prop_filter("a last digit is not 0", is_valid);
     digits.prop_map(|(first, rest)| Position([first].into_iter().chain(rest).collect()))
 }
 

@@ -93,14 +93,18 @@ impl Decoder<'_> {
 
     fn new_table(&self, depth: usize) -> Result<Table> {
         if depth > self.settings.decode_max_depth.min(SCRIPT_NESTING_MAX) {
-            return Err(self.frame.error(format!("Found too many nested data structures ({depth}) at character {}", self.at)));
+            return Err(self
+                .frame
+                .error(format!("Found too many nested data structures ({depth}) at character {}", self.at)));
         }
         self.frame.lua.create_table()
     }
 
     /// Takes a token as the key of an object, and reads the colon after it.
     fn key(&mut self, token: Token) -> Result<Value> {
-        let Token::Scalar(key @ Value::String(_)) = token else { return Err(self.expected("object key string", &token)) };
+        let Token::Scalar(key @ Value::String(_)) = token else {
+            return Err(self.expected("object key string", &token));
+        };
         match self.token()? {
             Token::Punctuation(b':') => Ok(key),
             other => Err(self.expected("colon", &other)),

@@ -9,7 +9,8 @@ use mlua::{Error, Function, LuaString, Result, Table, Value};
 
 /// It does not recurse, because the script decides the depth.
 pub(super) fn encode(frame: &Frame<'_>, settings: &Settings, value: &Value) -> Result<LuaString> {
-    let mut encoder = Encoder { frame, settings, next: frame.helper("next")?, open: Vec::new(), output: frame.buffer() };
+    let mut encoder =
+        Encoder { frame, settings, next: frame.helper("next")?, open: Vec::new(), output: frame.buffer() };
     encoder.begin(value)?;
     while let Some(innermost) = encoder.open.pop() {
         frame.check_time()?;

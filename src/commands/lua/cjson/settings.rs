@@ -1,4 +1,5 @@
-//! The settings of `cjson`. Each of their functions changes what it gets an argument for, and returns the current values.
+//! The settings of `cjson`. Each of their functions changes what it gets an argument for, and returns the current
+//! values.
 
 use crate::commands::lua::frame::{Frame, Results, until_nul};
 use mlua::{Result, Value};
@@ -8,7 +9,8 @@ use mlua::{Result, Value};
 pub(crate) struct Settings {
     /// Whether an excessively sparse array becomes an object, and not an error.
     pub(super) converts_sparse: Switch,
-    /// An array is excessively sparse if its last index exceeds both this multiple of its values, and `sparse_safe`. 0 allows all arrays.
+    /// An array is excessively sparse if its last index exceeds both this multiple of its values, and `sparse_safe`. 0
+    /// allows all arrays.
     pub(super) sparse_ratio: usize,
     pub(super) sparse_safe: usize,
     pub(super) encode_max_depth: usize,
@@ -92,7 +94,9 @@ fn update_switch(frame: &Frame<'_>, setting: &mut Switch, allows_null: bool) -> 
             b"on" => Switch::On,
             b"off" => Switch::Off,
             b"null" if allows_null => Switch::Null,
-            other => return Err(frame.bad_argument(1, format!("invalid option '{:.100}'", String::from_utf8_lossy(other)))),
+            other => {
+                return Err(frame.bad_argument(1, format!("invalid option '{:.100}'", String::from_utf8_lossy(other))));
+            }
         },
     };
     if *setting == Switch::Null { frame.new_string(b"null") } else { Ok(Value::Boolean(*setting == Switch::On)) }

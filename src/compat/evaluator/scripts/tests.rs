@@ -14,7 +14,12 @@ fn run_with(script: &Script, answer: Result<Value, Halt>, limit_ms: u64) -> Resu
 fn values_and_halts_of_a_command_pass_through_a_script() {
     let script = Script::new(b"return redis.pcall(KEYS[1], ARGV[1])");
     let list = Value::List(vec![Value::Number(-1), Value::Bytes(vec![0, 255]), Value::Text("OK".into()), Value::Null]);
-    let halts = [Halt::Held((*b"k").into()), Halt::Unread("corrupt".to_owned()), Halt::Refused("OOM no".to_owned()), Halt::Denied];
+    let halts = [
+        Halt::Held((*b"k").into()),
+        Halt::Unread("corrupt".to_owned()),
+        Halt::Refused("OOM no".to_owned()),
+        Halt::Denied,
+    ];
     for answer in [Ok(list), Ok(Value::Error("WRONGTYPE no".to_owned()))].into_iter().chain(halts.map(Err)) {
         assert_eq!(run_with(&script, answer.clone(), 10_000), answer);
     }

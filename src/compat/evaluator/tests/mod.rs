@@ -1,5 +1,5 @@
-//! Tests the executor against a simple state machine, with random commands from several connections, and other writes between a batch and
-//! its entries. Every reply must match the order of the log.
+//! Tests the executor against a simple state machine, with random commands from several connections, and other writes
+//! between a batch and its entries. Every reply must match the order of the log.
 
 mod program;
 
@@ -55,9 +55,9 @@ impl ModelStore {
         for (number, operation) in list.iter().enumerate() {
             let current = self.version(operation.key());
             let expected = match operation {
-                Operation::CompareAndSet { expected: version, .. } | Operation::Check { version, .. } | Operation::End { version, .. } => {
-                    *version
-                }
+                Operation::CompareAndSet { expected: version, .. }
+                | Operation::Check { version, .. }
+                | Operation::End { version, .. } => *version,
                 _ => current,
             };
             if current != expected {
@@ -91,8 +91,8 @@ struct TestWorld {
     entries_max: usize,
     /// All commands, by slot.
     commands: Vec<(&'static [u8], Update<'static>)>,
-    /// Whether entries fail, commands time out, and the leader time is sometimes unknown. Only the number and order of replies is checked
-    /// then.
+    /// Whether entries fail, commands time out, and the leader time is sometimes unknown. Only the number and order of
+    /// replies is checked then.
     faulty: bool,
     now: u64,
     answered: BTreeSet<Slot>,
@@ -127,14 +127,18 @@ impl TestWorld {
     fn interfere(&mut self) {
         let key = KEYS[self.random.random_range(0..KEYS.len())];
         let value = self.random.random_range(0..1000).to_string();
-        let operation =
-            if self.random.random_bool(0.3) { Operation::Remove { key } } else { Operation::Set { key, value: value.as_bytes() } };
+        let operation = if self.random.random_bool(0.3) {
+            Operation::Remove { key }
+        } else {
+            Operation::Set { key, value: value.as_bytes() }
+        };
         self.log.write(&[operation]);
     }
 
     fn run_batch(&mut self) {
         let values = &self.log.values;
-        let moment = if self.faulty && self.random.random_bool(0.1) { LeaderTimeSample::default() } else { self.moment };
+        let moment =
+            if self.faulty && self.random.random_bool(0.1) { LeaderTimeSample::default() } else { self.moment };
         let look = &mut FnSource(|key: &[u8]| values.get(key).cloned());
         let Some(batch) = self.evaluator.burst(look, &moment, self.now, &mut Vec::new()) else { return };
         let mut records = &batch.records[..];
@@ -186,13 +190,19 @@ impl TestWorld {
     }
 
     /// Runs the answered commands of an entry one after another, and compares the results.
-    fn check(&mut self, before: BTreeMap<Vec<u8>, Stored>, moment: &LeaderTimeSample, replies: impl Iterator<Item = Reply<u64>>) {
+    fn check(
+        &mut self,
+        before: BTreeMap<Vec<u8>, Stored>,
+        moment: &LeaderTimeSample,
+        replies: impl Iterator<Item = Reply<u64>>,
+    ) {
         let mut state = before;
         let version = self.log.index;
         let mut answered = 0;
         for reply in replies {
             let (key, update) = &self.commands[reply.slot as usize];
-            if state.get(*key).is_some_and(|stored| stored.state.as_ref().is_ok_and(|state| moment.is_over(state.life))) {
+            if state.get(*key).is_some_and(|stored| stored.state.as_ref().is_ok_and(|state| moment.is_over(state.life)))
+            {
                 state.remove(*key);
             }
             let current = state.get(*key).map_or(0, |stored| stored.version);
@@ -207,7 +217,11 @@ impl TestWorld {
                 }
                 Some(_) => {}
             }
-            assert_eq!(format!("{:?}", reply.outcome), format!("{:?}", answer.outcome(version)), "{update:?} of {key:?}");
+            assert_eq!(
+                format!("{:?}", reply.outcome),
+                format!("{:?}", answer.outcome(version)),
+                "{update:?} of {key:?}"
+            );
             answered += 1;
         }
         if answered == 0 {
@@ -255,7 +269,11 @@ fn every_reply_matches_the_order_of_the_log() {
             world.run_batch();
             world.apply();
         }
-        assert!(world.evaluator.contested().is_empty() && world.entries_max > 2, "{} entries at a time", world.entries_max);
+        assert!(
+            world.evaluator.contested().is_empty() && world.entries_max > 2,
+            "{} entries at a time",
+            world.entries_max
+        );
         assert_eq!(world.answered.len(), world.commands.len());
         if !world.faulty {
             assert!(world.entries_with_effect > 10, "{} entries with effect", world.entries_with_effect);
@@ -269,7 +287,14 @@ fn pending(slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> Pe
     pending_from((), slot, slot, key, update, deadline)
 }
 
-fn pending_from<C>(client: C, connection: u64, slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> PendingCommand<C> {
+fn pending_from<C>(
+    client: C,
+    connection: u64,
+    slot: Slot,
+    key: &[u8],
+    update: Update<'static>,
+    deadline: u64,
+) -> PendingCommand<C> {
     PendingCommand {
         client,
         connection,
@@ -290,8 +315,9 @@ fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
     let mut replies = Vec::new();
     evaluator.ask(pending(1, b"k", Update::Add(1), 10));
     evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
-    let batch =
-        evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("two commands wait");
+    let batch = evaluator
+        .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new())
+        .expect("two commands wait");
     assert_eq!((batch.requests.len(), batch.deadline_ms), (1, 1_000));
     evaluator.ask(pending(3, b"k", Update::Add(1), 10));
     evaluator.expire(10, &mut replies);
@@ -303,8 +329,9 @@ fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
     evaluator.answered(batch.requests[0].slot(), &REFUSED, &mut replies);
     evaluator.expire(20, &mut replies);
     assert!(replies.is_empty());
-    let batch =
-        evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 20, &mut Vec::new()).expect("one command runs again");
+    let batch = evaluator
+        .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 20, &mut Vec::new())
+        .expect("one command runs again");
     evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
     assert!(matches!(&replies[..], [Reply { slot: 2, outcome: Outcome::Computed { version: 9, number: 1 }, .. }]));
     assert!(evaluator.is_idle());
@@ -321,13 +348,15 @@ fn a_large_value_has_a_record_of_its_own_and_holds_up_no_other_key() {
     evaluator.ask(PendingCommand { connection: 1, ..pending(2, b"a", Update::Add(1), 1_000) });
     evaluator.ask(pending(3, b"big", live, 1_000));
     evaluator.ask(pending(4, b"b", Update::Add(1), 1_000));
-    let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+    let batch =
+        evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
     assert_eq!(batch.requests.len(), 1);
     assert!((20 << 20..21 << 20).contains(&batch.records.len()), "{} bytes", batch.records.len());
     evaluator.ask(pending(5, b"big", Update::Add(1), 1_000));
     evaluator.ask(pending(6, b"c", Update::Add(1), 1_000));
-    let next =
-        evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("keys without an entry in flight");
+    let next = evaluator
+        .burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new())
+        .expect("keys without an entry in flight");
     assert!(next.requests.len() == 2 && next.records.len() < 200, "{} bytes", next.records.len());
     let mut replies = Vec::new();
     for request in batch.requests.iter().chain(&next.requests) {
@@ -346,8 +375,9 @@ fn many_long_keys_of_one_group_make_several_records() {
         evaluator.ask(PendingCommand { connection: 1, ..pending(slot, &key, Update::Add(1), 1_000) });
     }
     for _ in 0..300 {
-        let batch =
-            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+        let batch = evaluator
+            .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new())
+            .expect("commands wait");
         assert!(batch.requests.len() == 1 && batch.records.len() < 130_000, "{} bytes", batch.records.len());
         evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 2 }, &mut Vec::new());
     }
@@ -359,8 +389,9 @@ fn a_key_is_contested_from_the_second_refusal_until_its_commands_have_run() {
     let mut evaluator = Evaluator::new(100);
     evaluator.ask(pending(1, b"k", Update::Add(1), 1_000));
     for (outcome, contested) in [(REFUSED, 0), (REFUSED, 1), (REFUSED, 1), (Outcome::Written { version: 2 }, 0)] {
-        let batch =
-            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits");
+        let batch = evaluator
+            .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new())
+            .expect("a command waits");
         evaluator.answered(batch.requests[0].slot(), &outcome, &mut Vec::new());
         assert_eq!(evaluator.contested().len(), contested);
     }
@@ -369,10 +400,14 @@ fn a_key_is_contested_from_the_second_refusal_until_its_commands_have_run() {
 #[test]
 fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
     let mut evaluator = Evaluator::new(100);
-    for (outcome, expected) in [(Outcome::Written { version: 2 }, "Impossible"), (Outcome::NotLeader { leader: None }, "NotLeader")] {
+    for (outcome, expected) in
+        [(Outcome::Written { version: 2 }, "Impossible"), (Outcome::NotLeader { leader: None }, "NotLeader")]
+    {
         evaluator.ask(pending(1, b"k", Update::Add(1), 1_000));
         let look = |_: &[u8]| Some(Stored { version: 1, state: Err("corrupt".to_owned()) });
-        let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits");
+        let batch = evaluator
+            .burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new())
+            .expect("a command waits");
         let mut replies = Vec::new();
         evaluator.answered(batch.requests[0].slot(), &outcome, &mut replies);
         assert!(format!("{:?}", replies[0].outcome).starts_with(expected), "{replies:?}");
@@ -397,15 +432,16 @@ fn only_plain_decimal_numbers_are_added_to() {
 fn transfer(from: &'static [u8], to: &'static [u8]) -> Command {
     Command::Program(Procedure::new(move |keys| {
         for (key, by) in [(from, -1), (to, 1)] {
-            let balance: i64 = keys.get(key)?.map_or(0, |state| String::from_utf8_lossy(&state.value).parse().expect("a number"));
+            let balance: i64 =
+                keys.get(key)?.map_or(0, |state| String::from_utf8_lossy(&state.value).parse().expect("a number"));
             keys.put(key, Some(State { value: (balance + by).to_string().into_bytes(), life: 0 }))?;
         }
         Ok(Value::Null)
     }))
 }
 
-/// Procedures on two of four keys, with several entries in flight, other writes in between, and refused entries. The total balance must not
-/// change.
+/// Procedures on two of four keys, with several entries in flight, other writes in between, and refused entries. The
+/// total balance must not change.
 #[test]
 fn a_procedure_takes_effect_once_and_atomically() {
     let seed: u64 = rand::random();
@@ -462,7 +498,9 @@ fn a_procedure_takes_effect_once_and_atomically() {
             evaluator.answered(slot, &outcome, &mut replies);
         }
     }
-    let balance = |stored: &Stored| String::from_utf8_lossy(&stored.state.as_ref().expect("read").value).parse::<i64>().expect("a number");
+    let balance = |stored: &Stored| {
+        String::from_utf8_lossy(&stored.state.as_ref().expect("read").value).parse::<i64>().expect("a number")
+    };
     assert_eq!(log.values.values().map(balance).sum::<i64>(), 0);
     assert!(refused > 20 && evaluator.contested().is_empty(), "{refused} entries were refused");
     let slots: BTreeSet<Slot> = replies.iter().map(|reply| reply.slot).collect();
@@ -498,8 +536,9 @@ fn a_procedure_beyond_the_limits_changes_nothing() {
             begun: false,
             holder: None,
         });
-        let batch =
-            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("a command waits");
+        let batch = evaluator
+            .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies)
+            .expect("a command waits");
         assert!(batch.requests.is_empty() && evaluator.is_idle());
         let Outcome::Told(value) = &replies[0].outcome else { panic!("{replies:?}") };
         assert!(matches!(&**value, Value::Error(text) if text.contains(reason)), "{value:?}");
@@ -513,7 +552,12 @@ struct NumberedUser(u64);
 impl Holder for NumberedUser {
     fn rights(&self) -> Permissions {
         let user = Some(User { admin: true, ..User::default() });
-        Permissions::User(Arc::new(UserRecord { key: format!("user {}", self.0).into_bytes().into(), version: 1, users: 1, user }))
+        Permissions::User(Arc::new(UserRecord {
+            key: format!("user {}", self.0).into_bytes().into(),
+            version: 1,
+            users: 1,
+            user,
+        }))
     }
 }
 
@@ -546,7 +590,9 @@ fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
         });
     }
     let look = |_: &[u8]| Some(Stored { version: 1, state: Ok(State { value: Vec::new(), life: 0 }) });
-    let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("procedures wait");
+    let batch = evaluator
+        .burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new())
+        .expect("procedures wait");
     let (record, length) = view(&batch.records);
     assert_eq!((batch.requests.len(), length, check_payload(&record)), (1, batch.records.len(), Ok(())));
     assert_eq!(operations(record.payload).count(), MAX_OPERATIONS);
@@ -558,9 +604,15 @@ fn what_other_nodes_would_refuse_never_enters_the_log() {
     let mut replies = Vec::new();
     // No protocol lets an empty key through.
     let procedure = Procedure::new(|keys| keys.put(b"", None).map(|()| Value::Null));
-    evaluator.ask(PendingCommand { command: Command::Program(procedure), keys: Vec::new(), ..pending(1, b"", Update::Add(1), 1_000) });
+    evaluator.ask(PendingCommand {
+        command: Command::Program(procedure),
+        keys: Vec::new(),
+        ..pending(1, b"", Update::Add(1), 1_000)
+    });
     evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
-    let batch = evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("commands wait");
+    let batch = evaluator
+        .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies)
+        .expect("commands wait");
     assert!(matches!(&replies[..], [Reply { slot: 1, outcome: Outcome::Busy(_), .. }]), "{replies:?}");
     assert_eq!((batch.requests.len(), view(&batch.records).1), (1, batch.records.len()));
     evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 2 }, &mut replies);
@@ -591,8 +643,9 @@ fn a_partly_applied_procedure_never_reports_that_nothing_was_done() {
         });
         for outcome in [Some(Outcome::Written { version: 1 }), end.clone()] {
             let Some(outcome) = outcome else { continue };
-            let batch =
-                evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("a command waits");
+            let batch = evaluator
+                .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies)
+                .expect("a command waits");
             let [Request::Write { slot }] = batch.requests[..] else { panic!("{batch:?}") };
             evaluator.answered(slot, &outcome, &mut replies);
         }
@@ -621,9 +674,20 @@ fn an_entry_fails_if_its_first_command_ran_with_outdated_permissions() {
         let command = Command::Update(Update::Add(1));
         let holder = Some(Arc::clone(&holder) as Arc<dyn Holder>);
         let keys = vec![(*b"k").into()];
-        evaluator.ask(PendingCommand { client: (), connection: 1, slot, keys, command, deadline: 1_000, begun: false, holder });
+        evaluator.ask(PendingCommand {
+            client: (),
+            connection: 1,
+            slot,
+            keys,
+            command,
+            deadline: 1_000,
+            begun: false,
+            holder,
+        });
     }
-    let batch = evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+    let batch = evaluator
+        .burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new())
+        .expect("commands wait");
     let (record, length) = view(&batch.records);
     assert_eq!((length, holder.0.load(Relaxed)), (batch.records.len(), 2), "both commands are in one entry");
     let checked = operations(record.payload).flatten().find(|operation| operation.key() == b"user");
@@ -638,7 +702,8 @@ fn all_connections_of_a_user_count_together() {
         let holder = Some(Arc::clone(&holder) as Arc<dyn Holder>);
         evaluator.ask(PendingCommand { holder, ..pending(slot, b"k", Update::Add(1), 1_000) });
     }
-    let mut run_batch = || evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new());
+    let mut run_batch =
+        || evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new());
     assert_eq!(run_batch().expect("commands wait").requests.len(), 1);
     assert!(run_batch().is_none(), "none is left");
 }
@@ -675,10 +740,14 @@ fn a_procedure_without_permission_does_not_even_look_up_the_key() {
             assert_ne!(key, b"k");
             None
         };
-        let batch =
-            evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut replies).expect("the refusal needs an entry");
+        let batch = evaluator
+            .burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut replies)
+            .expect("the refusal needs an entry");
         let checked = operations(view(&batch.records).0.payload).flatten().any(|operation| operation.key() == b"user");
         evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 8 }, &mut replies);
-        assert!(checked && matches!(replies[..], [Reply { outcome: Outcome::Impossible(ComputeError::Denied), .. }]), "{replies:?}");
+        assert!(
+            checked && matches!(replies[..], [Reply { outcome: Outcome::Impossible(ComputeError::Denied), .. }]),
+            "{replies:?}"
+        );
     }
 }

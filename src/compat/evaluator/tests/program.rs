@@ -34,7 +34,11 @@ impl Source for &Present {
     }
 }
 
-fn submit(evaluator: &mut Evaluator<()>, connection: u64, run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) {
+fn submit(
+    evaluator: &mut Evaluator<()>,
+    connection: u64,
+    run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static,
+) {
     let command = Command::Program(Procedure::new(run));
     evaluator.ask(PendingCommand {
         client: (),
@@ -48,8 +52,8 @@ fn submit(evaluator: &mut Evaluator<()>, connection: u64, run: impl Fn(&mut Keys
     });
 }
 
-/// No condition covers which keys exist. A newly elected leader may not know all of them yet, and neither may a follower that is elected
-/// before the entry arrives.
+/// No condition covers which keys exist. A newly elected leader may not know all of them yet, and neither may a
+/// follower that is elected before the entry arrives.
 #[test]
 fn a_result_that_depends_on_all_keys_is_valid_only_in_its_term() {
     let procedures = [
@@ -64,7 +68,8 @@ fn a_result_that_depends_on_all_keys_is_valid_only_in_its_term() {
             let moment = LeaderTimeSample { term, time: 5, age: 0 };
             let procedure = procedure.clone();
             submit(&mut evaluator, 1, move |keys| procedure.run(keys));
-            let batch = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
+            let batch =
+                evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
             assert_eq!(batch.timed, if number > 0 { moment.timed() } else { 0 }, "procedure {number} in term {term}");
         }
     }
@@ -124,10 +129,14 @@ fn a_procedure_sees_the_keys_that_its_connection_has_written() {
                 "{count}: {some:?} of {all:?}"
             );
             let page = keys.some_names(b"", &after, limit)?;
-            assert!(all.iter().filter(|name| name[..] > after[..]).take(limit).eq(&page), "{limit} after {after:?}: {page:?} of {all:?}");
+            assert!(
+                all.iter().filter(|name| name[..] > after[..]).take(limit).eq(&page),
+                "{limit} after {after:?}: {page:?} of {all:?}"
+            );
             Ok(Value::List(all.into_iter().map(|name| Value::Bytes(name.into())).collect()))
         });
-        let batch = evaluator.burst(&mut &present, &LeaderTimeSample::default(), 0, &mut replies).expect("procedures wait");
+        let batch =
+            evaluator.burst(&mut &present, &LeaderTimeSample::default(), 0, &mut replies).expect("procedures wait");
         for request in &batch.requests {
             evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies);
         }
@@ -147,12 +156,18 @@ fn a_procedure_that_ends_without_an_entry_leaves_no_key_contested() {
         if runs.fetch_add(1, Relaxed) < 2 { Ok(Value::Null) } else { Err(Halt::Refused("it took too long".to_owned())) }
     });
     for contested in [0, 1] {
-        let batch = evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies).expect("a procedure waits");
+        let batch = evaluator
+            .burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies)
+            .expect("a procedure waits");
         evaluator.answered(batch.requests[0].slot(), &Outcome::Refused { operation: 0, current: 7 }, &mut replies);
         assert_eq!(evaluator.contested().len(), contested);
     }
     evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies);
-    assert!(replies.len() == 1 && evaluator.is_idle() && evaluator.contested().is_empty(), "{:?}", evaluator.contested());
+    assert!(
+        replies.len() == 1 && evaluator.is_idle() && evaluator.contested().is_empty(),
+        "{:?}",
+        evaluator.contested()
+    );
 }
 
 /// One of its keys is always busy, like a counter that many clients increment.
@@ -186,12 +201,15 @@ fn result(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'st
     let mut evaluator = Evaluator::new(100);
     let mut replies = Vec::new();
     submit(&mut evaluator, 1, run);
-    let batch =
-        evaluator.burst(&mut &Present([b"k".to_vec()].into()), &LeaderTimeSample::default(), 0, &mut replies).expect("a procedure waits");
+    let batch = evaluator
+        .burst(&mut &Present([b"k".to_vec()].into()), &LeaderTimeSample::default(), 0, &mut replies)
+        .expect("a procedure waits");
     for request in &batch.requests {
         evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies);
     }
-    let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else { panic!("the procedure has no result") };
+    let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else {
+        panic!("the procedure has no result")
+    };
     Arc::unwrap_or_clone(value)
 }
 
@@ -202,7 +220,10 @@ fn a_key_has_its_stored_version_until_the_batch_changes_it() {
     submit(&mut evaluator, 1, |keys| keys.put(b"removed", None).map(|()| Value::Null));
     submit(&mut evaluator, 1, |keys| {
         assert!(!keys.has_met(b"k"));
-        assert_eq!([keys.version(b"k")?, keys.version(b"absent")?, keys.version(b"removed")?], [Some(1), Some(0), None]);
+        assert_eq!(
+            [keys.version(b"k")?, keys.version(b"absent")?, keys.version(b"removed")?],
+            [Some(1), Some(0), None]
+        );
         assert!(keys.has_met(b"k") && keys.is_there(b"k")? && !keys.is_there(b"removed")?);
         keys.put(b"k", Some(State { value: vec![2], life: 0 }))?;
         Ok(Value::Truth(keys.version(b"k")?.is_none()))
@@ -228,7 +249,9 @@ fn messages_leave_with_the_result_unless_they_reach_too_many() {
 
 #[test]
 fn a_value_beyond_the_limit_is_refused() {
-    let put = |bytes| result(move |keys| keys.put(b"k", Some(State { value: vec![0; bytes], life: 0 })).map(|()| Value::Null));
+    let put = |bytes| {
+        result(move |keys| keys.put(b"k", Some(State { value: vec![0; bytes], life: 0 })).map(|()| Value::Null))
+    };
     assert_eq!(put(100), Value::Null);
     assert!(matches!(put(101), Value::Error(text) if text.starts_with("ERR a value is longer")));
 }

@@ -2,7 +2,8 @@ use super::*;
 use rcgen::{CertificateParams, KeyPair, SanType};
 
 fn certificate(hosts: &[&str], uris: &[&str]) -> CertificateDer<'static> {
-    let mut params = CertificateParams::new(hosts.iter().map(|host| (*host).to_owned()).collect::<Vec<_>>()).expect("hosts");
+    let mut params =
+        CertificateParams::new(hosts.iter().map(|host| (*host).to_owned()).collect::<Vec<_>>()).expect("hosts");
     params.subject_alt_names.extend(uris.iter().map(|uri| SanType::URI((*uri).try_into().expect("ASCII"))));
     params.self_signed(&KeyPair::generate().expect("a key")).expect("a certificate").der().clone()
 }
@@ -11,11 +12,16 @@ fn certificate(hosts: &[&str], uris: &[&str]) -> CertificateDer<'static> {
 fn the_uri_of_an_ipv6_node_is_valid_and_every_spelling_of_it_is_accepted() {
     assert_eq!(node_uri("a.example:8001"), "apexkv://node/a.example:8001");
     assert_eq!(node_uri("[::1]:8001"), "APEXKV://node/%5B::1%5D:8001");
-    for (uri, is_invalid) in
-        [("APEXKV://node/%5B::1%5D:8001", false), ("apexkv://node/%5b::1%5d:8001", false), ("apexkv://node/[::1]:8001", true)]
-    {
+    for (uri, is_invalid) in [
+        ("APEXKV://node/%5B::1%5D:8001", false),
+        ("apexkv://node/%5b::1%5d:8001", false),
+        ("apexkv://node/[::1]:8001", true),
+    ] {
         let certificate = certificate(&["::1"], &[uri]);
-        assert_eq!((nodes_of(&certificate), has_invalid_uri(&certificate)), (vec!["[::1]:8001".to_owned()], is_invalid));
+        assert_eq!(
+            (nodes_of(&certificate), has_invalid_uri(&certificate)),
+            (vec!["[::1]:8001".to_owned()], is_invalid)
+        );
         assert_eq!(check(Some(&certificate), "[::1]:8001"), Ok(()));
         assert!(check(Some(&certificate), "[::1]:8002").is_err(), "{uri}");
     }
@@ -29,5 +35,8 @@ fn a_host_certificate_is_valid_for_any_node_on_that_host_but_names_none() {
     let refusal = "b.example:1 shows a certificate of another host (a.example, 10.0.0.1)";
     assert_eq!(check(Some(&host), "b.example:1"), Err(refusal.to_owned()));
     let user = certificate(&["a.example"], &["apexkv://user/shop"]);
-    assert_eq!(check(Some(&user), "a.example:1"), Err("a.example:1 shows a certificate of apexkv://user/shop".to_owned()));
+    assert_eq!(
+        check(Some(&user), "a.example:1"),
+        Err("a.example:1 shows a certificate of apexkv://user/shop".to_owned())
+    );
 }

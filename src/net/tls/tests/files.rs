@@ -1,9 +1,11 @@
-//! The files in `--tls-dir`, as people save them and mix them up: each form either works or gives an error that names the file and the
-//! cause.
+//! The files in `--tls-dir`, as people save them and mix them up: each form either works or gives an error that names
+//! the file and the cause.
 
 use crate::net::tls::{Mode, Tls};
 use apexkv_client::text::base64;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, SanType};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, SanType,
+};
 use std::sync::Arc;
 
 const ID: &str = "a.example:8001";
@@ -45,7 +47,8 @@ impl Chain {
     /// Opens a valid folder in which one file is replaced. Returns the warnings, or the error.
     fn open(&self, file: &str, content: impl AsRef<[u8]>) -> Result<Vec<String>, String> {
         let folder = tempfile::tempdir().expect("a scratch directory");
-        let write = |name: &str, bytes: &[u8]| std::fs::write(folder.path().join(name), bytes).expect("the folder is writable");
+        let write =
+            |name: &str, bytes: &[u8]| std::fs::write(folder.path().join(name), bytes).expect("the folder is writable");
         for (name, text) in self.files() {
             write(name, text.as_bytes());
         }
@@ -79,7 +82,9 @@ fn der(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 fn files_as_editors_and_shells_save_them_work() {
     let chain = Chain::new();
     for (file, text) in chain.files() {
-        let utf16 = |order: fn(u16) -> u16| format!("\u{feff}{text}").encode_utf16().flat_map(|unit| order(unit).to_le_bytes()).collect();
+        let utf16 = |order: fn(u16) -> u16| {
+            format!("\u{feff}{text}").encode_utf16().flat_map(|unit| order(unit).to_le_bytes()).collect()
+        };
         let forms: [Vec<u8>; 7] = [
             text.replace("-----BEGIN", "\u{feff}-----BEGIN").into(),
             text.replace('\n', "\r\n").into(),
@@ -122,12 +127,20 @@ fn a_key_that_cannot_be_used_is_named() {
     let chain = Chain::new();
     chain.refuses("node.key", pem("ENCRYPTED PRIVATE KEY", b"secret"), "encrypted with a passphrase");
     let headers = "-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n";
-    chain.refuses("node.key", pem("RSA PRIVATE KEY", b"secret").replacen("-----\n", headers, 1), "encrypted with a passphrase");
+    chain.refuses(
+        "node.key",
+        pem("RSA PRIVATE KEY", b"secret").replacen("-----\n", headers, 1),
+        "encrypted with a passphrase",
+    );
     let p521 = der(0x30, &[&[2, 1, 1], &der(4, &[&[1; 66]]), &der(0xa0, &[b"\x06\x05\x2b\x81\x04\x00\x23"])]);
     chain.refuses("node.key", pem("EC PRIVATE KEY", &p521), "the curve P-521 is not supported");
     let rsa = der(0x30, &[&[2, 1, 0], &der(2, &[&[0], &[0xff; 128]])]);
     chain.refuses("node.key", pem("RSA PRIVATE KEY", &rsa), "RSA key of 1024 bits");
-    chain.refuses("node.key", pem("PRIVATE KEY", &der(0x30, &[&[2, 1, 0], &[0x30, 0], &der(4, &[&rsa])])), "RSA key of 1024 bits");
+    chain.refuses(
+        "node.key",
+        pem("PRIVATE KEY", &der(0x30, &[&[2, 1, 0], &[0x30, 0], &der(4, &[&rsa])])),
+        "RSA key of 1024 bits",
+    );
 }
 
 #[test]
@@ -136,8 +149,14 @@ fn a_certificate_that_nodes_would_refuse_is_explained() {
     let changed = |change: fn(&mut CertificateParams), cause: &str| chain.refuses("node.pem", chain.pem(change), cause);
     changed(|params| params.subject_alt_names.clear(), "without a host in its subject alternative names");
     changed(|params| params.subject_alt_names.clear(), "subjectAltName=DNS:a.example,URI:apexkv://node/a.example:8001");
-    changed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth], "does not allow client authentication");
-    changed(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth], "does not allow server authentication");
+    changed(
+        |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth],
+        "does not allow client authentication",
+    );
+    changed(
+        |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth],
+        "does not allow server authentication",
+    );
     changed(|params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), "it is a CA certificate");
     changed(|params| params.not_before = rcgen::date_time_ymd(4000, 1, 1), "not valid yet");
     changed(|params| params.not_after = rcgen::date_time_ymd(2000, 1, 1), "has expired");
@@ -154,7 +173,9 @@ fn a_certificate_that_nodes_would_refuse_is_explained() {
 #[test]
 fn a_certificate_that_lacks_a_name_works_with_a_warning() {
     let chain = Chain::new();
-    for (removed, warning) in [(0, "is not valid for the host a.example"), (1, "lacks the URI apexkv://node/a.example:8001")] {
+    for (removed, warning) in
+        [(0, "is not valid for the host a.example"), (1, "lacks the URI apexkv://node/a.example:8001")]
+    {
         let pem = chain.pem(|params| {
             params.subject_alt_names.remove(removed);
         });

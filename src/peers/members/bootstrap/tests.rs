@@ -1,5 +1,5 @@
-//! Nodes start, poll, store, crash and lose their disks, in every order. There is never more than one cluster, and there is always one if
-//! no node lost its disk.
+//! Nodes start, poll, store, crash and lose their disks, in every order. There is never more than one cluster, and
+//! there is always one if no node lost its disk.
 
 use super::*;
 
@@ -63,7 +63,9 @@ impl BootstrapWorld {
         if !node.running {
             return BootstrapReply::Silent("connection refused".to_owned());
         }
-        let knows = |record: &BootstrapRecord| record.members.iter().any(|member| member.id == asker.id && member.uuid == asker.uuid);
+        let knows = |record: &BootstrapRecord| {
+            record.members.iter().any(|member| member.id == asker.id && member.uuid == asker.uuid)
+        };
         match &node.record {
             Some(record) if knows(record) => BootstrapReply::Member(Box::new(Invitation::founded(record.clone()))),
             Some(_) => BootstrapReply::Outside("it lost its disk".to_owned()),
@@ -73,8 +75,10 @@ impl BootstrapWorld {
 
     /// One node polls all peers and carries out the resulting step. A record is stored immediately.
     fn round(&mut self, at: usize) {
-        let answers: Vec<(String, BootstrapReply)> =
-            (0..3).filter(|other| *other != at).map(|other| (IDS[other].to_owned(), self.reply_of(other, at))).collect();
+        let answers: Vec<(String, BootstrapReply)> = (0..3)
+            .filter(|other| *other != at)
+            .map(|other| (IDS[other].to_owned(), self.reply_of(other, at)))
+            .collect();
         let node = &mut self.nodes[at];
         let Some(empty) = &mut node.empty else { return };
         for (peer, answer) in answers {
@@ -189,7 +193,10 @@ fn wiped_nodes_ask_to_join_and_do_not_bootstrap() {
             world.start(*at);
         }
         world.rounds(3);
-        assert!(wiped.iter().all(|at| world.nodes[*at].record.is_none()), "{wiped:?} bootstrapped without the survivor");
+        assert!(
+            wiped.iter().all(|at| world.nodes[*at].record.is_none()),
+            "{wiped:?} bootstrapped without the survivor"
+        );
         world.start(survivor);
         world.rounds(3);
         assert_eq!(world.clusters()[survivor], before[survivor]);
@@ -252,7 +259,10 @@ fn a_record_that_gives_this_node_another_uuid_is_not_adopted() {
     let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
     let members = IDS.iter().zip(7..).map(|(id, uuid)| InitialMember { id: (*id).to_owned(), uuid }).collect();
-    empty.answered("b:1", BootstrapReply::Member(Box::new(Invitation::founded(BootstrapRecord { cluster: 4, members }))));
+    empty.answered(
+        "b:1",
+        BootstrapReply::Member(Box::new(Invitation::founded(BootstrapRecord { cluster: 4, members }))),
+    );
     assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
 }
 

@@ -3,7 +3,8 @@ use crate::replica::controller::JoinMode;
 
 #[test]
 fn a_flood_of_join_requests_evicts_none_with_a_verified_address() {
-    let request = |uuid| JoinRequest { uuid, id: format!("n{uuid}:1"), address: format!("n{uuid}:1"), wish: JoinMode::Wait };
+    let request =
+        |uuid| JoinRequest { uuid, id: format!("n{uuid}:1"), address: format!("n{uuid}:1"), wish: JoinMode::Wait };
     let join_requests = JoinRequests::default();
     assert!(join_requests.record(request(1)));
     assert!(join_requests.record(request(2)));

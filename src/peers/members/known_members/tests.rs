@@ -19,7 +19,15 @@ fn changed(before: &Membership, gone: u32, uuid: u128) -> Arc<Membership> {
     next.last_number += 1;
     let number = NodeId(next.last_number);
     let id = "c:1".to_owned();
-    next.members.push(Member { number, role: Role::Learner, plan: Plan::Stay, replaces: None, uuid, address: id.clone(), id });
+    next.members.push(Member {
+        number,
+        role: Role::Learner,
+        plan: Plan::Stay,
+        replaces: None,
+        uuid,
+        address: id.clone(),
+        id,
+    });
     Arc::new(next)
 }
 
@@ -41,8 +49,15 @@ fn only_a_committed_membership_admits_or_removes() {
     assert_eq!(known_members.removal_of(NodeId(3)), Some(next.id));
     assert_eq!(known_members.removal_of(NodeId(4)), None);
     assert_eq!(known_members.removal_of(NodeId(5)), None);
-    assert_eq!(known_members.invitation_of(&hello("c:1", 33), &bootstrap_record()).map(|invitation| invitation.members), Some(next));
-    assert_eq!(known_members.invitation_of(&hello("d:1", 33), &bootstrap_record()), None, "another id on the same disk");
+    assert_eq!(
+        known_members.invitation_of(&hello("c:1", 33), &bootstrap_record()).map(|invitation| invitation.members),
+        Some(next)
+    );
+    assert_eq!(
+        known_members.invitation_of(&hello("d:1", 33), &bootstrap_record()),
+        None,
+        "another id on the same disk"
+    );
     assert_eq!(known_members.sender(&hello("c:1", 13)), None, "it has left");
 }
 

@@ -16,7 +16,8 @@ fn watermarks_round_trip() {
 #[test]
 fn a_forgotten_peer_keeps_its_uuid_and_its_acknowledgement() {
     let member = |id: &str, uuid| InitialMember { id: id.to_owned(), uuid };
-    let bootstrap = BootstrapRecord { cluster: 1, members: vec![member("a:1", 10), member("b:1", 20), member("c:1", 30)] };
+    let bootstrap =
+        BootstrapRecord { cluster: 1, members: vec![member("a:1", 10), member("b:1", 20), member("c:1", 30)] };
     let known_members = KnownMembers::founded(&bootstrap);
     let payload = encode(&watermarks());
     let (forgotten, before) = forget(&payload, &known_members, NodeId(2), "a:1").expect("a peer");
@@ -42,7 +43,8 @@ fn malformed_watermarks_are_refused() {
 
 #[test]
 fn the_watermarks_of_the_largest_cluster_fit_the_file() {
-    let all: BTreeMap<NodeId, Watermark> =
-        (0..crate::storage::files::membership::MEMBERS_MAX as u32).map(|node| (NodeId(node), watermarks()[&NodeId(1)])).collect();
+    let all: BTreeMap<NodeId, Watermark> = (0..crate::storage::files::membership::MEMBERS_MAX as u32)
+        .map(|node| (NodeId(node), watermarks()[&NodeId(1)]))
+        .collect();
     assert!(encode(&all).len() <= 16 << 10, "{} bytes", encode(&all).len());
 }

@@ -21,7 +21,9 @@ fn a_node_waits_for_each_node_that_may_have_the_entry() {
     let mut asked = inquiry(2);
     asked.stands(NodeId(2), status(false, false, 9));
     asked.lacks(NodeId(2), 3, 3, MissingReason::Damaged);
-    let RepairDecision::Wait(text) = asked.decide(Some(LAST), &wanted(3, 3), false, false) else { panic!("node-3 was not asked") };
+    let RepairDecision::Wait(text) = asked.decide(Some(LAST), &wanted(3, 3), false, false) else {
+        panic!("node-3 was not asked")
+    };
     assert_eq!(text, "entry 3; cannot be asked: node-3; also corrupt: node-2");
     assert_eq!(asked.decide(Some(LAST), &[], true, false), RepairDecision::Repair);
 }
@@ -35,9 +37,15 @@ fn a_node_refuses_for_an_entry_that_no_node_has_although_one_is_silent_now() {
     asked.stands(NodeId(3), status(false, false, 9));
     asked.lacks(NodeId(3), 4, 5, MissingReason::Damaged);
     assert_eq!(asked.decide(Some(LAST), &wanted(2, 6), false, false), RepairDecision::Refuse { index: 4 });
-    assert!(matches!(asked.decide(Some(LAST), &wanted(2, 3), false, false), RepairDecision::Wait(_)), "node-3 may have those");
+    assert!(
+        matches!(asked.decide(Some(LAST), &wanted(2, 3), false, false), RepairDecision::Wait(_)),
+        "node-3 may have those"
+    );
     asked.lacks(NodeId(3), 2, 3, MissingReason::Unsure);
-    assert!(matches!(asked.decide(Some(LAST), &wanted(2, 3), false, false), RepairDecision::Wait(_)), "node-3 may do without those");
+    assert!(
+        matches!(asked.decide(Some(LAST), &wanted(2, 3), false, false), RepairDecision::Wait(_)),
+        "node-3 may do without those"
+    );
 }
 
 #[test]
@@ -55,27 +63,48 @@ fn a_log_goes_into_quarantine_only_if_the_others_have_all_committed_entries() {
         "it has not said that it lacks the entry"
     );
     asked.lacks(NodeId(3), 9, 9, MissingReason::Other);
-    assert_eq!(asked.decide(Some(LAST), &wanted(9, 9), false, false), RepairDecision::Quarantine, "a majority never had the entry");
+    assert_eq!(
+        asked.decide(Some(LAST), &wanted(9, 9), false, false),
+        RepairDecision::Quarantine,
+        "a majority never had the entry"
+    );
     let mut asked = inquiry(2);
     asked.stands(NodeId(3), status(true, true, 9));
     asked.lacks(NodeId(3), 1, 1, MissingReason::Compacted);
     assert_eq!(asked.decide(Some(LAST), &wanted(1, 1), false, false), RepairDecision::Quarantine);
-    assert!(matches!(asked.decide(None, &[], false, false), RepairDecision::Wait(_)), "the end of its own log is unknown");
+    assert!(
+        matches!(asked.decide(None, &[], false, false), RepairDecision::Wait(_)),
+        "the end of its own log is unknown"
+    );
     asked.begin();
-    assert!(matches!(asked.decide(Some(LAST), &wanted(1, 1), false, false), RepairDecision::Wait(_)), "it has gone silent");
+    assert!(
+        matches!(asked.decide(Some(LAST), &wanted(1, 1), false, false), RepairDecision::Wait(_)),
+        "it has gone silent"
+    );
 }
 
 #[test]
 fn a_learner_helps_the_only_voter_with_entries_and_not_with_its_state() {
     let member = |number, role| {
         let id = format!("node-{number}");
-        Member { number: NodeId(number), role, plan: Plan::Stay, replaces: None, uuid: number.into(), address: id.clone(), id }
+        Member {
+            number: NodeId(number),
+            role,
+            plan: Plan::Stay,
+            replaces: None,
+            uuid: number.into(),
+            address: id.clone(),
+            id,
+        }
     };
     let members = vec![member(1, Role::Voter), member(2, Role::Learner)];
     let mut asked = Inquiry::new(&[]);
     let membership = Arc::new(Membership { level: 1, last_number: 2, members: members.clone() });
     asked.follow(&[&members[1]], &MembershipEntry { id: LAST, membership });
-    assert!(matches!(asked.decide(Some(LAST), &wanted(3, 3), false, false), RepairDecision::Wait(_)), "it was not asked");
+    assert!(
+        matches!(asked.decide(Some(LAST), &wanted(3, 3), false, false), RepairDecision::Wait(_)),
+        "it was not asked"
+    );
     asked.stands(NodeId(2), status(true, true, 9));
     asked.lacks(NodeId(2), 3, 3, MissingReason::Compacted);
     assert_eq!(asked.decide(Some(LAST), &wanted(3, 3), false, false), RepairDecision::Refuse { index: 3 });
@@ -100,7 +129,10 @@ fn a_node_whose_log_is_intact_starts_if_the_others_cannot_repair_the_rest() {
     for _ in 0..=ROUNDS_FOR_OTHERS {
         asked.begin();
         asked.stands(NodeId(2), status(true, true, 8));
-        assert!(matches!(asked.decide(Some(LAST), &[], false, false), RepairDecision::Wait(_)), "it has lost entries, too");
+        assert!(
+            matches!(asked.decide(Some(LAST), &[], false, false), RepairDecision::Wait(_)),
+            "it has lost entries, too"
+        );
     }
     assert_eq!(asked.decide(Some(LAST), &[], false, true), RepairDecision::OpenLog);
     asked.stands(NodeId(2), status(true, true, 9));
@@ -118,8 +150,15 @@ fn an_entry_that_a_majority_never_had_is_not_lost() {
         asked.stands(NodeId(peer), status(false, false, 8));
         asked.lacks(NodeId(peer), 9, 9, MissingReason::Other);
     }
-    assert!(matches!(asked.decide(Some(LAST), &wanted(9, 9), false, false), RepairDecision::Wait(_)), "they repair their own logs first");
+    assert!(
+        matches!(asked.decide(Some(LAST), &wanted(9, 9), false, false), RepairDecision::Wait(_)),
+        "they repair their own logs first"
+    );
     asked.stands(NodeId(3), status(false, false, 9));
     asked.lacks(NodeId(3), 9, 9, MissingReason::Damaged);
-    assert_eq!(asked.decide(Some(LAST), &wanted(9, 9), false, false), RepairDecision::Refuse { index: 9 }, "two of three had it");
+    assert_eq!(
+        asked.decide(Some(LAST), &wanted(9, 9), false, false),
+        RepairDecision::Refuse { index: 9 },
+        "two of three had it"
+    );
 }

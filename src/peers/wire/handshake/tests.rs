@@ -4,7 +4,8 @@ use super::*;
 use crate::storage::recovery::directory::InitialMember;
 
 fn hello() -> Hello {
-    let members = vec![InitialMember { id: "a:1".into(), uuid: 5 }, InitialMember { id: "b:2".into(), uuid: u128::MAX }];
+    let members =
+        vec![InitialMember { id: "a:1".into(), uuid: 5 }, InitialMember { id: "b:2".into(), uuid: u128::MAX }];
     Hello {
         versions: (2, 2),
         features: 3,
@@ -63,7 +64,8 @@ fn each_greeting_has_its_golden_bytes() {
     .concat();
     let members = b"\x01\0\x0a\0\x03\0a:1\x03\0b:2".to_vec();
     let release = b"\x0b\0\x05\x000.1.0".to_vec();
-    let plain = Hello { number: NodeId(0), address: String::new(), proof: None, wish: None, invitation: None, ..hello() };
+    let plain =
+        Hello { number: NodeId(0), address: String::new(), proof: None, wish: None, invitation: None, ..hello() };
     let said = [preamble(1, (2, 2)), fixed.clone(), members.clone(), release.clone()].concat();
     assert_eq!(head(&Greeting::Hello(Box::new(plain))), said);
 
@@ -84,7 +86,10 @@ fn each_greeting_has_its_golden_bytes() {
     assert_eq!(refusal(Some(RejectionCause::Removed(entry, [5; 16]))), removed);
     let leader = Some(("a:1".to_owned(), "a:3".to_owned()));
     let led = [&[2][..], &number(5, 16), &number(2, 8), &number(9, 8), b"\x03\0a:1\x03\0a:3"].concat();
-    assert_eq!(refusal(Some(RejectionCause::NoMember { cluster: 5, entry, leader })), [&plain[..], &item(10, &led)].concat());
+    assert_eq!(
+        refusal(Some(RejectionCause::NoMember { cluster: 5, entry, leader })),
+        [&plain[..], &item(10, &led)].concat()
+    );
 }
 
 #[test]
@@ -123,7 +128,9 @@ fn nothing_after_unsupported_versions_is_read() {
 
 #[test]
 fn both_sides_use_the_lower_of_their_newest_versions() {
-    for (theirs, common) in [((2, 2), Some(2)), ((1, 9), Some(2)), ((0, 2), Some(2)), ((1, 1), None), ((3, 3), None), ((9, 2), None)] {
+    for (theirs, common) in
+        [((2, 2), Some(2)), ((1, 9), Some(2)), ((0, 2), Some(2)), ((1, 1), None), ((3, 3), None), ((9, 2), None)]
+    {
         assert_eq!(common_version(theirs).ok(), common, "{theirs:?}");
     }
 }

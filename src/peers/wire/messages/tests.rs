@@ -60,7 +60,10 @@ fn hello() -> Hello {
 }
 
 fn entry_id() -> impl Strategy<Value = EntryId> {
-    prop_oneof![Just(EntryId::default()), (1..=1_u64 << 62, 1..=1_u64 << 62).prop_map(|(term, index)| EntryId { term, index })]
+    prop_oneof![
+        Just(EntryId::default()),
+        (1..=1_u64 << 62, 1..=1_u64 << 62).prop_map(|(term, index)| EntryId { term, index })
+    ]
 }
 
 fn message() -> impl Strategy<Value = Message> {
@@ -71,14 +74,14 @@ fn message() -> impl Strategy<Value = Message> {
         (entry_id(), any::<bool>()).prop_map(|(last, transfer)| Message::Vote { last, transfer }),
         any::<bool>().prop_map(|granted| Message::VoteReply { granted }),
         (number(), number()).prop_map(|(matched, round)| Message::Appended { matched, round }),
-        (number(), entry_id(), number()).prop_map(|(prev_index, hint, round)| Message::AppendRejected { prev_index, hint, round }),
-        (number(), number()).prop_map(|(commit, round)| Message::Heartbeat { commit, round }),
-        (number(), number(), any::<(bool, bool)>()).prop_map(|(round, verified, (able, short))| Message::HeartbeatReply {
-            round,
-            verified,
-            able,
-            short
+        (number(), entry_id(), number()).prop_map(|(prev_index, hint, round)| Message::AppendRejected {
+            prev_index,
+            hint,
+            round
         }),
+        (number(), number()).prop_map(|(commit, round)| Message::Heartbeat { commit, round }),
+        (number(), number(), any::<(bool, bool)>())
+            .prop_map(|(round, verified, (able, short))| Message::HeartbeatReply { round, verified, able, short }),
         entry_id().prop_map(|last| Message::Snapshot { last }),
         number().prop_map(|matched| Message::SnapshotReply { matched }),
         Just(Message::TimeoutNow),
@@ -110,7 +113,12 @@ proptest! {
         let note = match kind {
             0 => ReplicaMessage::StateHash(Checkpoint { index, hash: hash(hashes.0) }),
             1 => ReplicaMessage::Diverged { index, expected: hash(hashes.0), found: hash(hashes.1) },
-            2 => ReplicaMessage::LeaderTime { term: index, time: hashes.0 >> 2, commit: hashes.1 >> 2, stamp: index / 2 },
+            2 => ReplicaMessage::LeaderTime {
+                term: index,
+                time: hashes.0 >> 2,
+                commit: hashes.1 >> 2,
+                stamp: index / 2,
+            },
             _ => ReplicaMessage::Heard { stamp: index },
         };
         let mut bytes = Vec::new();
@@ -136,7 +144,11 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_fields_never_panic(kind in 0..40u8, mut bytes in proptest::collection::vec(any::<u8>(), 0..300), cut in 0..200usize) {
+    fn arbitrary_fields_never_panic(
+        kind in 0..40u8,
+        mut bytes in proptest::collection::vec(any::<u8>(), 0..300),
+        cut in 0..200usize
+    ) {
         bytes.insert(0, kind);
         let _ = decode(Frame { head: bytes.clone(), records: Vec::new() });
         let records = bytes.split_off(cut.min(bytes.len()));
@@ -161,7 +173,8 @@ fn the_notes_about_time_have_their_golden_bytes() {
     ] {
         let mut bytes = Vec::new();
         encode_note(&mut bytes, &note).expect("within the limits");
-        let golden: Vec<u8> = [kind].into_iter().chain(numbers.iter().flat_map(|number| number.to_le_bytes())).collect();
+        let golden: Vec<u8> =
+            [kind].into_iter().chain(numbers.iter().flat_map(|number| number.to_le_bytes())).collect();
         assert_eq!(bytes[frame::PREFIX_BYTES..], golden, "{note:?}");
     }
 }
@@ -228,7 +241,9 @@ fn records_that_do_not_follow_are_refused() {
 
 #[test]
 fn a_record_with_good_checksums_and_malformed_operations_is_refused() {
-    for (kind, payload) in [(Kind::Command, &b"\x02not an operation"[..]), (Kind::Command, b""), (Kind::NoOp, b"payload")] {
+    for (kind, payload) in
+        [(Kind::Command, &b"\x02not an operation"[..]), (Kind::Command, b""), (Kind::NoOp, b"payload")]
+    {
         let mut record = Vec::new();
         encode(&mut record, kind, payload);
         seal(&mut record, EntryId { term: 1, index: 1 });

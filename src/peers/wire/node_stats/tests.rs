@@ -57,7 +57,9 @@ fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
     assert_eq!(bytes, expected);
     bytes.extend([9, 0, 2, 0, 7, 7]);
     assert_eq!(NodeStats::decode(&mut Fields::new(&bytes[1..])).expect("it follows the format"), stats());
-    for length in (1..bytes.len()).filter(|length| ![expected.len() - 32, expected.len() - 20, expected.len()].contains(length)) {
+    for length in
+        (1..bytes.len()).filter(|length| ![expected.len() - 32, expected.len() - 20, expected.len()].contains(length))
+    {
         assert!(NodeStats::decode(&mut Fields::new(&bytes[1..length])).is_err(), "cut at {length}");
     }
 }

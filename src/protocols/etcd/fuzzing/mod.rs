@@ -1,6 +1,6 @@
-//! The fuzz targets of the etcd port. They need its internals, so they are here and not in `tests/fuzz/targets`; their corpus and their
-//! cargo-fuzz binaries are in `tests/fuzz`. Nothing may panic, and memory stays within the limit of [`TARGETS`]. That does not count what
-//! nghttp2 allocates, which libFuzzer's own limits do.
+//! The fuzz targets of the etcd port. They need its internals, so they are here and not in `tests/fuzz/targets`; their
+//! corpus and their cargo-fuzz binaries are in `tests/fuzz`. Nothing may panic, and memory stays within the limit of
+//! [`TARGETS`]. That does not count what nghttp2 allocates, which libFuzzer's own limits do.
 //!
 //! | target | input | also checks |
 //! |---|---|---|
@@ -23,22 +23,29 @@ use std::time::Duration;
 /// A target's name, its entry point, and its memory limit: a fixed part, and a part for each byte of the input.
 type Target = (&'static str, fn(&[u8]), usize, usize);
 
-/// A frame of ten bytes opens a stream, and two bytes of protobuf or JSON decode to an operation. A range may return every key again.
-const TARGETS: [Target; 3] =
-    [("etcd_frames", frames, 256 << 10, 512), ("etcd_gateway", gateway, 256 << 10, 512), ("etcd_messages", messages, 8 << 20, 1 << 10)];
+/// A frame of ten bytes opens a stream, and two bytes of protobuf or JSON decode to an operation. A range may return
+/// every key again.
+const TARGETS: [Target; 3] = [
+    ("etcd_frames", frames, 256 << 10, 512),
+    ("etcd_gateway", gateway, 256 << 10, 512),
+    ("etcd_messages", messages, 8 << 20, 1 << 10),
+];
 
 /// Requests in one input of `etcd_messages`, whose entries must fit into one segment.
 const REQUESTS_MAX: usize = 16;
 /// Longer than any timeout of the transport.
 const LONG_TIME: Duration = Duration::from_secs(60);
 
-/// Runs the target `name`. `bounded` must run its second argument, and panic if that allocates more bytes than the first.
+/// Runs the target `name`. `bounded` must run its second argument, and panic if that allocates more bytes than the
+/// first.
 pub(crate) fn run(name: &str, input: &[u8], bounded: fn(usize, &dyn Fn())) {
-    let (_, target, fixed, per_byte) = TARGETS.into_iter().find(|(known, ..)| *known == name).expect("a target of this name");
+    let (_, target, fixed, per_byte) =
+        TARGETS.into_iter().find(|(known, ..)| *known == name).expect("a target of this name");
     bounded(fixed + per_byte * input.len(), &|| target(input));
 }
 
-/// The first byte is the length of the pieces that arrive. Each bit of the second switches one behaviour of the service or the client.
+/// The first byte is the length of the pieces that arrive. Each bit of the second switches one behaviour of the service
+/// or the client.
 fn frames(input: &[u8]) {
     let [piece, switches, bytes @ ..] = input else { return };
     let is_on = |bit: u8| *switches & (1 << bit) != 0;
@@ -150,10 +157,10 @@ fn check_decoding(method: Method, request: &[u8]) {
         };
     }
     check!(
-        Range: RangeRequest, Put: PutRequest, DeleteRange: DeleteRangeRequest, Txn: TxnRequest, Compact: CompactionRequest,
-        Watch: WatchRequest, LeaseGrant: LeaseGrantRequest, LeaseRevoke: LeaseRevokeRequest, LeaseKeepAlive: LeaseKeepAliveRequest,
-        LeaseTimeToLive: LeaseTimeToLiveRequest, LeaseLeases: LeaseLeasesRequest, MemberList: MemberListRequest, Status: StatusRequest,
-        Alarm: AlarmRequest, Authenticate: AuthenticateRequest
+        Range: RangeRequest, Put: PutRequest, DeleteRange: DeleteRangeRequest, Txn: TxnRequest,
+        Compact: CompactionRequest, Watch: WatchRequest, LeaseGrant: LeaseGrantRequest, LeaseRevoke: LeaseRevokeRequest,
+        LeaseKeepAlive: LeaseKeepAliveRequest, LeaseTimeToLive: LeaseTimeToLiveRequest, LeaseLeases: LeaseLeasesRequest,
+        MemberList: MemberListRequest, Status: StatusRequest, Alarm: AlarmRequest, Authenticate: AuthenticateRequest
     );
 }
 

@@ -7,7 +7,8 @@ use std::cell::Cell;
 mod random;
 
 thread_local! {
-    /// The bytes that this thread has allocated and not freed, and their maximum. Other tests run beside these in the same process.
+    /// The bytes that this thread has allocated and not freed, and their maximum. Other tests run beside these in the
+    /// same process.
     static ALLOCATED: Cell<(isize, isize)> = const { Cell::new((0, 0)) };
 }
 
@@ -85,16 +86,29 @@ fn any_frames_keep_the_contract_and_the_valid_inputs_are_kept() {
         frame(GOAWAY, 0, 0, &[0; 8]),
     ];
     let input = |piece: u8, switches: u8| [&[piece, switches][..], &calls.concat()].concat();
-    let valid = [("sound-echoed", input(0, 0b010_0001)), ("sound-slow", input(40, 0b110_0001)), ("sound-held", input(9, 0b001_1000))];
+    let valid = [
+        ("sound-echoed", input(0, 0b010_0001)),
+        ("sound-slow", input(40, 0b110_0001)),
+        ("sound-held", input(9, 0b001_1000)),
+    ];
     check("etcd_frames", &valid, 2_000);
 }
 
 #[test]
 fn any_http_gives_the_same_requests_however_it_arrives_and_the_valid_inputs_are_kept() {
-    let post = |path: &str, body: &str| format!("POST /v3/{path} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    let chunked = "POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3;a\r\n{}{\r\n1\r\n}\r\n0\r\nA: b\r\n\r\n";
-    let plain = [&post("kv/put", r#"{"key":"YQ==","\"}":[{}]}"#), chunked, "GET /health HTTP/1.1\r\n\r\n", &post("kv/range", "")].concat();
-    let expecting = "POST /v3/lease/keepalive HTTP/1.1\r\nExpect: 100-continue\r\nGrpc-Timeout: 1S\r\nContent-Length: 8\r\n\r\n{\"ID\":1}";
+    let post =
+        |path: &str, body: &str| format!("POST /v3/{path} HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    let chunked =
+        "POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3;a\r\n{}{\r\n1\r\n}\r\n0\r\nA: b\r\n\r\n";
+    let plain = [
+        &post("kv/put", r#"{"key":"YQ==","\"}":[{}]}"#),
+        chunked,
+        "GET /health HTTP/1.1\r\n\r\n",
+        &post("kv/range", ""),
+    ]
+    .concat();
+    let expecting = "POST /v3/lease/keepalive HTTP/1.1\r\nExpect: 100-continue\r\nGrpc-Timeout: 1S\r\nContent-Length: \
+                     8\r\n\r\n{\"ID\":1}";
     let input = |text: &str| [b"\x03", text.as_bytes()].concat();
     check("etcd_gateway", &[("sound-requests", input(&plain)), ("sound-expect", input(expecting))], 2_000);
 }
@@ -124,7 +138,9 @@ fn any_message_is_executed_or_refused_and_the_valid_inputs_are_kept() {
     for (method, text) in requests {
         let encoded = request_from_json(method, text.as_bytes()).expect("valid JSON");
         assert_eq!(node.execute(method, &encoded).is_ok(), (method as usize) < Method::Watch as usize, "{method:?}");
-        for (input, choice, bytes) in [(&mut json, method as u8 | 0x80, text.as_bytes()), (&mut protobuf, method as u8, &encoded)] {
+        for (input, choice, bytes) in
+            [(&mut json, method as u8 | 0x80, text.as_bytes()), (&mut protobuf, method as u8, &encoded)]
+        {
             input.extend([&[choice][..], &(bytes.len() as u16).to_le_bytes(), bytes].concat());
         }
     }
@@ -135,7 +151,10 @@ fn any_message_is_executed_or_refused_and_the_valid_inputs_are_kept() {
 fn watches() -> Vec<u8> {
     let requests = [
         (Method::Put, r#"{"key":"YQ==","value":"MQ=="}"#),
-        (Method::Watch, r#"{"create_request":{"key":"AA==","range_end":"AA==","start_revision":1,"prev_kv":true,"fragment":true}}"#),
+        (
+            Method::Watch,
+            r#"{"create_request":{"key":"AA==","range_end":"AA==","start_revision":1,"prev_kv":true,"fragment":true}}"#,
+        ),
         (Method::Watch, r#"{"create_request":{"key":"YQ==","start_revision":5,"progress_notify":true,"watch_id":7}}"#),
         (Method::Put, r#"{"key":"Yg==","value":"Mg=="}"#),
         (Method::Watch, r#"{"progress_request":{}}"#),
@@ -152,7 +171,8 @@ fn watches() -> Vec<u8> {
         let encoded = request_from_json(method, text.as_bytes()).expect("valid JSON");
         assert_eq!(node.execute(method, &encoded).is_ok(), method != Method::Watch);
         let replies = stream.turn((method == Method::Watch).then_some(&encoded[..]));
-        events += replies.iter().map(|reply| decode::<WatchResponse>(reply).expect("a reply").events.len()).sum::<usize>();
+        events +=
+            replies.iter().map(|reply| decode::<WatchResponse>(reply).expect("a reply").events.len()).sum::<usize>();
         input.extend([&[method as u8][..], &(encoded.len() as u16).to_le_bytes(), &encoded].concat());
     }
     assert_eq!(events, 5);

@@ -6,8 +6,8 @@ use crate::replica::permissions::Permissions;
 use crate::storage::index::history_range::KeyRange;
 use apexkv_client::user::Need;
 
-/// Kubernetes coordinates its compactions by this key. A Compact concerns all keys, but needs only the permission to write this one, so
-/// that Kubernetes need not be an admin.
+/// Kubernetes coordinates its compactions by this key. A Compact concerns all keys, but needs only the permission to
+/// write this one, so that Kubernetes need not be an admin.
 const COMPACTOR_KEY: &[u8] = b"compact_rev_key";
 
 pub(in crate::protocols::etcd) fn may_read(permissions: &Permissions, range: &KeyRange) -> bool {
@@ -22,7 +22,9 @@ pub(super) fn allows(permissions: &Permissions, request: &Request) -> bool {
     let reads = |key: &[u8], end: &[u8]| may_read(permissions, &key_range(key, end));
     let is_allowed = |request: &Request| match request {
         Request::RequestRange(range) => reads(&range.key, &range.range_end),
-        Request::RequestPut(put) => permissions.include(Need::Write(&put.key)) && (!put.prev_kv || reads(&put.key, &[])),
+        Request::RequestPut(put) => {
+            permissions.include(Need::Write(&put.key)) && (!put.prev_kv || reads(&put.key, &[]))
+        }
         // Deleting a range lists its keys.
         Request::RequestDeleteRange(delete) => {
             let range = key_range(&delete.key, &delete.range_end);

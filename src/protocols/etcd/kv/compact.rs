@@ -1,5 +1,5 @@
-//! The compact revision: a cluster setting, below which clients can neither read nor watch. It frees nothing, since the history has bounds
-//! of its own.
+//! The compact revision: a cluster setting, below which clients can neither read nor watch. It frees nothing, since the
+//! history has bounds of its own.
 
 use super::scan::data_loss;
 use crate::protocols::etcd::status::{Code, Status};
@@ -16,7 +16,8 @@ fn stored(values: &Values) -> Result<Option<(u64, u64)>, Status> {
     let mut text = Vec::new();
     values.read(&COMPACT_KEY, &found, 0..found.value_bytes, &mut text).map_err(data_loss)?;
     let revision = str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
-    let revision = revision.ok_or(Status::constant(Code::DataLoss, "the stored compact revision is malformed; restore a backup"))?;
+    let revision = revision
+        .ok_or(Status::constant(Code::DataLoss, "the stored compact revision is malformed; restore a backup"))?;
     Ok(Some((found.version, revision)))
 }
 

@@ -3,7 +3,9 @@
 use super::compact::{self, COMPACT_KEY};
 use super::scan::{Halt, Moment, Scanner, lease_of};
 use super::shape::{self, key_range};
-use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion};
+use crate::protocols::etcd::messages::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion,
+};
 use crate::protocols::etcd::status::Status;
 use crate::service::limits::ETCD_VALUE_BYTES_MAX;
 use crate::storage::files::record::{Op, Operation, TypedPut};
@@ -34,7 +36,8 @@ enum Effect<'r> {
     Put { stored: Cow<'r, [u8]>, value_type: ValueType, expires_at: u64 },
 }
 
-/// The conditions and effects of a request. If the conditions hold at a later revision, it would be decided in the same way there.
+/// The conditions and effects of a request. If the conditions hold at a later revision, it would be decided in the same
+/// way there.
 #[derive(Default)]
 pub(super) struct Changes<'r> {
     /// Each key with its version; 0 if it is absent.
@@ -81,7 +84,11 @@ impl<'r> Changes<'r> {
         }
         for (key, (version, effect)) in &self.keys {
             let version = *version;
-            let condition = if let Effect::Delete = effect { Operation::End { key, version } } else { Operation::Check { key, version } };
+            let condition = if let Effect::Delete = effect {
+                Operation::End { key, version }
+            } else {
+                Operation::Check { key, version }
+            };
             ops.push(condition.into());
             if let Effect::Put { stored, value_type, expires_at } = effect {
                 let kind = ValueKind { value_type: *value_type, collection: 0 };
@@ -102,7 +109,11 @@ pub(super) fn write<'r>(scanner: &mut Scanner<'_>, request: &'r Request) -> Resu
     decide(scanner, request, true)
 }
 
-fn decide<'r>(scanner: &mut Scanner<'_>, request: &'r Request, may_write: bool) -> Result<(Decision, Changes<'r>), Halt> {
+fn decide<'r>(
+    scanner: &mut Scanner<'_>,
+    request: &'r Request,
+    may_write: bool,
+) -> Result<(Decision, Changes<'r>), Halt> {
     let revision = scanner.values.store.applied();
     let decision = Decision { revision, ..Decision::default() };
     let mut decider = Decider { moment: Moment::at(revision), may_write, decision, changes: Changes::default() };
@@ -122,7 +133,8 @@ impl<'r> Decider<'r> {
     fn request(&mut self, scanner: &mut Scanner<'_>, request: &'r Request) -> Result<(), Halt> {
         match request {
             Request::RequestRange(range) if range.revision > 0 => {
-                self.changes.compaction = Some(compact::check_readable(scanner.values, range.revision as u64, self.moment.revision)?);
+                self.changes.compaction =
+                    Some(compact::check_readable(scanner.values, range.revision as u64, self.moment.revision)?);
             }
             Request::RequestRange(_) => {}
             Request::RequestPut(put) => self.put(scanner, put)?,
@@ -173,11 +185,14 @@ impl<'r> Decider<'r> {
         let (stored, value_type, lease) = match &found {
             None if put.ignore_value || put.ignore_lease => return Err(Status::KEY_NOT_FOUND.into()),
             // Another protocol has written it.
-            Some(found) if put.ignore_value && found.value_bytes as usize > ETCD_VALUE_BYTES_MAX => return Err(Status::TOO_LARGE.into()),
+            Some(found) if put.ignore_value && found.value_bytes as usize > ETCD_VALUE_BYTES_MAX => {
+                return Err(Status::TOO_LARGE.into());
+            }
             None => (Cow::from(&put.value), ValueType::String, put.lease),
             Some(found) => {
                 let Counters { created, writes } = scanner.counters(&put.key, found)?;
-                let value = if put.ignore_value { scanner.value(&put.key, found)?.into() } else { Cow::from(&put.value) };
+                let value =
+                    if put.ignore_value { scanner.value(&put.key, found)?.into() } else { Cow::from(&put.value) };
                 let lease = if put.ignore_lease { lease_of(found) } else { put.lease };
                 (Counters { created, writes: writes + 1 }.before(&value).into(), ValueType::EtcdString, lease)
             }
@@ -242,7 +257,11 @@ fn order_of(scanner: &mut Scanner<'_>, compare: &Compare, key: &[u8], found: &Lo
         CompareTarget::Value => {
             let value = scanner.value(key, found)?;
             scanner.release(value.len());
-            return Ok(value[..].cmp(if let Some(TargetUnion::Value(operand)) = &compare.target_union { operand } else { &[] }));
+            return Ok(value[..].cmp(if let Some(TargetUnion::Value(operand)) = &compare.target_union {
+                operand
+            } else {
+                &[]
+            }));
         }
     };
     Ok(number.cmp(&operand(compare)))

@@ -69,7 +69,8 @@ impl Node {
         let pending = Pending::default();
         let filled = Arc::clone(&pending);
         let (sender, receiver) = mailbox::unbounded();
-        write.submit(&sender, Arc::clone(&self.principal), TERM, Instant::now(), move |done| *filled.lock() = done.ok());
+        write
+            .submit(&sender, Arc::clone(&self.principal), TERM, Instant::now(), move |done| *filled.lock() = done.ok());
         let Some(inbox::Message::Commands(commands)) = receiver.try_iter().next() else { panic!("no job was sent") };
         for job in commands.jobs {
             self.scheduler.add(job.client(), ScheduledJob::new(job, u64::MAX, 0));
@@ -78,7 +79,10 @@ impl Node {
     }
 
     /// Builds a reply as the service does: briefly if possible.
-    pub(super) fn reply(&self, answer: impl Fn(&Context<'_>) -> Result<ReplyMessage, Failure>) -> Result<Vec<u8>, Status> {
+    pub(super) fn reply(
+        &self,
+        answer: impl Fn(&Context<'_>) -> Result<ReplyMessage, Failure>,
+    ) -> Result<Vec<u8>, Status> {
         let answered = match answer(&self.context(true)) {
             Err(Failure::TooLong) => answer(&self.context(false)),
             answered => answered,

@@ -1,8 +1,10 @@
-//! The meaning of the KV service on one node: Range, Put, DeleteRange, Txn and Compact. Nothing here waits, or knows where a call runs.
+//! The meaning of the KV service on one node: Range, Put, DeleteRange, Txn and Compact. Nothing here waits, or knows
+//! where a call runs.
 //!
-//! A call takes two steps. First it is *decided* at one revision: its compares choose the branches, and its writes become one conditional
-//! entry. Then its reply is read from the history. **The reads of a writing Txn take place around its entry**, not when it is decided: a
-//! range is no condition there, so two clients could each see an empty queue and both take a lock.
+//! A call takes two steps. First it is *decided* at one revision: its compares choose the branches, and its writes
+//! become one conditional entry. Then its reply is read from the history. **The reads of a writing Txn take place
+//! around its entry**, not when it is decided: a range is no condition there, so two clients could each see an empty
+//! queue and both take a lock.
 //!
 //! A key exists until an entry removes it. So calls see a key whose TTL has just passed, as etcd's do.
 //!
@@ -65,7 +67,8 @@ pub(super) fn plan(method: Method, message: &[u8], limits: &Limits) -> Result<Pl
         other => return Err(Status::new(Code::Unimplemented, format!("{other:?} is not a method of the KV service"))),
     };
     shape::check(&request, limits)?;
-    let only_reads = shape::all(&request, &|request| matches!(request, Request::RequestRange(_) | Request::RequestTxn(_)));
+    let only_reads =
+        shape::all(&request, &|request| matches!(request, Request::RequestRange(_) | Request::RequestTxn(_)));
     if only_reads {
         return Ok(Plan::Read(Read(Arc::new(request))));
     }
@@ -85,7 +88,10 @@ impl Read {
     /// Whether it has ranges, and all of them accept a stale state.
     pub(super) fn is_serializable(&self) -> bool {
         let has_no_range = |is_serializable| {
-            shape::all(&self.0, &|request| !matches!(request, Request::RequestRange(range) if range.serializable == is_serializable))
+            shape::all(
+                &self.0,
+                &|request| !matches!(request, Request::RequestRange(range) if range.serializable == is_serializable),
+            )
         };
         has_no_range(false) && !has_no_range(true)
     }

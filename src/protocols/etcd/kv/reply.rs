@@ -1,4 +1,5 @@
-//! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is reserved.
+//! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is
+//! reserved.
 
 use super::decide::Decision;
 use super::scan::{Halt, Moment, Scanner, data_loss, lease_of, verified_bytes};
@@ -52,9 +53,17 @@ pub(super) fn encode(
     header: &ResponseHeader,
 ) -> Result<ReplyMessage, Halt> {
     let moment = Moment::at(entry.map_or(decision.revision, |index| index - 1));
-    let mut encoder =
-        Encoder { scanner, moment, succeeded: decision.succeeded.iter(), deleted: decision.deleted.iter(), out: Vec::with_capacity(64) };
-    encoder.response(request, Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..header.clone() }))?;
+    let mut encoder = Encoder {
+        scanner,
+        moment,
+        succeeded: decision.succeeded.iter(),
+        deleted: decision.deleted.iter(),
+        out: Vec::with_capacity(64),
+    };
+    encoder.response(
+        request,
+        Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..header.clone() }),
+    )?;
     let Encoder { scanner, mut out, .. } = encoder;
     out.shrink_to(out.len() + out.len() / 8 + 256);
     let reservation = scanner.into_reservation(out.capacity()).map(|reservation| Box::new(reservation) as _);
@@ -71,7 +80,8 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    /// Appends the fields of a response. Only the outermost one gets a `header`; the others name just the revision that they reflect.
+    /// Appends the fields of a response. Only the outermost one gets a `header`; the others name just the revision that
+    /// they reflect.
     fn response(&mut self, request: &Request, header: Option<ResponseHeader>) -> Result<(), Halt> {
         let header_after = |moment: &Moment| {
             let revision = if moment.written.is_empty() { moment.revision } else { moment.revision + 1 };
@@ -102,12 +112,14 @@ impl Encoder<'_> {
                 if deleted > 0 {
                     self.moment.written.push(key_range(&delete.key, &delete.range_end));
                 }
-                DeleteRangeResponse { header: header_after(&self.moment), deleted, prev_kvs: Vec::new() }.encode_raw(&mut self.out);
+                DeleteRangeResponse { header: header_after(&self.moment), deleted, prev_kvs: Vec::new() }
+                    .encode_raw(&mut self.out);
                 self.key_values(DELETE_PREV_KVS, previous, false)
             }
             Request::RequestTxn(txn) => {
                 let succeeded = *self.succeeded.next().expect("each Txn of the branch is decided");
-                TxnResponse { header: Some(header.unwrap_or_default()), succeeded, responses: Vec::new() }.encode_raw(&mut self.out);
+                TxnResponse { header: Some(header.unwrap_or_default()), succeeded, responses: Vec::new() }
+                    .encode_raw(&mut self.out);
                 for nested in shape::requests(if succeeded { &txn.success } else { &txn.failure }) {
                     let start = self.out.len();
                     self.response(nested, None)?;
@@ -124,7 +136,11 @@ impl Encoder<'_> {
         if !is_wanted {
             return Ok(Selection::default());
         }
-        select(&mut self.scanner, &RangeRequest { key: key.into(), range_end: range_end.into(), ..RangeRequest::default() }, &self.moment)
+        select(
+            &mut self.scanner,
+            &RangeRequest { key: key.into(), range_end: range_end.into(), ..RangeRequest::default() },
+            &self.moment,
+        )
     }
 
     fn key_values(&mut self, tag: u32, Selection { keys, .. }: Selection, keys_only: bool) -> Result<(), Halt> {
@@ -132,7 +148,9 @@ impl Encoder<'_> {
         let mut verified = 0;
         let mut longest = 0;
         for selected in &keys {
-            let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { selected.found.value_bytes as usize };
+            let size = KEY_VALUE_OVERHEAD
+                + selected.key.len()
+                + if keys_only { 0 } else { selected.found.value_bytes as usize };
             verified += verified_bytes(&selected.found, keys_only);
             bytes += size;
             longest = longest.max(size);

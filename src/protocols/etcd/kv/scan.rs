@@ -21,7 +21,8 @@ const PAGE_BYTES: usize = 256 << 10;
 /// What a thread with other calls spends on one: about 100 µs.
 const BRIEF_KEYS_MAX: usize = 256;
 const BRIEF_BYTES_MAX: usize = 64 << 10;
-/// Passing over this many bytes of the history costs about as much as one key. Revisions are no measure: one may have 65,000 changes.
+/// Passing over this many bytes of the history costs about as much as one key. Revisions are no measure: one may have
+/// 65,000 changes.
 const HISTORY_BYTES_PER_KEY: usize = 512;
 /// The deadline is checked whenever this many bytes of values have been read.
 const CLOCK_BYTES: usize = 256 << 10;
@@ -106,10 +107,20 @@ pub(super) struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     pub(super) fn for_reply(context: &Context<'a>) -> Scanner<'a> {
-        let (keys_left, bytes_left) = if context.is_brief { (BRIEF_KEYS_MAX, BRIEF_BYTES_MAX) } else { (usize::MAX, usize::MAX) };
+        let (keys_left, bytes_left) =
+            if context.is_brief { (BRIEF_KEYS_MAX, BRIEF_BYTES_MAX) } else { (usize::MAX, usize::MAX) };
         let memory = Some((context.output.reservation(), context.output.limit().min(ETCD_REPLY_BYTES_MAX)));
         let deadline = (!context.is_brief).then_some(context.deadline);
-        Scanner { values: context.values, keys_left, bytes_left, is_brief: context.is_brief, deadline, unclocked: 0, memory, held: 0 }
+        Scanner {
+            values: context.values,
+            keys_left,
+            bytes_left,
+            is_brief: context.is_brief,
+            deadline,
+            unclocked: 0,
+            memory,
+            held: 0,
+        }
     }
 
     pub(super) fn for_executor(values: &'a Values) -> Scanner<'a> {
@@ -136,7 +147,11 @@ impl<'a> Scanner<'a> {
     }
 
     fn check_deadline(&self) -> Result<(), Halt> {
-        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) { Err(Status::TIMED_OUT.into()) } else { Ok(()) }
+        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
+            Err(Status::TIMED_OUT.into())
+        } else {
+            Ok(())
+        }
     }
 
     /// Announces that `bytes` of a value are about to be verified, and fails if the call has run out of time.
@@ -154,7 +169,10 @@ impl<'a> Scanner<'a> {
         self.held += bytes;
         let Some((reservation, maximum)) = &mut self.memory else { return Ok(()) };
         if self.held > *maximum {
-            let text = format!("the reply needs more than {} MiB of memory; set a limit, and read the range in pages", *maximum >> 20);
+            let text = format!(
+                "the reply needs more than {} MiB of memory; set a limit, and read the range in pages",
+                *maximum >> 20
+            );
             return Err(Status::new(Code::ResourceExhausted, text).into());
         }
         let missing = self.held.saturating_sub(reservation.bytes());
@@ -194,7 +212,8 @@ impl<'a> Scanner<'a> {
         Ok(value)
     }
 
-    /// Counts a pass over the history since `moment`. The executor decides at the applied revision, so its passes are short.
+    /// Counts a pass over the history since `moment`. The executor decides at the applied revision, so its passes are
+    /// short.
     fn spend_on_history(&mut self, moment: &Moment) -> Result<(), Halt> {
         let store = &self.values.store;
         if !self.is_brief || store.applied() == moment.revision {
@@ -225,7 +244,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Visits the keys of a range in order, until `visit` breaks, which it must at the `wanted`th key at the latest. Returns whether it did.
+    /// Visits the keys of a range in order, until `visit` breaks, which it must at the `wanted`th key at the latest.
+    /// Returns whether it did.
     pub(super) fn scan(
         &mut self,
         range: &KeyRange,

@@ -1,5 +1,5 @@
-//! Chooses the keys of a Range: filters, then order, then limit. It keeps the locations of the best keys only, and copies no value unless
-//! it sorts by them.
+//! Chooses the keys of a Range: filters, then order, then limit. It keeps the locations of the best keys only, and
+//! copies no value unless it sorts by them.
 
 use super::scan::{Halt, Moment, Scanner};
 use super::shape::key_range;
@@ -51,7 +51,8 @@ pub(super) fn select(scanner: &mut Scanner<'_>, request: &RangeRequest, moment: 
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let is_sorted = request.sort_target() != SortTarget::Key || request.sort_order() == SortOrder::Descend;
     let is_filtered =
-        [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision] != [0; 4];
+        [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision]
+            != [0; 4];
     // Without filters, the count tells whether there are more. With them, only one more match does.
     let (wanted, matches_max) = if is_sorted {
         (usize::MAX, usize::MAX)

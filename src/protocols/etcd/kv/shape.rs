@@ -1,7 +1,9 @@
 //! The checks of a request that need no state.
 
 use crate::keyspace::txn::RESERVED;
-use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
+use crate::protocols::etcd::messages::{
+    Compare, CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest,
+};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
@@ -31,7 +33,8 @@ pub(super) fn all(request: &Request, holds: &impl Fn(&Request) -> bool) -> bool 
 /// Returns the memory of the compares and operations of a request, without their keys and values.
 pub(super) fn list_bytes(request: &Request) -> usize {
     let Request::RequestTxn(txn) = request else { return 0 };
-    let own = txn.compare.capacity() * size_of::<Compare>() + (txn.success.capacity() + txn.failure.capacity()) * size_of::<RequestOp>();
+    let own = txn.compare.capacity() * size_of::<Compare>()
+        + (txn.success.capacity() + txn.failure.capacity()) * size_of::<RequestOp>();
     own + requests(&txn.success).chain(requests(&txn.failure)).map(list_bytes).sum::<usize>()
 }
 
@@ -58,7 +61,8 @@ fn count_compares(txn: &TxnRequest) -> usize {
 }
 
 fn count_operations(branch: &[RequestOp]) -> usize {
-    branch.len() + nested(branch).map(|txn| count_operations(&txn.success) + count_operations(&txn.failure)).sum::<usize>()
+    branch.len()
+        + nested(branch).map(|txn| count_operations(&txn.success) + count_operations(&txn.failure)).sum::<usize>()
 }
 
 fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
@@ -87,7 +91,10 @@ fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
             for compare in &txn.compare {
                 check_key(&compare.key, &compare.range_end)?;
                 if !CompareResult::is_valid(compare.result) || !CompareTarget::is_valid(compare.target) {
-                    return Err(Status::new(Code::InvalidArgument, "a compare has an unknown result or target; use those of etcd 3.6"));
+                    return Err(Status::new(
+                        Code::InvalidArgument,
+                        "a compare has an unknown result or target; use those of etcd 3.6",
+                    ));
                 }
             }
             for op in txn.success.iter().chain(&txn.failure) {
@@ -124,8 +131,8 @@ fn list_puts<'a>(request: &'a Request, keys: &mut Vec<&'a [u8]>) {
     }
 }
 
-/// What a request may write, whichever branches it takes. Each write is compared with all others and keys may be long, so a key is
-/// represented by its rank among those that are put.
+/// What a request may write, whichever branches it takes. Each write is compared with all others and keys may be long,
+/// so a key is represented by its rank among those that are put.
 #[derive(Default)]
 struct Writes {
     puts: Vec<usize>,
@@ -143,7 +150,8 @@ impl Writes {
     }
 }
 
-/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap. `puts` is sorted.
+/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap.
+/// `puts` is sorted.
 fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
     let rank = |key: &[u8]| puts.partition_point(|put| *put < key);
     let mut all = Writes::default();
@@ -161,7 +169,9 @@ fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
                 let mut earlier = Writes::default();
                 for request in requests(branch) {
                     let next = writes_of(request, puts)?;
-                    if next.puts.iter().any(|rank| earlier.covers(rank)) || earlier.puts.iter().any(|rank| next.covers(rank)) {
+                    if next.puts.iter().any(|rank| earlier.covers(rank))
+                        || earlier.puts.iter().any(|rank| next.covers(rank))
+                    {
                         return Err(Status::DUPLICATE_KEY);
                     }
                     earlier.add(next);

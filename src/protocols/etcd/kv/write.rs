@@ -1,6 +1,7 @@
 //! A write as a solo job of the executor. Each gets its own entry, and so its own revision and events.
 //!
-//! **Once an entry may have taken effect, the only error is *request timed out*.** Clients take all others to mean that it has not.
+//! **Once an entry may have taken effect, the only error is *request timed out*.** Clients take all others to mean that
+//! it has not.
 
 use super::compact::{self, COMPACT_KEY};
 use super::context::{Context, Failure};
@@ -54,7 +55,8 @@ impl Write {
         if let WriteRequest::Keys(request) = &*self.request { shape::list_bytes(request) } else { 0 }
     }
 
-    /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that is unknown.
+    /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that
+    /// is unknown.
     pub(in crate::protocols::etcd) fn submit(
         &self,
         executor: &Sender<inbox::Message>,
@@ -102,20 +104,27 @@ impl<F> WriteProcedure<F> {
                 let decided = decide::write(&mut Scanner::for_executor(values), request);
                 propose(txn, decided)
             }
-            WriteRequest::Compact(CompactionRequest { revision, .. }) => match compact::check_compactable(values, *revision) {
-                Ok(expected) => {
-                    let value = revision.to_string().into_bytes();
-                    txn.write_alone(&[Operation::CompareAndSet { key: &COMPACT_KEY, expected, value: &value }.into()])?;
-                    Ok(Ok(Decision::default()))
+            WriteRequest::Compact(CompactionRequest { revision, .. }) => {
+                match compact::check_compactable(values, *revision) {
+                    Ok(expected) => {
+                        let value = revision.to_string().into_bytes();
+                        txn.write_alone(&[
+                            Operation::CompareAndSet { key: &COMPACT_KEY, expected, value: &value }.into()
+                        ])?;
+                        Ok(Ok(Decision::default()))
+                    }
+                    Err(status) => Ok(Err(status)),
                 }
-                Err(status) => Ok(Err(status)),
-            },
+            }
         }
     }
 }
 
 /// Proposes the entry of a decided request, if it needs one.
-fn propose(txn: &mut Txn<'_>, decided: Result<(Decision, Changes<'_>), Halt>) -> Result<Result<Decision, Status>, Stop> {
+fn propose(
+    txn: &mut Txn<'_>,
+    decided: Result<(Decision, Changes<'_>), Halt>,
+) -> Result<Result<Decision, Status>, Stop> {
     match decided {
         Ok((decision, changes)) => {
             if let Some(ops) = changes.ops() {
@@ -152,7 +161,11 @@ impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WritePr
 
     fn finish(self: Box<Self>, outcome: Result<u64, Fault>) {
         let WriteProcedure { request, decision, done, .. } = *self;
-        done(outcome.map(|index| Executed { request, decision: decision.into_inner(), entry: (index > 0).then_some(index) }));
+        done(outcome.map(|index| Executed {
+            request,
+            decision: decision.into_inner(),
+            entry: (index > 0).then_some(index),
+        }));
     }
 }
 
@@ -172,11 +185,13 @@ impl Executed {
             let header = Some(ResponseHeader { revision: self.entry.unwrap_or(0) as i64, ..context.header.clone() });
             return Ok(ReplyMessage { bytes: CompactionResponse { header }.encode_to_vec(), reservation: None });
         };
-        reply::encode(Scanner::for_reply(context), request, decision, self.entry, &context.header).map_err(|halt| match halt {
-            Halt::Status(_) if self.entry.is_some() => Failure::Status(Status::TIMED_OUT),
-            // Its revision is fixed, so another attempt would fail too.
-            Halt::Overtaken => Failure::Status(Status::TIMED_OUT),
-            other => other.into(),
+        reply::encode(Scanner::for_reply(context), request, decision, self.entry, &context.header).map_err(|halt| {
+            match halt {
+                Halt::Status(_) if self.entry.is_some() => Failure::Status(Status::TIMED_OUT),
+                // Its revision is fixed, so another attempt would fail too.
+                Halt::Overtaken => Failure::Status(Status::TIMED_OUT),
+                other => other.into(),
+            }
         })
     }
 }

@@ -1,5 +1,6 @@
-//! Translates between protobuf and the JSON of etcd's gateway. Bytes are base64, 64-bit numbers are strings, and enumerations are names.
-//! Replies omit defaults. Requests may also use plain numbers, `null` and names in camel case, and their unknown fields are ignored.
+//! Translates between protobuf and the JSON of etcd's gateway. Bytes are base64, 64-bit numbers are strings, and
+//! enumerations are names. Replies omit defaults. Requests may also use plain numbers, `null` and names in camel case,
+//! and their unknown fields are ignored.
 
 use super::schema::{Described, Field, Kind};
 use super::types::*;
@@ -40,7 +41,8 @@ fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
     }
 }
 
-/// Translates one request to protobuf. As in etcd, an empty text is an empty request, and text after the request is ignored.
+/// Translates one request to protobuf. As in etcd, an empty text is an empty request, and text after the request is
+/// ignored.
 pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, Status> {
     if count_values(text) > ETCD_JSON_VALUES_MAX {
         return Err(Status::TOO_LARGE);
@@ -77,7 +79,9 @@ fn encode_message(fields: &[Field], object: &Value, depth: usize) -> Result<Vec<
     }
     let mut out = Vec::new();
     for (name, value) in object.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
-        let Some(field) = fields.iter().find(|field| field.name == name || is_camel_case_of(field.name, name)) else { continue };
+        let Some(field) = fields.iter().find(|field| field.name == name || is_camel_case_of(field.name, name)) else {
+            continue;
+        };
         let values = if field.is_repeated {
             value.as_array().ok_or_else(|| mismatch(field, "a list"))?.as_slice()
         } else {
@@ -91,7 +95,8 @@ fn encode_message(fields: &[Field], object: &Value, depth: usize) -> Result<Vec<
 }
 
 fn is_camel_case_of(name: &str, candidate: &str) -> bool {
-    let capitalized = |(position, byte): (usize, u8)| if name[..position].ends_with('_') { byte.to_ascii_uppercase() } else { byte };
+    let capitalized =
+        |(position, byte): (usize, u8)| if name[..position].ends_with('_') { byte.to_ascii_uppercase() } else { byte };
     name.bytes().enumerate().filter(|(_, byte)| *byte != b'_').map(capitalized).eq(candidate.bytes())
 }
 
@@ -163,7 +168,8 @@ fn mismatch(field: &Field, expected: &str) -> Status {
     Status::new(Code::InvalidArgument, format!("invalid value for the field \"{}\": expected {expected}", field.name))
 }
 
-/// Translates a reply that this server has encoded to one line of JSON. It comes in pieces, so a long reply is never in memory twice.
+/// Translates a reply that this server has encoded to one line of JSON. It comes in pieces, so a long reply is never in
+/// memory twice.
 #[derive(Clone)]
 pub(crate) struct JsonReply {
     reply: Rc<Vec<u8>>,
@@ -197,7 +203,12 @@ impl JsonReply {
     pub(crate) const BYTES: usize = 2 * PIECE_BYTES;
 
     pub(crate) fn new(method: Method, reply: Vec<u8>, around: [&'static str; 2]) -> JsonReply {
-        JsonReply { open: vec![OpenMessage::new(fields_of(method).1, 0..reply.len())], reply: Rc::new(reply), around, bytes: None }
+        JsonReply {
+            open: vec![OpenMessage::new(fields_of(method).1, 0..reply.len())],
+            reply: Rc::new(reply),
+            around,
+            bytes: None,
+        }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -236,7 +247,9 @@ impl JsonReply {
                 out.push('"');
                 self.bytes = Some(end - bytes.len()..end);
             }
-            (Kind::Message(fields), Encoded::Delimited(inner)) => self.open.push(OpenMessage::new(fields(), end - inner.len()..end)),
+            (Kind::Message(fields), Encoded::Delimited(inner)) => {
+                self.open.push(OpenMessage::new(fields(), end - inner.len()..end))
+            }
             (kind, value) => write_value(kind, value, out),
         }
     }
@@ -278,7 +291,9 @@ fn write_value(kind: Kind, value: Encoded<'_>, out: &mut String) {
             Some(name) => out.extend(["\"", name, "\""]),
             None => out.push_str(digits.format(number.cast_signed())),
         },
-        (Kind::String, Encoded::Delimited(text)) => out.push_str(&Value::from(String::from_utf8_lossy(text)).to_string()),
+        (Kind::String, Encoded::Delimited(text)) => {
+            out.push_str(&Value::from(String::from_utf8_lossy(text)).to_string())
+        }
         _ => out.push_str("null"),
     }
 }

@@ -50,16 +50,22 @@ macro_rules! field {
     (@kind $type:ty, enumeration($name:ident)) => { Kind::Enum($name::NAMES) };
     (@kind $type:ty, message) => { Kind::Message(<$type as Described>::fields) };
     ($tag:tt, [$name:expr $(, $unused:expr)?], $type:ty, $kind:ident $(($of:ident))? $(, $label:ident)?) => {
-        Field { tag: $tag, name: $name, kind: field!(@kind $type, $kind $(($of))?), is_repeated: !stringify!($($label)?).is_empty() }
+        Field {
+            tag: $tag,
+            name: $name,
+            kind: field!(@kind $type, $kind $(($of))?),
+            is_repeated: !stringify!($($label)?).is_empty(),
+        }
     };
 }
 
-/// Declares messages. A field is `TAG name: Type = KIND;`, with `as "Name"` after the name if etcd spells it differently, and with
-/// `, repeated` after the kind if it is a list.
+/// Declares messages. A field is `TAG name: Type = KIND;`, with `as "Name"` after the name if etcd spells it
+/// differently, and with `, repeated` after the kind if it is a list.
 macro_rules! messages {
     ($(
         $name:ident {
-            $($tag:literal $field:ident $(as $spelling:literal)?: $type:ty = $kind:ident $(($of:ident))? $(, $label:ident)?;)*
+            $($tag:literal $field:ident $(as $spelling:literal)?: $type:ty
+                = $kind:ident $(($of:ident))? $(, $label:ident)?;)*
         } $(oneof $choice:ident: $union:ident {
             $($case_tag:literal $case:ident as $case_name:literal: $case_type:ty = $case_kind:ident;)+
         })?;

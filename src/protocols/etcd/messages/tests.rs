@@ -38,13 +38,18 @@ fn requests_may_use_every_json_form() {
 
 #[test]
 fn a_default_selects_its_alternative() {
-    let txn: TxnRequest = parse(Method::Txn, r#"{"compare":[{"target":"MOD","mod_revision":0,"range_end":"AA=="}]}"#).expect("valid");
+    let txn: TxnRequest =
+        parse(Method::Txn, r#"{"compare":[{"target":"MOD","mod_revision":0,"range_end":"AA=="}]}"#).expect("valid");
     let target_union = Some(TargetUnion::ModRevision(0));
     assert_eq!(txn.compare, [Compare { target: 2, range_end: vec![0], target_union, ..Compare::default() }]);
     let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
     assert_eq!(parse(Method::Watch, r#"{"progress_request":{}}"#), Ok(WatchRequest { request_union }));
-    let request_union = Some(RequestUnion::CreateRequest(WatchCreateRequest { filters: vec![0, 1], ..WatchCreateRequest::default() }));
-    assert_eq!(parse(Method::Watch, r#"{"create_request":{"filters":["NOPUT",1]}}"#), Ok(WatchRequest { request_union }));
+    let request_union =
+        Some(RequestUnion::CreateRequest(WatchCreateRequest { filters: vec![0, 1], ..WatchCreateRequest::default() }));
+    assert_eq!(
+        parse(Method::Watch, r#"{"create_request":{"filters":["NOPUT",1]}}"#),
+        Ok(WatchRequest { request_union })
+    );
 }
 
 #[test]
@@ -70,7 +75,14 @@ fn replies_look_like_those_of_etcd() {
     let header = Some(ResponseHeader { cluster_id: u64::MAX, member_id: 1, revision: 0, raft_term: 2 });
     let kv = Some(KeyValue { key: b"a".to_vec(), mod_revision: 7, ..KeyValue::default() });
     let events = vec![Event { r#type: 0, kv: kv.clone(), prev_kv: None }, Event { r#type: 1, kv, prev_kv: None }];
-    let reply = WatchResponse { header, watch_id: -1, canceled: true, cancel_reason: "\"\n".into(), events, ..WatchResponse::default() };
+    let reply = WatchResponse {
+        header,
+        watch_id: -1,
+        canceled: true,
+        cancel_reason: "\"\n".into(),
+        events,
+        ..WatchResponse::default()
+    };
     let expected = concat!(
         r#"{"header":{"cluster_id":"18446744073709551615","member_id":"1","raft_term":"2"},"watch_id":"-1","canceled":true,"#,
         r#""cancel_reason":"\"\n","events":[{"kv":{"key":"YQ==","mod_revision":"7"}},"#,
@@ -78,15 +90,24 @@ fn replies_look_like_those_of_etcd() {
     );
     assert_eq!(printed(Method::Watch, &reply), expected);
     let responses = vec![ResponseOp { response: Some(Response::ResponsePut(PutResponse::default())) }];
-    assert_eq!(printed(Method::Txn, &TxnResponse { responses, ..TxnResponse::default() }), r#"{"responses":[{"response_put":{}}]}"#);
-    let reply = LeaseTimeToLiveResponse { header: None, id: 1, ttl: -1, granted_ttl: 3, keys: vec![vec![], b"a".to_vec()] };
-    assert_eq!(printed(Method::LeaseTimeToLive, &reply), r#"{"ID":"1","TTL":"-1","grantedTTL":"3","keys":["","YQ=="]}"#);
+    assert_eq!(
+        printed(Method::Txn, &TxnResponse { responses, ..TxnResponse::default() }),
+        r#"{"responses":[{"response_put":{}}]}"#
+    );
+    let reply =
+        LeaseTimeToLiveResponse { header: None, id: 1, ttl: -1, granted_ttl: 3, keys: vec![vec![], b"a".to_vec()] };
+    assert_eq!(
+        printed(Method::LeaseTimeToLive, &reply),
+        r#"{"ID":"1","TTL":"-1","grantedTTL":"3","keys":["","YQ=="]}"#
+    );
 }
 
 #[test]
 fn a_long_reply_is_translated_in_short_pieces() {
     let lengths = [0, 1, 12 << 10, 100_001].into_iter().chain([2; 2_000]);
-    let kvs: Vec<_> = lengths.map(|length| KeyValue { key: b"a".to_vec(), value: vec![0xfb; length], ..KeyValue::default() }).collect();
+    let kvs: Vec<_> = lengths
+        .map(|length| KeyValue { key: b"a".to_vec(), value: vec![0xfb; length], ..KeyValue::default() })
+        .collect();
     let reply = RangeResponse { kvs: kvs.clone(), count: 3, ..RangeResponse::default() }.encode_to_vec();
     let pieces: Vec<String> = JsonReply::new(Method::Range, reply, ["[", "]"]).collect();
     assert!(pieces.iter().all(|piece| (1..=JsonReply::BYTES + 128).contains(&piece.len())));
@@ -94,12 +115,18 @@ fn a_long_reply_is_translated_in_short_pieces() {
         [] => r#"{"key":"YQ=="}"#.to_owned(),
         value => format!(r#"{{"key":"YQ==","value":"{}"}}"#, apexkv_client::text::base64(value)),
     };
-    assert!(pieces.concat() == format!(r#"[{{"kvs":[{}],"count":"3"}}]"#, kvs.iter().map(object).collect::<Vec<_>>().join(",")));
+    assert!(
+        pieces.concat()
+            == format!(r#"[{{"kvs":[{}],"count":"3"}}]"#, kvs.iter().map(object).collect::<Vec<_>>().join(","))
+    );
 }
 
 #[test]
 fn nesting_is_limited() {
-    let wrap = |txn| TxnRequest { success: vec![RequestOp { request: Some(Request::RequestTxn(txn)) }], ..TxnRequest::default() };
+    let wrap = |txn| TxnRequest {
+        success: vec![RequestOp { request: Some(Request::RequestTxn(txn)) }],
+        ..TxnRequest::default()
+    };
     for (levels, is_valid) in [(7, true), (8, false)] {
         let txn = (0..levels).fold(TxnRequest::default(), |txn, _| wrap(txn));
         assert_eq!(decode::<TxnRequest>(&txn.encode_to_vec()).is_ok(), is_valid);
@@ -120,7 +147,10 @@ fn long_lists_are_refused_before_they_are_decoded() {
     assert!(decode::<WatchCreateRequest>(&filters.encode_to_vec()).is_err());
 
     let commas = "0,".repeat(ETCD_JSON_VALUES_MAX);
-    assert_eq!(request_from_json(Method::Put, format!(r#"{{"a":"\\","b":[{commas}0]}}"#).as_bytes()), Err(Status::TOO_LARGE));
+    assert_eq!(
+        request_from_json(Method::Put, format!(r#"{{"a":"\\","b":[{commas}0]}}"#).as_bytes()),
+        Err(Status::TOO_LARGE)
+    );
     assert_eq!(request_from_json(Method::Put, format!(r#"{{"a":"\"[{commas}0]"}}"#).as_bytes()), Ok(Vec::new()));
 }
 
@@ -137,7 +167,9 @@ fn unknown_and_overwritten_fields_count_against_a_limit() {
 proptest! {
     /// Small bytes are likely to be known tags and plausible lengths.
     #[test]
-    fn the_limits_refuse_nothing_that_is_small_and_valid(bytes in prop::collection::vec(prop_oneof![0..3u8, 8..27u8], 0..12)) {
+    fn the_limits_refuse_nothing_that_is_small_and_valid(
+        bytes in prop::collection::vec(prop_oneof![0..3u8, 8..27u8], 0..12)
+    ) {
         if let Ok(txn) = TxnRequest::decode(bytes.as_slice()) {
             prop_assert_eq!(decode(&txn.encode_to_vec()), Ok(txn));
         } else {

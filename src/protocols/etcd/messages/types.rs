@@ -1,13 +1,26 @@
-//! The requests and replies of all served methods. A field whose kind is an enumeration holds a number, which may be unknown.
+//! The requests and replies of all served methods. A field whose kind is an enumeration holds a number, which may be
+//! unknown.
 
 use super::schema::{Described, Field, Kind, enumerations, field, messages};
 
 enumerations! {
     EventType { Put as "PUT" = 0, Delete as "DELETE" = 1 }
     SortOrder { None as "NONE" = 0, Ascend as "ASCEND" = 1, Descend as "DESCEND" = 2 }
-    SortTarget { Key as "KEY" = 0, Version as "VERSION" = 1, Create as "CREATE" = 2, Mod as "MOD" = 3, Value as "VALUE" = 4 }
+    SortTarget {
+        Key as "KEY" = 0,
+        Version as "VERSION" = 1,
+        Create as "CREATE" = 2,
+        Mod as "MOD" = 3,
+        Value as "VALUE" = 4,
+    }
     CompareResult { Equal as "EQUAL" = 0, Greater as "GREATER" = 1, Less as "LESS" = 2, NotEqual as "NOT_EQUAL" = 3 }
-    CompareTarget { Version as "VERSION" = 0, Create as "CREATE" = 1, Mod as "MOD" = 2, Value as "VALUE" = 3, Lease as "LEASE" = 4 }
+    CompareTarget {
+        Version as "VERSION" = 0,
+        Create as "CREATE" = 1,
+        Mod as "MOD" = 2,
+        Value as "VALUE" = 3,
+        Lease as "LEASE" = 4,
+    }
     FilterType { Noput as "NOPUT" = 0, Nodelete as "NODELETE" = 1 }
     AlarmType { None as "NONE" = 0, Nospace as "NOSPACE" = 1, Corrupt as "CORRUPT" = 2 }
     AlarmAction { Get as "GET" = 0, Activate as "ACTIVATE" = 1, Deactivate as "DEACTIVATE" = 2 }

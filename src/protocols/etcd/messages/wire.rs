@@ -15,7 +15,8 @@ pub(super) enum Encoded<'a> {
     Fixed,
 }
 
-/// Takes the first field off `bytes`, and returns its tag and value. Groups, which proto3 does not have, count as malformed.
+/// Takes the first field off `bytes`, and returns its tag and value. Groups, which proto3 does not have, count as
+/// malformed.
 pub(super) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, Encoded<'a>)> {
     let (tag, wire_type) = decode_key(bytes).ok()?;
     let value = match wire_type {
@@ -31,18 +32,26 @@ pub(super) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, Encoded<'a>)>
     Some((tag, value))
 }
 
-/// Decodes a request. Its fields, its lists and its nesting are measured first, because an item of two bytes decodes to over a hundred.
+/// Decodes a request. Its fields, its lists and its nesting are measured first, because an item of two bytes decodes to
+/// over a hundred.
 pub(crate) fn decode<M: prost::Message + Default + Described>(bytes: &[u8]) -> Result<M, Status> {
     measure(M::fields(), bytes, 1, &mut 0, &mut 0)?;
     M::decode(bytes).map_err(|error| malformed(&error.to_string()))
 }
 
-fn measure(fields: &[Field], mut bytes: &[u8], depth: usize, seen: &mut usize, items: &mut usize) -> Result<(), Status> {
+fn measure(
+    fields: &[Field],
+    mut bytes: &[u8],
+    depth: usize,
+    seen: &mut usize,
+    items: &mut usize,
+) -> Result<(), Status> {
     if depth > ETCD_NESTING_MAX {
         return Err(too_deep());
     }
     while !bytes.is_empty() {
-        let (tag, value) = take_field(&mut bytes).ok_or_else(|| malformed("a field is incomplete or has an unknown wire type"))?;
+        let (tag, value) =
+            take_field(&mut bytes).ok_or_else(|| malformed("a field is incomplete or has an unknown wire type"))?;
         *seen += 1;
         if *seen > ETCD_FIELDS_MAX {
             return Err(Status::TOO_LARGE);
@@ -63,7 +72,10 @@ fn measure(fields: &[Field], mut bytes: &[u8], depth: usize, seen: &mut usize, i
 }
 
 pub(super) fn too_deep() -> Status {
-    Status::new(Code::InvalidArgument, format!("the request nests more than {ETCD_NESTING_MAX} messages; nest fewer transactions"))
+    Status::new(
+        Code::InvalidArgument,
+        format!("the request nests more than {ETCD_NESTING_MAX} messages; nest fewer transactions"),
+    )
 }
 
 /// The code and the first words are those of gRPC for Go.

@@ -60,7 +60,9 @@ impl Attempt {
             }
             Operation::Lease(operation) if is_user() => Attempt::on_lease_worker(job, term, operation.clone()),
             // The write of an unauthenticated client gets here too: its denial is confirmed like a read.
-            operation if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) => {
+            operation
+                if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) =>
+            {
                 let attempt = Attempt::answer(job, term, None);
                 node.outlet.metrics.read_duration.observe(job.began.elapsed());
                 attempt
@@ -98,7 +100,8 @@ impl Attempt {
         }
     }
 
-    /// Builds the reply to a read that may be served, or to a write that was `executed`: at once if it is small, otherwise on the pool.
+    /// Builds the reply to a read that may be served, or to a write that was `executed`: at once if it is small,
+    /// otherwise on the pool.
     fn answer(job: &Arc<Job>, term: u64, executed: Option<kv::Executed>) -> Attempt {
         if let Some(outcome) = build_reply(job, term, executed.as_ref(), true) {
             return Attempt::Nothing(Some(outcome));
@@ -113,13 +116,20 @@ impl Attempt {
         let job = Arc::clone(job);
         let promise = Promise::new(&job.wake);
         let outcome = Arc::clone(&promise);
-        let run = move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { lease::run(&operation, &job, term) });
+        let run = move || {
+            outcome.fulfil(if job.is_over() {
+                Err(Status::TIMED_OUT.into())
+            } else {
+                lease::run(&operation, &job, term)
+            })
+        };
         workers.submit([Box::new(run) as BoxedTask]);
         Attempt::Worker(promise)
     }
 }
 
-/// A reply for the readers to build. While it lacks memory it goes to the end of their queue, so that it holds up none that fits.
+/// A reply for the readers to build. While it lacks memory it goes to the end of their queue, so that it holds up none
+/// that fits.
 struct LargeReply {
     job: Arc<Job>,
     term: u64,
@@ -135,8 +145,11 @@ impl LargeReply {
 
     fn build(mut self) {
         let job = &self.job;
-        let outcome =
-            if job.is_over() { Some(Err(Status::TIMED_OUT.into())) } else { build_reply(job, self.term, self.executed.as_ref(), false) };
+        let outcome = if job.is_over() {
+            Some(Err(Status::TIMED_OUT.into()))
+        } else {
+            build_reply(job, self.term, self.executed.as_ref(), false)
+        };
         let must_wait = outcome.is_none();
         if must_wait && !self.is_waiting {
             job.services.waiting_readers.fetch_add(1, Relaxed);
@@ -157,8 +170,13 @@ fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: 
     let (attached, headers) = job.member();
     let node = job.services.node();
     let header = job.header(term);
-    let context =
-        |header| kv::Context { values: &attached.values, output: &node.outlet.memory.output, header, deadline: job.deadline, is_brief };
+    let context = |header| kv::Context {
+        values: &attached.values,
+        output: &node.outlet.memory.output,
+        header,
+        deadline: job.deadline,
+        is_brief,
+    };
     let answer = match (&job.operation, executed) {
         (_, Some(executed)) => executed.answer(&context(header)),
         (Operation::Read(read), _) => read.answer(&job.principal, &context(header)),

@@ -1,6 +1,7 @@
 //! What a node says about itself and its cluster: Status, MemberList, Alarm, `/version` and `/health`.
 //!
-//! Clients ask for these before they log in. As with the native STATUS, they learn what they need to find a node, and no more.
+//! Clients ask for these before they log in. As with the native STATUS, they learn what they need to find a node, and
+//! no more.
 
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::ReplyMessage;
@@ -72,7 +73,10 @@ pub(super) fn status(job: &Job, headers: &Headers) -> Result<ReplyMessage, Statu
     if !is_user(&job.principal)? {
         return Ok(message(&public));
     }
-    let troubles = [&position.no_room, &position.damage, &position.state_hash_alarm].into_iter().flatten().map(|text| text.to_string());
+    let troubles = [&position.no_room, &position.damage, &position.state_hash_alarm]
+        .into_iter()
+        .flatten()
+        .map(|text| text.to_string());
     let garbage = position.file_bytes.saturating_sub(position.live_bytes);
     Ok(message(&StatusResponse {
         db_size: position.disk_bytes as i64,
@@ -90,7 +94,8 @@ pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> R
     let position = headers.position.latest();
     let is_user = is_user(&job.principal)?;
     let describe = |member: &membership::Member| {
-        let client_url = if member.number == headers.member { urls.own().map(str::to_owned) } else { urls.of(member.number) };
+        let client_url =
+            if member.number == headers.member { urls.own().map(str::to_owned) } else { urls.of(member.number) };
         Member {
             id: member.number.0.into(),
             name: member.id.clone(),

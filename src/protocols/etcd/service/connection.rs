@@ -17,8 +17,8 @@ use std::time::Instant;
 const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
 
 impl Services {
-    /// Returns the service for a new connection, whose `caller` is the user of its certificate. The service logs it in when a call has a
-    /// valid token, because an unauthenticated connection gets little memory and is evicted first.
+    /// Returns the service for a new connection, whose `caller` is the user of its certificate. The service logs it in
+    /// when a call has a valid token, because an unauthenticated connection gets little memory and is evicted first.
     pub(crate) fn connect(self: &Arc<Self>, caller: Arc<Caller>) -> Box<dyn Service> {
         Box::new(Connection::new(Arc::clone(self), caller))
     }

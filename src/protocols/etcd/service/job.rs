@@ -67,7 +67,8 @@ impl Job {
         if term == 0 { headers.at(applied) } else { headers.of(self.peer.unwrap_or(headers.member), term, applied) }
     }
 
-    /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed out".**
+    /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed
+    /// out".**
     pub(super) fn setback(&self, fault: Fault) -> Setback {
         match fault.kind {
             FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
@@ -75,9 +76,13 @@ impl Job {
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
             FaultKind::Unknown => Status::TIMED_OUT.into(),
             FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
-            FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => denial(&self.principal).into(),
+            FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => {
+                denial(&self.principal).into()
+            }
             FaultKind::Invalid => Status::new(Code::InvalidArgument, fault.text).into(),
-            FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => Status::new(Code::Internal, fault.text).into(),
+            FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => {
+                Status::new(Code::Internal, fault.text).into()
+            }
         }
     }
 }

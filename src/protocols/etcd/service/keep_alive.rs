@@ -1,4 +1,5 @@
-//! The keep-alive stream. Each request is a unary call of its own. They run side by side, and are answered in their order.
+//! The keep-alive stream. Each request is a unary call of its own. They run side by side, and are answered in their
+//! order.
 
 use crate::protocols::etcd::call::{Call, Method, ReplyMessage, Step};
 use crate::protocols::etcd::service::unary::{Sender, Unary, UnaryStep};
@@ -31,7 +32,8 @@ impl Call for KeepAlives {
 
     fn receive(&mut self, message: Vec<u8>) {
         let call = Unary::new(self.sender.clone(), Method::LeaseKeepAlive, message);
-        self.renewals.push_back(call.map_or_else(|status| Renewal::Done(Err(status)), |call| Renewal::Running(Box::new(call))));
+        self.renewals
+            .push_back(call.map_or_else(|status| Renewal::Done(Err(status)), |call| Renewal::Running(Box::new(call))));
     }
 
     fn end_requests(&mut self) {

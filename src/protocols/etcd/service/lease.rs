@@ -1,12 +1,13 @@
-//! The calls of the Lease service, over the leases of the native protocol. They run at the leader, on a thread that may wait.
+//! The calls of the Lease service, over the leases of the native protocol. They run at the leader, on a thread that may
+//! wait.
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::lease;
 use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
-    LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
-    LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
+    LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use crate::protocols::etcd::service::job::{Job, Outcome, message};
 use crate::protocols::etcd::service::operation::LeaseOperation;
@@ -22,8 +23,8 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     let node = job.services.node();
     let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
     let timeout_ms = timeout_ms(job.deadline.saturating_duration_since(Instant::now()));
-    let result =
-        Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms).and_then(|mut request| reply(operation, &mut request, job, term));
+    let result = Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms)
+        .and_then(|mut request| reply(operation, &mut request, job, term));
     match result {
         Ok(reply) => Ok(reply?),
         Err(Failure::Fault(fault)) => Err(job.setback(fault)),
@@ -31,7 +32,12 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     }
 }
 
-fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<ReplyMessage, Status>, Failure> {
+fn reply(
+    operation: &LeaseOperation,
+    request: &mut Blocking<'_>,
+    job: &Job,
+    term: u64,
+) -> Result<Result<ReplyMessage, Status>, Failure> {
     let header = || Some(job.header(term));
     let mut memory = job.services.node().outlet.memory.output.reservation();
     let reply = match *operation {
@@ -60,7 +66,8 @@ fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term
             message(&LeaseTimeToLiveResponse { header: header(), id, ttl, granted_ttl, keys })
         }
         LeaseOperation::List(LeaseLeasesRequest {}) => {
-            let leases = lease::list(request, &mut memory)?.into_iter().map(|id| LeaseStatus { id: id as i64 }).collect();
+            let leases =
+                lease::list(request, &mut memory)?.into_iter().map(|id| LeaseStatus { id: id as i64 }).collect();
             message(&LeaseLeasesResponse { header: header(), leases })
         }
     };

@@ -1,6 +1,7 @@
 //! Who makes a call: the user in its token, else the user in the client's certificate, else nobody.
 //!
-//! A token is a name and a secret, `name:secret` in base64. So every node accepts it, it ends with the secret, and it is as sensitive.
+//! A token is a name and a secret, `name:secret` in base64. So every node accepts it, it ends with the secret, and it
+//! is as sensitive.
 
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
@@ -17,7 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const NOT_ENABLED: Status = Status::constant(Code::FailedPrecondition, "etcdserver: authentication is not enabled");
-const FAILED: Status = Status::constant(Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password");
+const FAILED: Status =
+    Status::constant(Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password");
 
 /// The logins of a connection.
 pub(super) struct Logins {
@@ -47,8 +49,8 @@ impl Logins {
         self.has_failed_too_often.load(Relaxed)
     }
 
-    /// Returns the principal of a call. A wrong token gives one without permissions, and counts as a failed login: the node that runs the
-    /// call denies it, since this one may not know the user yet.
+    /// Returns the principal of a call. A wrong token gives one without permissions, and counts as a failed login: the
+    /// node that runs the call denies it, since this one may not know the user yet.
     pub(super) fn principal(&self, token: Option<Vec<u8>>) -> Result<Arc<Principal>, Status> {
         let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(Arc::clone(&self.certified)) };
         let mut last = self.last.lock();
@@ -73,8 +75,9 @@ impl Logins {
         Ok(principal)
     }
 
-    /// Returns the principal that an Authenticate request asks for. A wrong secret counts at once, like a wrong token: a client could send
-    /// many more before the leader's verdict. A repeated one is no further guess, and may be right although this node is behind.
+    /// Returns the principal that an Authenticate request asks for. A wrong secret counts at once, like a wrong token:
+    /// a client could send many more before the leader's verdict. A repeated one is no further guess, and may be right
+    /// although this node is behind.
     pub(super) fn requested(&self, request: &[u8]) -> Result<Arc<Principal>, Status> {
         let AuthenticateRequest { name, password } = decode(request)?;
         let principal = self.candidate(name.as_bytes(), password.as_bytes())?;
@@ -86,7 +89,11 @@ impl Logins {
     }
 
     /// Completes Authenticate with the leader's verdict on `principal`: logs in, and adds the token to the reply.
-    pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<ReplyMessage, Status>) -> Result<ReplyMessage, Status> {
+    pub(super) fn finish(
+        &self,
+        principal: &Arc<Principal>,
+        verdict: Result<ReplyMessage, Status>,
+    ) -> Result<ReplyMessage, Status> {
         let mut reply = verdict?;
         self.caller.log_in(Arc::clone(principal));
         if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {
@@ -97,7 +104,8 @@ impl Logins {
         Ok(reply)
     }
 
-    /// Fails if the secret has crossed the network unencrypted, or if the connection is about to be closed for wrong ones.
+    /// Fails if the secret has crossed the network unencrypted, or if the connection is about to be closed for wrong
+    /// ones.
     fn candidate(&self, name: &[u8], secret: &[u8]) -> Result<Arc<Principal>, Status> {
         if self.has_failed_too_often() {
             return Err(FAILED);

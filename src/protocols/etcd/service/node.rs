@@ -22,7 +22,8 @@ pub(crate) struct Services {
     /// Empty until this node is a member, and has recovered its log.
     pub(super) headers: OnceLock<Arc<Headers>>,
     pub(super) readers: Arc<WorkerPool<BoxedTask>>,
-    /// How many large replies wait for output memory. A reply that does not fit takes none, so the share itself does not show that.
+    /// How many large replies wait for output memory. A reply that does not fit takes none, so the share itself does
+    /// not show that.
     pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
     unauthenticated: Share,
@@ -31,7 +32,8 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
-        let unauthenticated = Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
+        let unauthenticated =
+            Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
         Arc::new(Services {
             host,
             headers: OnceLock::new(),
@@ -58,7 +60,11 @@ impl Services {
 
     /// Returns the memory that holds the requests of `principal`.
     pub(super) fn share_of(&self, principal: &Principal) -> &Share {
-        if principal.permissions().include(Need::User) { &self.node().outlet.memory.session } else { &self.unauthenticated }
+        if principal.permissions().include(Need::User) {
+            &self.node().outlet.memory.session
+        } else {
+            &self.unauthenticated
+        }
     }
 
     /// Returns the state of this node and its headers, once it has them.

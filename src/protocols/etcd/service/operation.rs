@@ -3,18 +3,21 @@
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::messages::{
-    AlarmAction, AlarmRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
-    MemberListRequest, StatusRequest, decode,
+    AlarmAction, AlarmRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
+    LeaseTimeToLiveRequest, MemberListRequest, StatusRequest, decode,
 };
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_LEASE_TTL_MAX, ETCD_LEASE_TTL_MIN, Limits};
 
 const NO_ALARMS: Status = Status::constant(
     Code::Unimplemented,
-    "ApexKV has no alarms to raise: a node with a full disk resumes by itself, and `apexkv-client status` shows any trouble",
+    "ApexKV has no alarms to raise: a node with a full disk resumes by itself, and `apexkv-client status` shows any \
+     trouble",
 );
-const NEGATIVE_ID: Status =
-    Status::constant(Code::InvalidArgument, "ApexKV has no negative lease ids; name a positive one, or 0 to let the server choose");
+const NEGATIVE_ID: Status = Status::constant(
+    Code::InvalidArgument,
+    "ApexKV has no negative lease ids; name a positive one, or 0 to let the server choose",
+);
 
 pub(super) enum Operation {
     Read(kv::Read),
@@ -43,22 +46,28 @@ impl Operation {
     /// Decodes a request. For a keep-alive stream, that is one of its requests.
     pub(super) fn decode(method: Method, message: &[u8], limits: &Limits) -> Result<Operation, Status> {
         Ok(match method {
-            Method::Range | Method::Put | Method::DeleteRange | Method::Txn | Method::Compact => match kv::plan(method, message, limits)? {
-                kv::Plan::Read(read) => Operation::Read(read),
-                kv::Plan::Write(write) => Operation::Write(write),
-            },
+            Method::Range | Method::Put | Method::DeleteRange | Method::Txn | Method::Compact => {
+                match kv::plan(method, message, limits)? {
+                    kv::Plan::Read(read) => Operation::Read(read),
+                    kv::Plan::Write(write) => Operation::Write(write),
+                }
+            }
             Method::LeaseGrant => Operation::Lease(LeaseOperation::grant(decode(message)?)?),
             Method::LeaseRevoke => Operation::Lease(LeaseOperation::Revoke(decode(message)?)),
             Method::LeaseKeepAlive => Operation::Lease(LeaseOperation::KeepAlive(decode(message)?)),
             Method::LeaseTimeToLive => Operation::Lease(LeaseOperation::TimeToLive(decode(message)?)),
             Method::LeaseLeases => Operation::Lease(LeaseOperation::List(decode(message)?)),
             Method::Authenticate => Operation::Authenticate,
-            Method::MemberList => Operation::MemberList { is_linearizable: decode::<MemberListRequest>(message)?.linearizable },
+            Method::MemberList => {
+                Operation::MemberList { is_linearizable: decode::<MemberListRequest>(message)?.linearizable }
+            }
             Method::Status => {
                 decode::<StatusRequest>(message)?;
                 Operation::Status
             }
-            Method::Alarm if decode::<AlarmRequest>(message)?.action == AlarmAction::Activate as i32 => return Err(NO_ALARMS),
+            Method::Alarm if decode::<AlarmRequest>(message)?.action == AlarmAction::Activate as i32 => {
+                return Err(NO_ALARMS);
+            }
             Method::Alarm => Operation::Alarm,
             Method::Watch => return Err(Status::constant(Code::Internal, "a watch is not a unary call")),
         })
@@ -106,6 +115,9 @@ impl LeaseOperation {
         if request.ttl > ETCD_LEASE_TTL_MAX {
             return Err(Status::LEASE_TTL_TOO_LARGE);
         }
-        Ok(LeaseOperation::Grant { id: u64::try_from(request.id).map_err(|_| NEGATIVE_ID)?, ttl: request.ttl.max(ETCD_LEASE_TTL_MIN) })
+        Ok(LeaseOperation::Grant {
+            id: u64::try_from(request.id).map_err(|_| NEGATIVE_ID)?,
+            ttl: request.ttl.max(ETCD_LEASE_TTL_MIN),
+        })
     }
 }

@@ -39,7 +39,12 @@ fn services() -> Arc<Services> {
 
 fn services_with(users: Arc<Users>) -> Arc<Services> {
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(4 << 20), flusher });
+    let outlet = Arc::new(Outlet {
+        metrics: Arc::default(),
+        cluster: Arc::new(NoCluster),
+        memory: ClientMemory::new(4 << 20),
+        flusher,
+    });
     let node = Arc::new(NodeContext {
         shared: Default::default(),
         outlet,
@@ -55,10 +60,15 @@ fn services_with(users: Arc<Users>) -> Arc<Services> {
 fn put(services: &Arc<Services>, origin: Origin, value_bytes: usize) -> Result<Unary, Status> {
     let principal = Principal::new(&services.node().users, Default::default());
     let request = PutRequest { key: b"key".to_vec(), value: vec![1; value_bytes], ..PutRequest::default() };
-    Unary::new(Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) }, Method::Put, request.encode_to_vec())
+    Unary::new(
+        Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) },
+        Method::Put,
+        request.encode_to_vec(),
+    )
 }
 
-/// Polls a call whenever it asks for that, on a simulated clock. Returns the times of the polls since `began`, and the error.
+/// Polls a call whenever it asks for that, on a simulated clock. Returns the times of the polls since `began`, and the
+/// error.
 fn polls(mut call: Unary, began: Instant) -> (Vec<Duration>, Option<Status>) {
     let mut now = Instant::now();
     let mut times = Vec::new();
@@ -80,10 +90,16 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
     let until = |deadline| Origin::Client { deadline: Some(began + deadline), requires_leader: false };
     let (times, error) = polls(put(&services, until(timeout - second), 1).expect("it fits"), began);
     assert_eq!((times.last(), error), (Some(&(timeout - second)), Some(Status::NO_LEADER)));
-    assert!(times.len() < 1_000 && times.windows(2).all(|pair| pair[1] - pair[0] <= Duration::from_millis(8)), "{times:?}");
+    assert!(
+        times.len() < 1_000 && times.windows(2).all(|pair| pair[1] - pair[0] <= Duration::from_millis(8)),
+        "{times:?}"
+    );
     for origin in [CLIENT, until(1_000 * timeout)] {
         let (times, error) = polls(put(&services, origin, 1).expect("it fits"), began);
-        assert!(times.last().is_some_and(|last| (timeout..100 * timeout).contains(last)) && error == Some(Status::NO_LEADER));
+        assert!(
+            times.last().is_some_and(|last| (timeout..100 * timeout).contains(last))
+                && error == Some(Status::NO_LEADER)
+        );
     }
 }
 
@@ -113,15 +129,20 @@ fn calls_without_a_login_take_no_memory_from_users() {
     assert!((50..70).contains(&waiting.len()), "{} calls", waiting.len());
     assert!(!services.node().outlet.memory.session.is_above(usize::MAX));
     let principal = Principal::system(&services.node().users);
-    assert!(Unary::new(Sender { services, principal, origin: CLIENT, wake: Arc::new(|| ()) }, Method::Status, Vec::new()).is_ok());
+    assert!(
+        Unary::new(Sender { services, principal, origin: CLIENT, wake: Arc::new(|| ()) }, Method::Status, Vec::new())
+            .is_ok()
+    );
 }
 
-/// Returns the services of the leader of term 1, which has the keys `large` and `medium`. Its memory for replies has 1.5 MiB.
+/// Returns the services of the leader of term 1, which has the keys `large` and `medium`. Its memory for replies has
+/// 1.5 MiB.
 fn leader() -> Arc<Services> {
     let services = services();
     let mut storage = fixture::open_with(1 << 20);
     let value = vec![1; 600_000];
-    let operations = [Operation::Set { key: b"large", value: &value }, Operation::Set { key: b"medium", value: &value[..100_000] }];
+    let operations =
+        [Operation::Set { key: b"large", value: &value }, Operation::Set { key: b"medium", value: &value[..100_000] }];
     let mut record = Vec::new();
     encode_operations(&mut record, &operations);
     fixture::apply(&mut storage, &record);
@@ -145,8 +166,12 @@ fn get(services: &Arc<Services>, key: &str) -> Unary {
     let principal = Principal::new(&services.node().users, Default::default());
     let origin = Origin::Peer { peer: NodeId(2), term: 1, deadline: Instant::now() + TIMEOUT };
     let request = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }.encode_to_vec();
-    Unary::new(Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) }, Method::Range, request)
-        .expect("it fits")
+    Unary::new(
+        Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) },
+        Method::Range,
+        request,
+    )
+    .expect("it fits")
 }
 
 fn reply(call: &mut Unary) -> Option<ReplyMessage> {
@@ -156,8 +181,10 @@ fn reply(call: &mut Unary) -> Option<ReplyMessage> {
 #[test]
 fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
     let services = leader();
-    let [mut first, mut waiting, mut abandoned, mut medium] = ["large", "large", "large", "medium"].map(|key| get(&services, key));
-    let wait_for_waiters = |count| wait_for("the count", TIMEOUT, || (services.waiting_readers.load(Relaxed) == count).then_some(()));
+    let [mut first, mut waiting, mut abandoned, mut medium] =
+        ["large", "large", "large", "medium"].map(|key| get(&services, key));
+    let wait_for_waiters =
+        |count| wait_for("the count", TIMEOUT, || (services.waiting_readers.load(Relaxed) == count).then_some(()));
     let unsent = wait_for("the first reply", TIMEOUT, || reply(&mut first));
     assert!(reply(&mut waiting).is_none() && reply(&mut abandoned).is_none());
     wait_for_waiters(2);
@@ -178,7 +205,9 @@ fn a_request_stays_charged_while_the_queue_of_the_readers_has_it() {
     let gate = Arc::new(RwLock::new(()));
     let closed = gate.write();
     // More tasks than the pool has threads.
-    services.readers.submit((0..64).map(|_| Arc::clone(&gate)).map(|gate| Box::new(move || drop(gate.read())) as BoxedTask));
+    services
+        .readers
+        .submit((0..64).map(|_| Arc::clone(&gate)).map(|gate| Box::new(move || drop(gate.read())) as BoxedTask));
     assert!(reply(&mut get(&services, "large")).is_none());
     assert!(session.is_above(usize::MAX));
     drop(closed);
@@ -188,11 +217,13 @@ fn a_request_stays_charged_while_the_queue_of_the_readers_has_it() {
 #[test]
 fn a_txn_is_charged_for_its_decoded_operations() {
     let services = services();
-    let range = RequestOp { request: Some(Request::RequestRange(RangeRequest { key: vec![1], ..RangeRequest::default() })) };
+    let range =
+        RequestOp { request: Some(Request::RequestRange(RangeRequest { key: vec![1], ..RangeRequest::default() })) };
     let request = TxnRequest { success: vec![range; 128], ..TxnRequest::default() }.encode_to_vec();
     let principal = Principal::new(&services.node().users, Default::default());
     let sender = Sender { services: Arc::clone(&services), principal, origin: CLIENT, wake: Arc::new(|| ()) };
-    let waiting: Vec<Unary> = (0..1_000).map_while(|_| Unary::new(sender.clone(), Method::Txn, request.clone()).ok()).collect();
+    let waiting: Vec<Unary> =
+        (0..1_000).map_while(|_| Unary::new(sender.clone(), Method::Txn, request.clone()).ok()).collect();
     let fitting = services.node().outlet.memory.session.limit() / (128 * size_of::<RequestOp>());
     assert!((fitting / 2..=fitting + 1).contains(&waiting.len()), "{} calls", waiting.len());
 }

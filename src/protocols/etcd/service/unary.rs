@@ -1,5 +1,6 @@
-//! A unary call from its request to its reply. It runs here if this node leads, and otherwise goes over the forwarding link. It is tried
-//! again, until its deadline, while it has had no effect. **A write without a reply is never sent again.**
+//! A unary call from its request to its reply. It runs here if this node leads, and otherwise goes over the forwarding
+//! link. It is tried again, until its deadline, while it has had no effect. **A write without a reply is never sent
+//! again.**
 
 use crate::forward::call::{CallEnd, CallRequest, ForwardedCall};
 use crate::forward::forwarder::Route;
@@ -19,8 +20,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// The pause between two attempts is this part of the call's age, within these bounds. So a call resumes at once after a quick election,
-/// and many calls cost little during a long outage.
+/// The pause between two attempts is this part of the call's age, within these bounds. So a call resumes at once after
+/// a quick election, and many calls cost little during a long outage.
 const PAUSE_DIVISOR: u32 = 8;
 const PAUSE_MIN: Duration = Duration::from_micros(500);
 const PAUSE_MAX: Duration = Duration::from_millis(8);
@@ -30,7 +31,8 @@ const CONGESTION_PAUSE: Duration = Duration::from_millis(100);
 const ELECTION_TIME: Duration = Duration::from_millis(700);
 /// How often a forwarded call checks that its leader still leads.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
-/// The threads that work for a call answer by its deadline, unless the node is stopping. The call waits this much longer.
+/// The threads that work for a call answer by its deadline, unless the node is stopping. The call waits this much
+/// longer.
 const GRACE: Duration = Duration::from_millis(200);
 
 /// Where a call comes from.
@@ -118,7 +120,9 @@ impl Unary {
         loop {
             let outcome = match &mut self.state {
                 UnaryState::Paused(until, Some(_)) if now < *until => return UnaryStep::Pending(*until),
-                UnaryState::Paused(_, reason) if now >= deadline => Err(reason.take().unwrap_or(Status::TIMED_OUT).into()),
+                UnaryState::Paused(_, reason) if now >= deadline => {
+                    Err(reason.take().unwrap_or(Status::TIMED_OUT).into())
+                }
                 UnaryState::Paused(..) => match self.start(now) {
                     Ok(state) => {
                         self.state = state;
@@ -191,13 +195,17 @@ impl Unary {
             Route::Local(term) => here(term),
             _ if placement == Placement::Anywhere && job.peer.is_none() && self.may_read_here(&route) => here(0),
             // The reply to a read may be large. A keep-alive must not wait for clients that are slow to take theirs.
-            Route::Link(..) if matches!(job.operation, Operation::Read(_)) && services.node().outlet.memory.output.is_exhausted() => {
+            Route::Link(..)
+                if matches!(job.operation, Operation::Read(_))
+                    && services.node().outlet.memory.output.is_exhausted() =>
+            {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
                 let request = CallRequest { context: wire::context_of(self.method), bytes: &self.message };
                 let memory = services.node().outlet.memory.output.reservation();
-                let call = ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
+                let call =
+                    ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
                 Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
             }
             Route::Relay => Err(Status::old_leader().into()),
@@ -205,12 +213,14 @@ impl Unary {
         }
     }
 
-    /// Whether a follower answers a serializable read itself. While it can reach the leader, it answers none from a state that is older
-    /// than a reply which it has passed on: **a client reads its own writes**, as at a member of etcd.
+    /// Whether a follower answers a serializable read itself. While it can reach the leader, it answers none from a
+    /// state that is older than a reply which it has passed on: **a client reads its own writes**, as at a member of
+    /// etcd.
     fn may_read_here(&self, route: &Route) -> bool {
         let services = &self.job.services;
         let Some((attached, headers)) = services.member() else { return false };
-        let is_readable = Feature::Etcd.is_available_at(services.node().level()) && attached.values.time.age().is_some();
+        let is_readable =
+            Feature::Etcd.is_available_at(services.node().level()) && attached.values.time.age().is_some();
         is_readable && (!matches!(route, Route::Link(..)) || headers.has_caught_up() && !self.has_failed_here)
     }
 

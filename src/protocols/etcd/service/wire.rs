@@ -1,7 +1,8 @@
 //! The encoding of unary calls on the forwarding link.
 //!
-//! The context of a call is its method, and its request is the client's protobuf. The reply is the protobuf for the client, or a gRPC code
-//! (1 byte) and a text. Its envelope has the leader's applied index. "No leader" means that the call had no effect.
+//! The context of a call is its method, and its request is the client's protobuf. The reply is the protobuf for the
+//! client, or a gRPC code (1 byte) and a text. Its envelope has the leader's applied index. "No leader" means that the
+//! call had no effect.
 
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::status::{Code, Status};
@@ -24,7 +25,8 @@ const METHODS: [Method; 12] = [
     Method::Authenticate,
 ];
 
-const UNKNOWN_METHOD: Status = Status::constant(Code::Unimplemented, "the leader does not know this method; upgrade all nodes");
+const UNKNOWN_METHOD: Status =
+    Status::constant(Code::Unimplemented, "the leader does not know this method; upgrade all nodes");
 
 pub(super) fn context_of(method: Method) -> u64 {
     METHODS.iter().position(|listed| *listed == method).unwrap_or(METHODS.len()) as u64
@@ -38,15 +40,17 @@ pub(super) fn method_of(context: u64) -> Result<Method, Status> {
 pub(super) fn write_reply(result: Result<ReplyMessage, Status>, index: u64) -> (ReplySummary, Vec<u8>) {
     match result {
         Ok(message) => (ReplySummary { status: Summary::Ok, index }, message.bytes),
-        Err(Status { code, message }) => (ReplySummary { status: Summary::Error, index }, [&[code as u8], message.as_bytes()].concat()),
+        Err(Status { code, message }) => {
+            (ReplySummary { status: Summary::Error, index }, [&[code as u8], message.as_bytes()].concat())
+        }
     }
 }
 
 /// Returns the error in the leader's reply, if it is one.
 pub(super) fn read_error(summary: ReplySummary, bytes: &[u8]) -> Option<Status> {
     use Code::{
-        Cancelled, DataLoss, DeadlineExceeded, FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
-        ResourceExhausted, Unauthenticated, Unavailable, Unimplemented, Unknown,
+        Cancelled, DataLoss, DeadlineExceeded, FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange,
+        PermissionDenied, ResourceExhausted, Unauthenticated, Unavailable, Unimplemented, Unknown,
     };
     if summary.status == Summary::Ok {
         return None;

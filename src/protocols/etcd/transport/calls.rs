@@ -1,4 +1,5 @@
-//! The calls of one connection: opens them within its limit, and keeps those that were cancelled until their work has ended.
+//! The calls of one connection: opens them within its limit, and keeps those that were cancelled until their work has
+//! ended.
 
 use super::memory::{Charge, ConnectionMemory};
 use super::wakeups::Wakeups;
@@ -29,7 +30,8 @@ pub(super) struct Calls {
 }
 
 struct Counts {
-    /// Includes the cancelled calls that are still at work. Otherwise a client could start any amount of work by resetting its streams.
+    /// Includes the cancelled calls that are still at work. Otherwise a client could start any amount of work by
+    /// resetting its streams.
     open: Cell<usize>,
     metrics: Arc<EtcdMetrics>,
 }

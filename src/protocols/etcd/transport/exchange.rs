@@ -1,5 +1,5 @@
-//! One HTTP request and its response. It routes the request, hands its messages to the call as far as memory and the call allow, and
-//! encodes the replies, one at a time. It also keeps the timeouts of both directions.
+//! One HTTP request and its response. It routes the request, hands its messages to the call as far as memory and the
+//! call allow, and encodes the replies, one at a time. It also keeps the timeouts of both directions.
 //!
 //! Once a unary call has its request, only the service decides its status: it may have taken effect.
 
@@ -29,7 +29,8 @@ const MEMORY_RETRY: Duration = Duration::from_millis(5);
 const STOPPED: Status = Status::constant(Code::Unavailable, "etcdserver: server stopped");
 const DEADLINE_EXCEEDED: Status = Status::constant(Code::DeadlineExceeded, "context deadline exceeded");
 const NO_MESSAGE: Status = Status::constant(Code::Internal, "the request has no message");
-pub(super) const TOO_SLOW: Status = Status::constant(Code::DeadlineExceeded, "the request did not arrive in time; nothing was done");
+pub(super) const TOO_SLOW: Status =
+    Status::constant(Code::DeadlineExceeded, "the request did not arrive in time; nothing was done");
 
 /// The result of [`Exchange::advance`].
 #[derive(Debug)]
@@ -119,7 +120,15 @@ impl Exchange {
             _ if head.is_grpc => Form::Grpc,
             _ => Form::Json,
         };
-        Exchange { id, stage: Stage::Received(head), requests: Requests::default(), is_held: false, form, has_head: false, sending: None }
+        Exchange {
+            id,
+            stage: Stage::Received(head),
+            requests: Requests::default(),
+            is_held: false,
+            form,
+            has_head: false,
+            sending: None,
+        }
     }
 
     /// Takes bytes of the request's body. The carrier bounds how many arrive while [`Exchange::is_held`].
@@ -140,7 +149,8 @@ impl Exchange {
         self.is_held
     }
 
-    /// Returns how much input may be under way at once, if that is more than usual: all of a unary call's message that has its memory.
+    /// Returns how much input may be under way at once, if that is more than usual: all of a unary call's message that
+    /// has its memory.
     pub(super) fn reserved_input(&self) -> Option<usize> {
         let Stage::Running(Running { open, .. }) = &self.stage else { return None };
         let bytes = open.charge.reserved();
@@ -246,7 +256,10 @@ impl Exchange {
             (None, Route::Unserved(remedy, _)) => {
                 Err(Status::new(Code::Unimplemented, format!("ApexKV does not serve this method: {remedy}")))
             }
-            (None, _) => Err(Status::constant(Code::Unimplemented, "unknown method: ApexKV serves etcd's KV, Watch and Lease services")),
+            (None, _) => Err(Status::constant(
+                Code::Unimplemented,
+                "unknown method: ApexKV serves etcd's KV, Watch and Lease services",
+            )),
         };
         self.stage = match opened {
             Ok(running) => Stage::Running(running),
@@ -298,7 +311,12 @@ impl Exchange {
             return ExchangeStep::Abort;
         };
         if !method.is_streaming() {
-            self.finish(if self.form == Form::Grpc { Stage::Ending(Status::OK) } else { Stage::Answered }, Code::Ok, calls, now);
+            self.finish(
+                if self.form == Form::Grpc { Stage::Ending(Status::OK) } else { Stage::Answered },
+                Code::Ok,
+                calls,
+                now,
+            );
         }
         self.send(head, body, self.form == Form::Json, reservation, calls, now)
     }
@@ -355,7 +373,8 @@ impl Exchange {
 /// Returns the response to a request that is no call: a page, or an error of HTTP.
 fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
     let text = |status, text: &str| (ResponseHead::text(status), format!("{text}\n"));
-    let only = |verbs| (ResponseHead { allow: Some(verbs), ..ResponseHead::text(405) }, "Method Not Allowed\n".to_owned());
+    let only =
+        |verbs| (ResponseHead { allow: Some(verbs), ..ResponseHead::text(405) }, "Method Not Allowed\n".to_owned());
     if head.refusal.is_some() && head.verb != Verb::Head {
         return None;
     }
@@ -371,10 +390,14 @@ fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
             Ok(()) => text(200, "ok"),
             Err(reason) => text(503, &reason),
         },
-        Route::Unknown if !head.is_grpc => text(404, "404 page not found: etcd's API is under /v3/, and /metrics is on the admin port"),
+        Route::Unknown if !head.is_grpc => {
+            text(404, "404 page not found: etcd's API is under /v3/, and /metrics is on the admin port")
+        }
         _ if head.verb != Verb::Post => only("POST"),
         Route::Call(_, Encoding::Json) | Route::Unserved(_, Encoding::Json) => return None,
-        _ if !head.is_grpc => text(415, "gRPC needs HTTP/2 and the content type application/grpc; the JSON gateway is under /v3/"),
+        _ if !head.is_grpc => {
+            text(415, "gRPC needs HTTP/2 and the content type application/grpc; the JSON gateway is under /v3/")
+        }
         _ => return None,
     })
 }
@@ -392,19 +415,36 @@ impl Running {
         let json_max = protobuf_max / 3 * 4;
         let length_max = match (encoding, head.content_length) {
             (Encoding::Grpc, _) => protobuf_max,
-            (Encoding::Json, Some(length)) if length > json_max && !method.is_streaming() => return Err(Status::TOO_LARGE),
+            (Encoding::Json, Some(length)) if length > json_max && !method.is_streaming() => {
+                return Err(Status::TOO_LARGE);
+            }
             (Encoding::Json, Some(length)) => length.min(json_max),
             (Encoding::Json, None) => json_max,
         };
         let deadline = head.timeout.map(|timeout| now + timeout);
         let denial = if head.token.is_some() { Status::INVALID_TOKEN } else { Status::USER_EMPTY };
         let wake = calls.wakeups.waker(id);
-        let open = calls.open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader, wake }, now)?;
-        Ok(Running { open, encoding, deadline, length_max, denial, awaited_since: None, delivered_bytes: 0, has_all_requests: false })
+        let open = calls
+            .open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader, wake }, now)?;
+        Ok(Running {
+            open,
+            encoding,
+            deadline,
+            length_max,
+            denial,
+            awaited_since: None,
+            delivered_bytes: 0,
+            has_all_requests: false,
+        })
     }
 
     /// Returns whether the input must pause, and when to look again.
-    fn deliver(&mut self, requests: &mut Requests, limits: &Limits, now: Instant) -> Result<(bool, Option<Instant>), Status> {
+    fn deliver(
+        &mut self,
+        requests: &mut Requests,
+        limits: &Limits,
+        now: Instant,
+    ) -> Result<(bool, Option<Instant>), Status> {
         let is_streaming = self.open.method.is_streaming();
         loop {
             if self.delivered_bytes > 0 {
@@ -493,7 +533,8 @@ impl Running {
 }
 
 impl Sending {
-    /// Whether the client has taken nothing for too long. While other clients wait for output memory, taking a little is not enough.
+    /// Whether the client has taken nothing for too long. While other clients wait for output memory, taking a little
+    /// is not enough.
     fn is_stalled(&mut self, calls: &Calls, now: Instant) -> bool {
         if self.body.taken() > self.taken_bytes {
             self.progressed = now;

@@ -1,4 +1,5 @@
-//! A connection in memory, with its own clock, and a service whose calls do what the test says. They check the contract of `call.rs`.
+//! A connection in memory, with its own clock, and a service whose calls do what the test says. They check the contract
+//! of `call.rs`.
 
 use super::calls::Calls;
 use super::carrier::Turn;
@@ -115,7 +116,9 @@ impl Call for CallHandle {
         let fills = self.0.borrow().fills;
         let mut call = self.state();
         let is_streaming = call.head.method.is_streaming();
-        assert!(!call.is_full && !call.has_all_requests && !call.has_ended && (is_streaming || call.requests.is_empty()));
+        assert!(
+            !call.is_full && !call.has_all_requests && !call.has_ended && (is_streaming || call.requests.is_empty())
+        );
         if echoes {
             call.reply(message.clone());
         }
@@ -136,7 +139,10 @@ impl Call for CallHandle {
     fn poll(&mut self, _: Instant) -> Step {
         let mut call = self.state();
         let is_streaming = call.head.method.is_streaming();
-        assert!(!call.has_ended && (is_streaming || call.requests.len() == 1), "a call is polled too early or too late");
+        assert!(
+            !call.has_ended && (is_streaming || call.requests.len() == 1),
+            "a call is polled too early or too late"
+        );
         let step = call.steps.pop_front().unwrap_or(Step::Pending(None));
         call.has_ended = match step {
             Step::Pending(_) => false,
@@ -201,7 +207,11 @@ impl MemoryConnection {
 
     /// Returns the requests that have reached the service.
     pub(crate) fn requests(&self) -> Vec<(Method, Vec<u8>)> {
-        self.script().calls.iter().flat_map(|call| call.requests.iter().map(|request| (call.head.method, request.clone()))).collect()
+        self.script()
+            .calls
+            .iter()
+            .flat_map(|call| call.requests.iter().map(|request| (call.head.method, request.clone())))
+            .collect()
     }
 
     pub(crate) fn is_closed(&self) -> bool {

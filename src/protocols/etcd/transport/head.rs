@@ -1,5 +1,5 @@
-//! The headers of a request. Only what matters is kept of each as it arrives, so that headers which take a byte on the wire and kilobytes
-//! when decoded cost no memory. `:authority` and `Host` are ignored.
+//! The headers of a request. Only what matters is kept of each as it arrives, so that headers which take a byte on the
+//! wire and kilobytes when decoded cost no memory. `:authority` and `Host` are ignored.
 
 use super::routes::{Route, route};
 use crate::protocols::etcd::status::{Code, Status};
@@ -54,22 +54,32 @@ impl RequestHead {
                 };
             }
             b":path" => self.route = route(value),
-            b"content-type" => self.is_grpc = matches!(value.strip_prefix(b"application/grpc"), Some(b"" | b"+proto" | [b';', ..])),
+            b"content-type" => {
+                self.is_grpc = matches!(value.strip_prefix(b"application/grpc"), Some(b"" | b"+proto" | [b';', ..]))
+            }
             b"content-length" => self.content_length = decimal(value),
             b"grpc-timeout" => {
                 self.timeout = timeout(value);
                 if self.timeout.is_none() {
-                    self.refuse(Code::InvalidArgument, "invalid grpc-timeout: expected up to 8 digits and one of the units HMSmun");
+                    self.refuse(
+                        Code::InvalidArgument,
+                        "invalid grpc-timeout: expected up to 8 digits and one of the units HMSmun",
+                    );
                 }
             }
             b"token" | b"authorization" if value.len() > ETCD_TOKEN_BYTES_MAX => {
                 self.refusal.get_or_insert(Status::INVALID_TOKEN);
             }
             b"token" => self.token = Some(value.to_vec()),
-            b"authorization" if self.token.is_none() => self.token = Some(value.strip_prefix(b"Bearer ").unwrap_or(value).to_vec()),
+            b"authorization" if self.token.is_none() => {
+                self.token = Some(value.strip_prefix(b"Bearer ").unwrap_or(value).to_vec())
+            }
             b"hasleader" => self.requires_leader = value == b"true",
-            // Browsers send it with every POST. Without this check, any web page could write to a node on its visitor's machine.
-            b"origin" => self.refuse(Code::PermissionDenied, "requests from web pages are refused: remove the Origin header"),
+            // Browsers send it with every POST. Without this check, any web page could write to a node on its visitor's
+            // machine.
+            b"origin" => {
+                self.refuse(Code::PermissionDenied, "requests from web pages are refused: remove the Origin header")
+            }
             _ => {}
         }
     }
@@ -88,7 +98,8 @@ pub(super) fn decimal(text: &[u8]) -> Option<usize> {
     if text.is_empty() {
         return None;
     }
-    let add = |number: usize, digit: &u8| number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)? as usize);
+    let add =
+        |number: usize, digit: &u8| number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)? as usize);
     text.iter().try_fold(0, add)
 }
 

@@ -1,4 +1,5 @@
-//! HTTP/1.1 and 1.0: one exchange after another. Requests and responses may be chunked, and both may be under way at the same time.
+//! HTTP/1.1 and 1.0: one exchange after another. Requests and responses may be chunked, and both may be under way at
+//! the same time.
 
 use super::calls::Calls;
 use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
@@ -12,8 +13,10 @@ use std::io::Write;
 use std::time::{Instant, SystemTime};
 
 const HEADERS_MAX: usize = 100;
-const BAD_LENGTH: Status =
-    Status::constant(Code::InvalidArgument, "invalid HTTP request: it needs one Content-Length, or Transfer-Encoding: chunked");
+const BAD_LENGTH: Status = Status::constant(
+    Code::InvalidArgument,
+    "invalid HTTP request: it needs one Content-Length, or Transfer-Encoding: chunked",
+);
 const BAD_CHUNK: Status = Status::constant(Code::InvalidArgument, "invalid HTTP request: malformed chunk");
 
 #[derive(Default)]
@@ -136,12 +139,15 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Current, usize)>, Status> {
         name.clear();
         name.extend(header.name.bytes().map(|byte| byte.to_ascii_lowercase()));
         let value = header.value.trim_ascii();
-        let has = |word: &[u8]| value.split(|byte| *byte == b',').any(|item| item.trim_ascii().eq_ignore_ascii_case(word));
+        let has =
+            |word: &[u8]| value.split(|byte| *byte == b',').any(|item| item.trim_ascii().eq_ignore_ascii_case(word));
         match name.as_slice() {
             // A proxy might read two lengths differently, and take a part of the body for another request.
             b"content-length" | b"transfer-encoding" if incoming.is_some() => return Err(BAD_LENGTH),
             b"content-length" => incoming = Some(Incoming::Rest(decimal(value).ok_or(BAD_LENGTH)?)),
-            b"transfer-encoding" if knows_chunks && value.eq_ignore_ascii_case(b"chunked") => incoming = Some(Incoming::ChunkSize),
+            b"transfer-encoding" if knows_chunks && value.eq_ignore_ascii_case(b"chunked") => {
+                incoming = Some(Incoming::ChunkSize)
+            }
             b"transfer-encoding" => return Err(BAD_LENGTH),
             b"connection" => keeps_alive &= !has(b"close"),
             b"expect" => awaits_continue = knows_chunks && has(b"100-continue"),
@@ -181,7 +187,8 @@ impl Current {
                 ExchangeStep::Body { head, bytes, is_last } => self.begin_body(head, bytes, is_last, out),
                 ExchangeStep::Done if self.incoming == Incoming::Nothing => return None,
                 ExchangeStep::Done if was_held => {}
-                // Most clients read the response only after they have sent the whole request, so its rest is discarded for a while.
+                // Most clients read the response only after they have sent the whole request, so its rest is discarded
+                // for a while.
                 ExchangeStep::Done => {
                     let limit = *self.answered.get_or_insert(now) + calls.limits.frame_time;
                     if limit > now && !calls.is_stopping {
@@ -234,7 +241,9 @@ impl Current {
             Incoming::ChunkSize if !bytes[0].is_ascii_hexdigit() => return Err(httparse::InvalidChunkSize),
             Incoming::ChunkSize => match httparse::parse_chunk_size(bytes)? {
                 httparse::Status::Complete((length, 0)) => Some((Incoming::Trailers, length)),
-                httparse::Status::Complete((length, size)) => Some((Incoming::Chunk(usize::try_from(size).unwrap_or(usize::MAX)), length)),
+                httparse::Status::Complete((length, size)) => {
+                    Some((Incoming::Chunk(usize::try_from(size).unwrap_or(usize::MAX)), length))
+                }
                 httparse::Status::Partial => None,
             },
             Incoming::ChunkEnd => match bytes {

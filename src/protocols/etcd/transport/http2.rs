@@ -103,7 +103,10 @@ impl Carrier for Http2 {
             }
         }
         // Streams that were refused are not charged, so this bounds them.
-        if out.len() < OUTPUT_BYTES && streams.open.len() > HTTP2_UNAUTHENTICATED_STREAMS_MAX && calls.is_unauthenticated() {
+        if out.len() < OUTPUT_BYTES
+            && streams.open.len() > HTTP2_UNAUTHENTICATED_STREAMS_MAX
+            && calls.is_unauthenticated()
+        {
             session.terminate(ErrorCode::EnhanceYourCalm);
         }
         if session.wants_to_send() {
@@ -153,7 +156,8 @@ impl Stream {
                 }
                 ExchangeStep::Trailers { head, status } => submit_headers(session, id, head, None, Some(&status)),
                 ExchangeStep::Done => break self.linger(id, session, calls, now),
-                // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its watches.
+                // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its
+                // watches.
                 ExchangeStep::Abort => session.reset(id, ErrorCode::Internal),
             }
         };
@@ -172,8 +176,9 @@ impl Stream {
         due
     }
 
-    /// Gives the client some time to end its request after the response, and then resets the stream. Doing so at once would make the
-    /// library count the frames that are under way as useless ones, and close the connection of a client that is often refused.
+    /// Gives the client some time to end its request after the response, and then resets the stream. Doing so at once
+    /// would make the library count the frames that are under way as useless ones, and close the connection of a client
+    /// that is often refused.
     fn linger(&mut self, id: StreamId, session: &mut Session, calls: &Calls, now: Instant) -> Option<Instant> {
         let limit = *self.answered.get_or_insert(now) + calls.limits.linger_time;
         if self.exchange.has_all_input() {
@@ -187,7 +192,13 @@ impl Stream {
 }
 
 /// Submits the head of a response, its trailers, or both as one frame.
-fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead>, length: Option<usize>, status: Option<&Status>) {
+fn submit_headers(
+    session: &mut Session,
+    id: StreamId,
+    head: Option<ResponseHead>,
+    length: Option<usize>,
+    status: Option<&Status>,
+) {
     let text = status.map(grpc_message);
     let mut http_digits = itoa::Buffer::new();
     let mut grpc_digits = itoa::Buffer::new();
@@ -214,7 +225,8 @@ fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead
     session.submit_headers(id, &fields, status.is_some());
 }
 
-/// Takes the library's events. They reach the service only in [`Carrier::advance`], so a stream that is reset at once costs it nothing.
+/// Takes the library's events. They reach the service only in [`Carrier::advance`], so a stream that is reset at once
+/// costs it nothing.
 struct Events<'a> {
     streams: &'a mut Streams,
     calls: &'a mut Calls,
@@ -230,12 +242,14 @@ impl Handler for Events<'_> {
     }
 
     fn end_head(&mut self, id: StreamId) {
-        // The library accepts streams until its GOAWAY is sent. The client resends them elsewhere, so they must not be served.
+        // The library accepts streams until its GOAWAY is sent. The client resends them elsewhere, so they must not be
+        // served.
         if self.calls.is_stopping {
             return;
         }
         let exchange = Exchange::new(id, std::mem::take(&mut self.streams.head));
-        let stream = Stream { exchange, is_ready: true, due: None, withheld_bytes: 0, has_wide_window: false, answered: None };
+        let stream =
+            Stream { exchange, is_ready: true, due: None, withheld_bytes: 0, has_wide_window: false, answered: None };
         self.streams.open.insert(id, Box::new(stream));
         self.streams.ready.push(id);
     }
@@ -270,12 +284,15 @@ impl Handler for Events<'_> {
     }
 }
 
-/// Returns all that a refused client gets: empty SETTINGS, and a GOAWAY with `text`, which says that no stream was processed.
+/// Returns all that a refused client gets: empty SETTINGS, and a GOAWAY with `text`, which says that no stream was
+/// processed.
 #[expect(clippy::big_endian_bytes, reason = "HTTP/2's frames")]
 pub(super) fn refusal(text: &str) -> Vec<u8> {
     const SETTINGS: u8 = 4;
     const GOAWAY: u8 = 7;
     const REFUSED_STREAM: u32 = 7;
-    let frame = |kind: u8, payload: &[u8]| [&(payload.len() as u32).to_be_bytes()[1..], &[kind, 0, 0, 0, 0, 0], payload].concat();
+    let frame = |kind: u8, payload: &[u8]| {
+        [&(payload.len() as u32).to_be_bytes()[1..], &[kind, 0, 0, 0, 0, 0], payload].concat()
+    };
     [frame(SETTINGS, &[]), frame(GOAWAY, &[&[0; 4], &REFUSED_STREAM.to_be_bytes(), text.as_bytes()].concat())].concat()
 }

@@ -1,9 +1,11 @@
 //! What the calls of one connection hold of the node's memory for clients.
 //!
 //! * The first [`CONNECTION_FREE_BYTES`] are not charged. An unauthenticated client gets no more.
-//! * Beyond that, calls and what their streams have buffered come from the session share. A call that does not fit is refused.
-//! * A large message gets more window only once its whole length is reserved in the input share. A message that waits for that holds none
-//!   of this share, and one that has its reservation waits for nothing but its client. So partial messages cannot deadlock.
+//! * Beyond that, calls and what their streams have buffered come from the session share. A call that does not fit is
+//!   refused.
+//! * A large message gets more window only once its whole length is reserved in the input share. A message that waits
+//!   for that holds none of this share, and one that has its reservation waits for nothing but its client. So partial
+//!   messages cannot deadlock.
 
 use crate::service::input_budget::{FREE_BYTES, InputBudget};
 use crate::service::limits::Limits;

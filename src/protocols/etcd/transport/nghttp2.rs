@@ -1,23 +1,25 @@
-//! The server side of nghttp2, without I/O: [`Session::receive`] turns bytes into calls of a [`Handler`], and [`Session::send`] turns what
-//! was submitted into bytes. The library checks the framing, keeps the windows and the header tables, and answers SETTINGS and PING.
+//! The server side of nghttp2, without I/O: [`Session::receive`] turns bytes into calls of a [`Handler`], and
+//! [`Session::send`] turns what was submitted into bytes. The library checks the framing, keeps the windows and the
+//! header tables, and answers SETTINGS and PING.
 //!
-//! Safety contract: the library calls back only from `nghttp2_session_mem_recv2` and `nghttp2_session_mem_send2`. During these two calls,
-//! and only then, its user data points to a [`Context`] on the stack. The session is borrowed meanwhile, so no handler can reach it. The
-//! library copies all that is submitted, except bodies, which it reads through the handler.
+//! Safety contract: the library calls back only from `nghttp2_session_mem_recv2` and `nghttp2_session_mem_send2`.
+//! During these two calls, and only then, its user data points to a [`Context`] on the stack. The session is borrowed
+//! meanwhile, so no handler can reach it. The library copies all that is submitted, except bodies, which it reads
+//! through the handler.
 
 #![allow(unsafe_code)]
 
 use crate::service::limits::{
-    ETCD_CALLS_MAX, HTTP_HEAD_BYTES_MAX, HTTP2_CONTINUATIONS_MAX, HTTP2_RESETS_BURST, HTTP2_RESETS_PER_SECOND, HTTP2_SETTINGS_MAX,
-    HTTP2_UNSENT_ACKS_MAX,
+    ETCD_CALLS_MAX, HTTP_HEAD_BYTES_MAX, HTTP2_CONTINUATIONS_MAX, HTTP2_RESETS_BURST, HTTP2_RESETS_PER_SECOND,
+    HTTP2_SETTINGS_MAX, HTTP2_UNSENT_ACKS_MAX,
 };
 use libnghttp2_sys::*;
 use smallvec::SmallVec;
 use std::ffi::{CStr, c_int, c_void};
 use std::ptr::{self, NonNull};
 
-/// The window of the whole connection. It reopens as bytes arrive: if it waited for memory, messages that have their memory could not
-/// complete. The windows of the streams provide the backpressure.
+/// The window of the whole connection. It reopens as bytes arrive: if it waited for memory, messages that have their
+/// memory could not complete. The windows of the streams provide the backpressure.
 const CONNECTION_WINDOW: i32 = 1 << 26;
 /// The largest frame that the library sends.
 const FRAME_BYTES: usize = 16 << 10;
@@ -35,7 +37,8 @@ pub(super) enum ErrorCode {
     EnhanceYourCalm = NGHTTP2_ENHANCE_YOUR_CALM,
 }
 
-/// Takes what arrives, and provides the bodies that leave. Its methods run inside the library, so they only copy and count.
+/// Takes what arrives, and provides the bodies that leave. Its methods run inside the library, so they only copy and
+/// count.
 pub(super) trait Handler {
     /// The headers of a request begin. No other frame arrives before they end.
     fn begin_head(&mut self);
@@ -72,7 +75,10 @@ impl Session {
         let mut raw = ptr::null_mut();
         // SAFETY: both objects are used only after they were created. The session copies them, so they can be deleted.
         unsafe {
-            assert!(nghttp2_session_callbacks_new(&mut callbacks) == 0 && nghttp2_option_new(&mut options) == 0, "out of memory");
+            assert!(
+                nghttp2_session_callbacks_new(&mut callbacks) == 0 && nghttp2_option_new(&mut options) == 0,
+                "out of memory"
+            );
             nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, Some(on_begin_headers));
             nghttp2_session_callbacks_set_on_header_callback(callbacks, Some(on_header));
             nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, Some(on_data));
@@ -96,15 +102,16 @@ impl Session {
             // Only with this does the library let the server choose priorities.
             (NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1),
         ];
-        let settings = settings.map(|(id, value)| nghttp2_settings_entry { settings_id: id as i32, value: value as u32 });
+        let settings =
+            settings.map(|(id, value)| nghttp2_settings_entry { settings_id: id as i32, value: value as u32 });
         // SAFETY: the pointer and the length are those of `settings`.
         session.call(|raw| unsafe { nghttp2_submit_settings(raw, 0, settings.as_ptr(), settings.len()) });
         session.set_window(0, CONNECTION_WINDOW as usize);
         session
     }
 
-    /// Calls the library with the valid session, unless that has failed, and notes a fatal error. Other errors mean that the stream has
-    /// closed meanwhile, of which the handler learns anyway. Returns 0 after an error.
+    /// Calls the library with the valid session, unless that has failed, and notes a fatal error. Other errors mean
+    /// that the stream has closed meanwhile, of which the handler learns anyway. Returns 0 after an error.
     fn call<T: Into<i64>>(&mut self, function: impl FnOnce(*mut nghttp2_session) -> T) -> usize {
         if self.has_failed {
             return 0;
@@ -137,9 +144,9 @@ impl Session {
         self.call_with(&mut context, |raw| unsafe { nghttp2_session_mem_recv2(raw, bytes.as_ptr(), bytes.len()) });
         // SAFETY: the session is valid.
         self.call(|raw| unsafe { nghttp2_session_consume_connection(raw, context.data_bytes) });
-        // After too many resets the library queues a GOAWAY, but accepts later streams until that is sent. The client takes those for
-        // unprocessed and resends them, so they must be closed before they are served. Sending the queued frames does that.
-        // SAFETY: the session is valid.
+        // After too many resets the library queues a GOAWAY, but accepts later streams until that is sent. The client
+        // takes those for unprocessed and resends them, so they must be closed before they are served. Sending the
+        // queued frames does that. SAFETY: the session is valid.
         while context.has_reset && self.call(|raw| unsafe { nghttp2_session_get_outbound_queue_size(raw) } as i64) > 0 {
             if !self.send_frame(&mut context, out) {
                 break;
@@ -178,7 +185,8 @@ impl Session {
         self.call(|raw| unsafe { nghttp2_session_want_read(raw) }) == 0 && !self.wants_to_send()
     }
 
-    /// Submits headers or trailers. They overtake a body, so trailers must wait until the handler has provided all of it.
+    /// Submits headers or trailers. They overtake a body, so trailers must wait until the handler has provided all of
+    /// it.
     pub(super) fn submit_headers(&mut self, stream: StreamId, fields: &[(&str, &str)], is_last: bool) {
         let field = |(name, value): &(&str, &str)| nghttp2_nv {
             name: name.as_ptr().cast_mut(),
@@ -190,7 +198,9 @@ impl Session {
         let fields: SmallVec<[nghttp2_nv; 4]> = fields.iter().map(field).collect();
         let flags = end_flag(is_last);
         // SAFETY: the library copies the fields, and does not write to them.
-        self.call(|raw| unsafe { nghttp2_submit_headers(raw, flags, stream, ptr::null(), fields.as_ptr(), fields.len(), ptr::null_mut()) });
+        self.call(|raw| unsafe {
+            nghttp2_submit_headers(raw, flags, stream, ptr::null(), fields.as_ptr(), fields.len(), ptr::null_mut())
+        });
     }
 
     /// Submits a body of `bytes`, which [`Handler::body`] provides. The stream's previous one must be sent.
@@ -201,7 +211,10 @@ impl Session {
             // SAFETY: the library copies `priority`.
             self.call(|raw| unsafe { nghttp2_session_change_extpri_stream_priority(raw, stream, &priority, 1) });
         }
-        let provider = nghttp2_data_provider2 { source: nghttp2_data_source { ptr: ptr::null_mut() }, read_callback: Some(read_body) };
+        let provider = nghttp2_data_provider2 {
+            source: nghttp2_data_source { ptr: ptr::null_mut() },
+            read_callback: Some(read_body),
+        };
         // SAFETY: the library copies `provider`.
         self.call(|raw| unsafe { nghttp2_submit_data2(raw, end_flag(is_last), stream, &provider) });
     }
@@ -230,11 +243,13 @@ impl Session {
         self.call(|raw| unsafe { nghttp2_submit_rst_stream(raw, 0, stream, code as u32) });
     }
 
-    /// Tells the client to use another connection for further calls. The GOAWAY names the last stream that the handler has seen, because
-    /// clients resend the calls above it. The handler must ignore later streams.
+    /// Tells the client to use another connection for further calls. The GOAWAY names the last stream that the handler
+    /// has seen, because clients resend the calls above it. The handler must ignore later streams.
     pub(super) fn go_away(&mut self) {
         // SAFETY: the session is valid, and the frame has no data.
-        self.call(|raw| unsafe { nghttp2_submit_goaway(raw, 0, nghttp2_session_get_last_proc_stream_id(raw), 0, ptr::null(), 0) });
+        self.call(|raw| unsafe {
+            nghttp2_submit_goaway(raw, 0, nghttp2_session_get_last_proc_stream_id(raw), 0, ptr::null(), 0)
+        });
     }
 
     /// Ends the connection with a GOAWAY, whatever streams are open.
@@ -278,7 +293,11 @@ unsafe fn is_request(frame: *const nghttp2_frame) -> bool {
     unsafe { u32::from((*frame).hd.type_) == NGHTTP2_HEADERS && (*frame).headers.cat == NGHTTP2_HCAT_REQUEST }
 }
 
-unsafe extern "C" fn on_begin_headers(_: *mut nghttp2_session, frame: *const nghttp2_frame, user_data: *mut c_void) -> c_int {
+unsafe extern "C" fn on_begin_headers(
+    _: *mut nghttp2_session,
+    frame: *const nghttp2_frame,
+    user_data: *mut c_void,
+) -> c_int {
     // SAFETY: these are the arguments of this callback.
     unsafe {
         if is_request(frame) {
@@ -334,7 +353,9 @@ unsafe extern "C" fn on_frame(_: *mut nghttp2_session, frame: *const nghttp2_fra
         context.handler.end_head(header.stream_id);
     }
     match u32::from(header.type_) {
-        NGHTTP2_HEADERS | NGHTTP2_DATA if header.flags & end_flag(true) != 0 => context.handler.end_request(header.stream_id),
+        NGHTTP2_HEADERS | NGHTTP2_DATA if header.flags & end_flag(true) != 0 => {
+            context.handler.end_request(header.stream_id)
+        }
         NGHTTP2_RST_STREAM => context.has_reset = true,
         _ => {}
     }
@@ -361,7 +382,9 @@ unsafe extern "C" fn read_body(
     let mut filled = 0;
     while filled < capacity {
         // Without a body, this resets the stream.
-        let Some((bytes, is_last)) = handler.body(stream, capacity - filled) else { return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE as isize };
+        let Some((bytes, is_last)) = handler.body(stream, capacity - filled) else {
+            return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE as isize;
+        };
         assert!(bytes.len() <= capacity - filled, "the handler has returned more than it was asked for");
         // SAFETY: `buffer` has `capacity` bytes, which the assertion covers, and belongs to the library.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), buffer.add(filled), bytes.len()) };

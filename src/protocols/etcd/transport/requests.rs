@@ -1,5 +1,5 @@
-//! Splits the body of an HTTP request into messages. In gRPC each has a prefix with its length; in the gateway they are JSON objects, one
-//! after another. The buffer grows only as bytes arrive.
+//! Splits the body of an HTTP request into messages. In gRPC each has a prefix with its length; in the gateway they are
+//! JSON objects, one after another. The buffer grows only as bytes arrive.
 
 use super::routes::Encoding;
 use crate::protocols::etcd::call::Method;
@@ -9,7 +9,8 @@ use crate::protocols::etcd::status::{Code, Status};
 /// A gRPC message begins with a flag for compression, and its length in four bytes.
 pub(super) const PREFIX_BYTES: usize = 5;
 
-const COMPRESSED: Status = Status::constant(Code::Unimplemented, "compressed messages are not supported: switch compression off");
+const COMPRESSED: Status =
+    Status::constant(Code::Unimplemented, "compressed messages are not supported: switch compression off");
 const TRUNCATED: Status = Status::constant(Code::Internal, "the request ends in the middle of a message");
 
 /// What the unread part of the body begins with.
@@ -119,7 +120,8 @@ impl Requests {
     }
 }
 
-/// Finds the end of a JSON object. It looks at each byte once, however the bytes arrive, and leaves all checks to the parser.
+/// Finds the end of a JSON object. It looks at each byte once, however the bytes arrive, and leaves all checks to the
+/// parser.
 #[derive(Default)]
 struct ObjectScanner {
     scanned: usize,
@@ -133,7 +135,11 @@ impl ObjectScanner {
     fn find_end(&mut self, text: &[u8]) -> Option<usize> {
         while !self.is_complete {
             let rest = text.get(self.scanned..)?;
-            let found = if self.is_in_string { memchr::memchr2(b'"', b'\\', rest) } else { memchr::memchr3(b'"', b'{', b'}', rest) };
+            let found = if self.is_in_string {
+                memchr::memchr2(b'"', b'\\', rest)
+            } else {
+                memchr::memchr3(b'"', b'{', b'}', rest)
+            };
             self.scanned += found.map_or(rest.len(), |offset| offset + 1);
             match rest[found?] {
                 b'"' => self.is_in_string = !self.is_in_string,

@@ -54,12 +54,19 @@ impl Body {
     #[expect(clippy::big_endian_bytes, reason = "gRPC's prefix")]
     pub(super) fn grpc(message: Vec<u8>) -> Option<Body> {
         let [a, b, c, d] = u32::try_from(message.len()).ok()?.to_be_bytes();
-        Some(Body { prefix: Some([0, a, b, c, d]), start: PREFIX_BYTES, length: PREFIX_BYTES + message.len(), ..Body::new(message) })
+        Some(Body {
+            prefix: Some([0, a, b, c, d]),
+            start: PREFIX_BYTES,
+            length: PREFIX_BYTES + message.len(),
+            ..Body::new(message)
+        })
     }
 
-    /// A reply in the gateway: the whole body, or one line of a stream. Its length is sent first, so a long one is translated twice.
+    /// A reply in the gateway: the whole body, or one line of a stream. Its length is sent first, so a long one is
+    /// translated twice.
     pub(super) fn json(method: Method, reply: Vec<u8>) -> Body {
-        let mut pieces = JsonReply::new(method, reply, if method.is_streaming() { ["{\"result\":", "}\n"] } else { ["", ""] });
+        let mut pieces =
+            JsonReply::new(method, reply, if method.is_streaming() { ["{\"result\":", "}\n"] } else { ["", ""] });
         let first = Body::new(pieces.next().unwrap_or_default());
         let length = first.length + pieces.clone().map(|piece| piece.len()).sum::<usize>();
         Body { pieces: (!pieces.is_done()).then(|| Box::new(pieces)), length, ..first }
@@ -74,7 +81,13 @@ impl Body {
     pub(super) fn json_stream_error(Status { code, message }: &Status) -> Body {
         let number = *code as u8;
         let status = http_status(*code);
-        let error = json!({"grpc_code": number, "http_code": status, "message": message, "http_status": reason(status), "code": number});
+        let error = json!({
+            "grpc_code": number,
+            "http_code": status,
+            "message": message,
+            "http_status": reason(status),
+            "code": number,
+        });
         Body::new(format!("{}\n", json!({ "error": error })))
     }
 
@@ -95,7 +108,8 @@ impl Body {
             self.bytes = piece.into_bytes();
         }
         let prefix = self.prefix.as_ref().map_or(&[][..], |prefix| prefix);
-        let rest = if self.taken < prefix.len() { &prefix[self.taken..] } else { &self.bytes[self.taken - self.start..] };
+        let rest =
+            if self.taken < prefix.len() { &prefix[self.taken..] } else { &self.bytes[self.taken - self.start..] };
         let part = &rest[..rest.len().min(max)];
         self.taken += part.len();
         (part, self.taken == self.length)

@@ -25,17 +25,38 @@ const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
     (Method::Authenticate, "Auth/Authenticate", &["auth/authenticate"]),
 ];
 
-/// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and what to do instead.
+/// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and
+/// what to do instead.
 const UNSERVED: [(&str, &str, &str); 9] = [
     ("/etcdserverpb.Cluster/", "cluster/member/", "change the members with `apexkv-client member`"),
     ("/etcdserverpb.Auth/", "auth/", "manage users and their permissions with `apexkv-client user`"),
     ("/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", "use `apexkv-client backup`"),
     ("/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", "use `apexkv-client transfer`"),
-    ("/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", "nodes free space by themselves; see `apexkv-client status`"),
-    ("/etcdserverpb.Maintenance/Hash", "maintenance/hash", "nodes compare their data by themselves; see `apexkv-client status`"),
-    ("/etcdserverpb.Maintenance/Downgrade", "maintenance/downgrade", "see `apexkv-client upgrade --help` for feature levels"),
-    ("/v3lockpb.Lock/", "lock/", "use `etcdctl lock`, the concurrency package of etcd's client, or `apexkv-client lock`"),
-    ("/v3electionpb.Election/", "election/", "use `etcdctl elect`, the concurrency package of etcd's client, or `apexkv-client elect`"),
+    (
+        "/etcdserverpb.Maintenance/Defragment",
+        "maintenance/defragment",
+        "nodes free space by themselves; see `apexkv-client status`",
+    ),
+    (
+        "/etcdserverpb.Maintenance/Hash",
+        "maintenance/hash",
+        "nodes compare their data by themselves; see `apexkv-client status`",
+    ),
+    (
+        "/etcdserverpb.Maintenance/Downgrade",
+        "maintenance/downgrade",
+        "see `apexkv-client upgrade --help` for feature levels",
+    ),
+    (
+        "/v3lockpb.Lock/",
+        "lock/",
+        "use `etcdctl lock`, the concurrency package of etcd's client, or `apexkv-client lock`",
+    ),
+    (
+        "/v3electionpb.Election/",
+        "election/",
+        "use `etcdctl elect`, the concurrency package of etcd's client, or `apexkv-client elect`",
+    ),
 ];
 
 /// How the messages of a call are written.
@@ -60,7 +81,8 @@ pub(super) enum Route {
     Call(Method, Encoding),
     /// A method that is not served, and what to do instead.
     Unserved(&'static str, Encoding),
-    /// For load balancers and probes. Clients that get UNIMPLEMENTED for `Watch` of the same service take the server for healthy.
+    /// For load balancers and probes. Clients that get UNIMPLEMENTED for `Watch` of the same service take the server
+    /// for healthy.
     GrpcHealthCheck,
     Page(Page),
     #[default]
@@ -71,7 +93,8 @@ pub(super) enum Route {
 pub(super) fn route(target: &[u8]) -> Route {
     let path = &target[..memchr::memchr(b'?', target).unwrap_or(target.len())];
     if let Some(rest) = GATEWAY_PREFIXES.iter().find_map(|prefix| path.strip_prefix(*prefix)) {
-        if let Some((method, ..)) = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest)) {
+        if let Some((method, ..)) = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest))
+        {
             return Route::Call(*method, Encoding::Json);
         }
         let unserved = UNSERVED.iter().find(|(_, start, _)| rest.starts_with(start.as_bytes()));

@@ -25,7 +25,11 @@ fn is_http2(bytes: &[u8]) -> Option<bool> {
 
 /// Returns all that a client gets whose connection is not served, or `None` while its `first_bytes` are too few.
 pub(crate) fn refusal(first_bytes: &[u8], text: &str) -> Option<Vec<u8>> {
-    Some(if is_http2(first_bytes)? { http2::refusal(text) } else { http1::refusal(&Status::new(Code::Unavailable, text.to_owned())) })
+    Some(if is_http2(first_bytes)? {
+        http2::refusal(text)
+    } else {
+        http1::refusal(&Status::new(Code::Unavailable, text.to_owned()))
+    })
 }
 
 impl HttpServer {
@@ -34,7 +38,8 @@ impl HttpServer {
     }
 
     pub(super) fn wants_input(&self) -> bool {
-        (!self.calls.is_stopping || self.has_flow_control()) && self.carrier.as_ref().is_none_or(|carrier| carrier.wants_input())
+        (!self.calls.is_stopping || self.has_flow_control())
+            && self.carrier.as_ref().is_none_or(|carrier| carrier.wants_input())
     }
 
     /// See [`Carrier::has_flow_control`].
@@ -67,7 +72,9 @@ impl HttpServer {
     pub(super) fn advance(&mut self, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn {
         let calls = &mut self.calls;
         let woken = if is_woken { calls.wakeups.take() } else { Vec::new() };
-        let Some(carrier) = &mut self.carrier else { return if calls.is_stopping { Turn::Close } else { Turn::Wait(None) } };
+        let Some(carrier) = &mut self.carrier else {
+            return if calls.is_stopping { Turn::Close } else { Turn::Wait(None) };
+        };
         calls.drop_cancelled();
         let mut turn = carrier.advance(calls, &woken, now, out);
         if !calls.is_stopping && calls.service.must_close() {
@@ -83,7 +90,8 @@ impl HttpServer {
         }
     }
 
-    /// Returns since when the connection has had no exchange. A ping does not count, and an open watch does, however quiet it is.
+    /// Returns since when the connection has had no exchange. A ping does not count, and an open watch does, however
+    /// quiet it is.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         self.carrier.as_ref().is_none_or(|carrier| carrier.is_idle()).then_some(self.calls.last_active)
     }

@@ -1,5 +1,6 @@
-//! The thread of one connection. It sleeps in poll(2) on the socket and on a [`Wake`], and blocks nowhere else after the TLS handshake.
-//! Each turn receives what has arrived, advances the calls, and sends all their output with one system call.
+//! The thread of one connection. It sleeps in poll(2) on the socket and on a [`Wake`], and blocks nowhere else after
+//! the TLS handshake. Each turn receives what has arrived, advances the calls, and sends all their output with one
+//! system call.
 
 use super::calls::Calls;
 use super::carrier::{OUTPUT_BYTES, Turn};
@@ -26,7 +27,8 @@ use std::time::Instant;
 
 /// Receives in one turn, if each fills the buffer. More would delay the replies.
 const RECEIVES_MAX: usize = 8;
-/// Nothing is received while this much is unsent. It is more than a long reply takes, so that calls still arrive while one is sent.
+/// Nothing is received while this much is unsent. It is more than a long reply takes, so that calls still arrive while
+/// one is sent.
 const UNSENT_BYTES_MAX: usize = 2 * OUTPUT_BYTES;
 
 /// Serves a connection to the etcd port until it ends. `connect` creates its service.
@@ -57,7 +59,11 @@ struct Socket<'a> {
 }
 
 impl Socket<'_> {
-    fn serve(&mut self, metrics: &Arc<EtcdMetrics>, connect: impl FnOnce(Arc<Caller>) -> Box<dyn Service>) -> io::Result<()> {
+    fn serve(
+        &mut self,
+        metrics: &Arc<EtcdMetrics>,
+        connect: impl FnOnce(Arc<Caller>) -> Box<dyn Service>,
+    ) -> io::Result<()> {
         let opening = tls::open(self.connection, self.node, Alpn::Http);
         self.connection.socket().stream().set_nonblocking(true)?;
         let wakeups = Wakeups::new(Wake::new().map_err(io::Error::other)?);
@@ -73,8 +79,14 @@ impl Socket<'_> {
         }
         let caller = Arc::clone(&self.connection.transport.caller);
         let service = connect(Arc::clone(&caller));
-        let calls =
-            Calls::new(service, caller, Arc::clone(&wakeups), &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
+        let calls = Calls::new(
+            service,
+            caller,
+            Arc::clone(&wakeups),
+            &self.node.shared.limits,
+            &self.node.outlet.memory,
+            Arc::clone(metrics),
+        );
         self.run(HttpServer::new(calls), &wakeups)?;
         self.close_gracefully()
     }
@@ -109,7 +121,11 @@ impl Socket<'_> {
             };
             let (events, was_signalled) = self.sleep(reading, Some(&wakeups.wake), due)?;
             is_woken = was_signalled;
-            let is_open = if events.contains(PollFlags::IN) { self.receive(&mut server)? } else { !events.contains(PollFlags::RDHUP) };
+            let is_open = if events.contains(PollFlags::IN) {
+                self.receive(&mut server)?
+            } else {
+                !events.contains(PollFlags::RDHUP)
+            };
             has_ended |= !is_open;
             if has_ended || self.node.is_stopping.load(SeqCst) {
                 server.stop();
@@ -117,8 +133,8 @@ impl Socket<'_> {
         }
     }
 
-    /// Sleeps until the socket has one of the events `reading` or takes blocked output, until a wake-up, or until `due`. Returns the
-    /// socket's events, and whether there was a wake-up.
+    /// Sleeps until the socket has one of the events `reading` or takes blocked output, until a wake-up, or until
+    /// `due`. Returns the socket's events, and whether there was a wake-up.
     fn sleep(&self, reading: PollFlags, wake: Option<&Wake>, due: Option<Instant>) -> io::Result<(PollFlags, bool)> {
         let writing = if self.blocked_since.is_some() { PollFlags::OUT } else { PollFlags::empty() };
         let socket = PollFd::new(self.connection.socket(), reading | writing);
@@ -159,8 +175,8 @@ impl Socket<'_> {
         self.input.consume(bytes);
     }
 
-    /// Sends as much as the socket takes. If anything is left, returns when to try again even if poll does not say so: it reports a socket
-    /// only when much of its buffer is free, but a client that reads any byte is making progress.
+    /// Sends as much as the socket takes. If anything is left, returns when to try again even if poll does not say so:
+    /// it reports a socket only when much of its buffer is free, but a client that reads any byte is making progress.
     fn send(&mut self, now: Instant) -> io::Result<Option<Instant>> {
         if self.output.is_empty() && self.blocked_since.is_none() {
             return Ok(None);
@@ -182,7 +198,8 @@ impl Socket<'_> {
         Ok(is_blocked.then(|| now + stall_round(limits)))
     }
 
-    /// Frees the memory of a connection that has had no call for a while, and lets it be evicted for another client. Returns when that is.
+    /// Frees the memory of a connection that has had no call for a while, and lets it be evicted for another client.
+    /// Returns when that is.
     fn note_idleness(&mut self, server: &mut HttpServer, now: Instant) -> Option<Instant> {
         let since = if self.blocked_since.is_none() { server.idle_since() } else { None };
         let idle_from = since.map(|since| since + self.node.shared.limits.idle_time);
@@ -199,8 +216,8 @@ impl Socket<'_> {
         if is_idle { None } else { idle_from }
     }
 
-    /// Sends all output, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would reset
-    /// the connection and destroy the replies in transit.
+    /// Sends all output, shuts down the sending side, and discards input for a bounded time. Closing a socket with
+    /// unread input would reset the connection and destroy the replies in transit.
     fn close_gracefully(&mut self) -> io::Result<()> {
         while let Some(retry) = self.send(Instant::now())? {
             self.sleep(PollFlags::empty(), None, Some(retry))?;

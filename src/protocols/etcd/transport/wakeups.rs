@@ -1,4 +1,5 @@
-//! Tells a connection's thread which of its calls other threads have woken, so that a reply costs the same beside a thousand quiet watches.
+//! Tells a connection's thread which of its calls other threads have woken, so that a reply costs the same beside a
+//! thousand quiet watches.
 
 use crate::runtime::promise::Waker;
 use crate::runtime::wake::Wake;

@@ -12,7 +12,8 @@ use crate::watch::scan::{Found, FoundEvents, HistoryScan};
 
 /// Approximate memory use of an event, without its keys and values.
 const EVENT_BYTES: usize = 256;
-/// A step ends with the revision in which it has looked at this many changes, so that the connection's other calls get their turn.
+/// A step ends with the revision in which it has looked at this many changes, so that the connection's other calls get
+/// their turn.
 const CHANGES_PER_STEP: usize = 16 << 10;
 
 /// The result of [`Cursor::step`].
@@ -46,7 +47,13 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn new(request: &WatchCreateRequest, range: KeyRange, slot: SlotId, position: u64, compact_revision: u64) -> Cursor {
+    pub(super) fn new(
+        request: &WatchCreateRequest,
+        range: KeyRange,
+        slot: SlotId,
+        position: u64,
+        compact_revision: u64,
+    ) -> Cursor {
         let passes = |filter: FilterType| !request.filters.contains(&filter.into());
         Cursor {
             range,
@@ -95,7 +102,8 @@ impl Cursor {
         }
     }
 
-    /// A single key that has not been written since the position needs no history. So the waiters for a lock survive a reconnect.
+    /// A single key that has not been written since the position needs no history. So the waiters for a lock survive a
+    /// reconnect.
     fn skip_compacted(&mut self, watches: &Watches, limit: u64, compact_revision: u64) -> Advance {
         let store = &watches.values.store;
         if let KeyRange::Key(key) = &self.range
@@ -131,7 +139,10 @@ fn event_bytes(found: &Found) -> usize {
 fn copy(watches: &Watches, Found { key, revision, value, previous }: &Found) -> Result<Event, Status> {
     let (kind, kv) = match value {
         Some(value) => (EventType::Put, key_value(&watches.values, key, value)?),
-        None => (EventType::Delete, KeyValue { key: key.to_vec(), mod_revision: revision.cast_signed(), ..KeyValue::default() }),
+        None => (
+            EventType::Delete,
+            KeyValue { key: key.to_vec(), mod_revision: revision.cast_signed(), ..KeyValue::default() },
+        ),
     };
     let prev_kv = previous.as_ref().map(|previous| key_value(&watches.values, key, previous)).transpose()?;
     Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })

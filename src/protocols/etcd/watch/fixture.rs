@@ -1,4 +1,5 @@
-//! A stream on any store, without threads, for fuzzing. It checks that a watch never goes back, and sends no event twice.
+//! A stream on any store, without threads, for fuzzing. It checks that a watch never goes back, and sends no event
+//! twice.
 
 use super::stream::{Next, Viewer, WatchStream};
 use crate::protocols::etcd::messages::{ResponseHeader, WatchResponse};
@@ -48,7 +49,8 @@ pub(crate) struct CheckedStream {
 
 impl CheckedStream {
     pub(crate) fn new(values: &Values) -> CheckedStream {
-        let watches = Arc::new(Watches::new(values.clone(), 1, Share::new(1 << 20, Arc::default()), WatchLimits::default()));
+        let watches =
+            Arc::new(Watches::new(values.clone(), 1, Share::new(1 << 20, Arc::default()), WatchLimits::default()));
         let admin = || Admin(Arc::clone(&values.store));
         let stream = Some(WatchStream::new(Arc::clone(&watches), Arc::new(admin()), admin(), false));
         CheckedStream { watches, stream, now: 0, complete: BTreeMap::new() }
@@ -89,7 +91,10 @@ impl CheckedStream {
         let revision = reply.header.as_ref().expect("a reply has a header").revision;
         let before = self.complete.get(&reply.watch_id).copied().unwrap_or(0);
         let mut revisions = reply.events.iter().flat_map(|event| &event.kv).map(|kv| kv.mod_revision);
-        assert!(revision >= before && revisions.all(|event| before < event && event <= revision), "{reply:?} after {before}");
+        assert!(
+            revision >= before && revisions.all(|event| before < event && event <= revision),
+            "{reply:?} after {before}"
+        );
         if !reply.fragment {
             self.complete.insert(reply.watch_id, revision);
         }

@@ -1,5 +1,5 @@
-//! The Watch service. A call is a stream with any number of watches, each a range and a position in the history (see [`crate::watch`]).
-//! Events are read only when the transport polls, so a slow client costs one message of memory.
+//! The Watch service. A call is a stream with any number of watches, each a range and a position in the history (see
+//! [`crate::watch`]). Events are read only when the transport polls, so a slow client costs one message of memory.
 //!
 //! | file | contents |
 //! |---|---|
@@ -131,7 +131,9 @@ impl Call for WatchCall {
     fn poll(&mut self, instant: Instant) -> Step {
         let now = refresh(&self.watches);
         match self.stream.next(now) {
-            Next::Wait(until) => Step::Pending(until.map(|until| instant + Duration::from_millis(until.saturating_sub(now)))),
+            Next::Wait(until) => {
+                Step::Pending(until.map(|until| instant + Duration::from_millis(until.saturating_sub(now))))
+            }
             Next::End(status) => Step::End(status),
             Next::Send(bytes, None) => Step::Message(ReplyMessage { bytes, reservation: None }),
             Next::Send(bytes, Some(memory)) => {

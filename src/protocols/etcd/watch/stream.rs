@@ -1,11 +1,14 @@
-//! The watches of one stream. They take turns, one message each. Times are milliseconds of the machine's monotonic clock.
+//! The watches of one stream. They take turns, one message each. Times are milliseconds of the machine's monotonic
+//! clock.
 //!
-//! Clients resume from the revisions that they were sent. So a progress request first brings all watches to one revision, the *barrier*.
-//! Later events and later requests wait until its reply is sent.
+//! Clients resume from the revisions that they were sent. So a progress request first brings all watches to one
+//! revision, the *barrier*. Later events and later requests wait until its reply is sent.
 
 use super::cursor::{Advance, Cursor};
 use crate::protocols::etcd::kv::{compact_revision, key_range};
-use crate::protocols::etcd::messages::{Event, RequestUnion, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, decode};
+use crate::protocols::etcd::messages::{
+    Event, RequestUnion, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, decode,
+};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::ETCD_WATCHES_PER_STREAM_MAX;
 use crate::service::memory::Reservation;
@@ -20,7 +23,8 @@ use std::sync::Arc;
 /// How long a new stream waits for a node that has just started, or lacks a leader, and how often it checks meanwhile.
 const FIRST_WAIT_MS: u64 = 1_000;
 const FIRST_POLL_MS: u64 = 10;
-/// The interval of `progress_notify`. It is also how long a progress request waits for a start revision in the future; etcd drops it.
+/// The interval of `progress_notify`. It is also how long a progress request waits for a start revision in the future;
+/// etcd drops it.
 const PROGRESS_MS: u64 = 5_000;
 /// The maximum pause before something is tried again whose end nothing signals.
 const RETRY_MS_MAX: u64 = 32;
@@ -89,7 +93,12 @@ pub(super) struct WatchStream<V> {
 }
 
 impl<V: Viewer> WatchStream<V> {
-    pub(super) fn new(watches: Arc<Watches>, watcher: Arc<dyn Watcher>, viewer: V, requires_leader: bool) -> WatchStream<V> {
+    pub(super) fn new(
+        watches: Arc<Watches>,
+        watcher: Arc<dyn Watcher>,
+        viewer: V,
+        requires_leader: bool,
+    ) -> WatchStream<V> {
         WatchStream {
             number: watches.connect(Arc::clone(&watcher)),
             mailbox: Arc::new(Mailbox::new(watcher)),
@@ -206,13 +215,19 @@ impl<V: Viewer> WatchStream<V> {
                 Ok(Some(RequestUnion::CreateRequest(request))) => {
                     let reply = self.create(&request, arrived, now);
                     if reply.is_none() {
-                        self.requests.push_front((arrived, Ok(WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) })));
+                        self.requests.push_front((
+                            arrived,
+                            Ok(WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) }),
+                        ));
                     }
                     return reply;
                 }
                 Ok(Some(RequestUnion::CancelRequest(request))) if self.open.contains_key(&request.watch_id) => {
                     self.close(request.watch_id);
-                    return Some(send(&WatchResponse { canceled: true, ..self.reply(request.watch_id, self.viewer.revision()) }));
+                    return Some(send(&WatchResponse {
+                        canceled: true,
+                        ..self.reply(request.watch_id, self.viewer.revision())
+                    }));
                 }
                 Ok(Some(RequestUnion::ProgressRequest(_))) => self.progress_wanted_until = Some(now + PROGRESS_MS),
                 // Like etcd, answer neither the cancellation of an unknown watch nor an unknown request.
@@ -239,7 +254,9 @@ impl<V: Viewer> WatchStream<V> {
     /// Answers the progress request once all watches have reached the barrier.
     fn lift_barrier(&mut self) -> Option<Next> {
         let barrier = self.barrier?;
-        if self.watches.values.store.applied() < barrier || self.open.values().any(|watch| watch.cursor.position < barrier) {
+        if self.watches.values.store.applied() < barrier
+            || self.open.values().any(|watch| watch.cursor.position < barrier)
+        {
             return None;
         }
         self.barrier = None;
@@ -272,13 +289,22 @@ impl<V: Viewer> WatchStream<V> {
                 }
                 WatchResponse { created: true, ..self.reply(id, revision) }
             }
-            Err(cancel_reason) => WatchResponse { created: true, canceled: true, cancel_reason, ..self.reply(NO_WATCH, revision) },
+            Err(cancel_reason) => {
+                WatchResponse { created: true, canceled: true, cancel_reason, ..self.reply(NO_WATCH, revision) }
+            }
         };
         Some(send(&reply))
     }
 
-    /// Returns the id of the watch, or the reason for the refusal. Without a start revision, the events begin after `revision`.
-    fn open(&mut self, request: &WatchCreateRequest, range: KeyRange, revision: u64, compacted: u64) -> Result<i64, String> {
+    /// Returns the id of the watch, or the reason for the refusal. Without a start revision, the events begin after
+    /// `revision`.
+    fn open(
+        &mut self,
+        request: &WatchCreateRequest,
+        range: KeyRange,
+        revision: u64,
+        compacted: u64,
+    ) -> Result<i64, String> {
         let position = match u64::try_from(request.start_revision) {
             Ok(start) => start.checked_sub(1).unwrap_or(revision),
             Err(_) => return Err(Status::COMPACTED.message.into_owned()),
@@ -296,14 +322,17 @@ impl<V: Viewer> WatchStream<V> {
             return Err("the watch id -1 stands for all watches of a stream; use another id".to_owned());
         }
         if self.open.len() >= ETCD_WATCHES_PER_STREAM_MAX {
-            return Err(format!("a stream may have {ETCD_WATCHES_PER_STREAM_MAX} watches; open another stream, or watch wider ranges"));
+            return Err(format!(
+                "a stream may have {ETCD_WATCHES_PER_STREAM_MAX} watches; open another stream, or watch wider ranges"
+            ));
         }
         let mut id = request.watch_id;
         if id == 0 {
             id = (self.next_id..i64::MAX).find(|id| !self.open.contains_key(id)).expect("a stream has few watches");
             self.next_id = id + 1;
         }
-        let slot = self.watches.register(&range, position, &self.mailbox, id.cast_unsigned()).map_err(|fault| fault.text)?;
+        let slot =
+            self.watches.register(&range, position, &self.mailbox, id.cast_unsigned()).map_err(|fault| fault.text)?;
         self.watches.metrics.requests.increment();
         let watch = Watch {
             cursor: Cursor::new(request, range, slot, position, compacted),
@@ -337,7 +366,11 @@ impl<V: Viewer> WatchStream<V> {
             // After the copy, so that nothing is sent that was written after a revocation.
             if let Err(status) = self.viewer.check(&watch.cursor.range) {
                 self.close(id);
-                return Some(send(&WatchResponse { canceled: true, cancel_reason: reason(&status), ..self.reply(id, 0) }));
+                return Some(send(&WatchResponse {
+                    canceled: true,
+                    cancel_reason: reason(&status),
+                    ..self.reply(id, 0)
+                }));
             }
             match advance {
                 Advance::Events(events, memory) => {
@@ -370,7 +403,11 @@ impl<V: Viewer> WatchStream<V> {
                 Advance::Compacted(revision) => {
                     self.close(id);
                     self.watches.metrics.resyncs.increment();
-                    return Some(send(&WatchResponse { canceled: true, compact_revision: revision.cast_signed(), ..self.reply(id, 0) }));
+                    return Some(send(&WatchResponse {
+                        canceled: true,
+                        compact_revision: revision.cast_signed(),
+                        ..self.reply(id, 0)
+                    }));
                 }
                 Advance::Failed(status) => return Some(Next::End(status)),
             }
@@ -393,7 +430,9 @@ impl<V: Viewer> WatchStream<V> {
                 }
                 events_of_message.extend(events.next());
             }
-            let encoded = WatchResponse { events: events_of_message, fragment: events.peek().is_some(), ..reply.clone() }.encode_to_vec();
+            let encoded =
+                WatchResponse { events: events_of_message, fragment: events.peek().is_some(), ..reply.clone() }
+                    .encode_to_vec();
             let mut share = self.watches.memory.reservation();
             share.resize(encoded.len());
             self.unsent.push_back((encoded, share));

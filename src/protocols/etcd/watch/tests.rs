@@ -55,10 +55,18 @@ struct Client {
 
 impl Client {
     fn new(node: &Node, requires_leader: bool) -> Client {
-        let viewer = Rc::new(TestViewer { store: Arc::clone(&node.storage.store), heard: Cell::new(0), is_denied: Cell::new(false) });
+        let viewer = Rc::new(TestViewer {
+            store: Arc::clone(&node.storage.store),
+            heard: Cell::new(0),
+            is_denied: Cell::new(false),
+        });
         let wake = Arc::new(Wake::new().expect("a descriptor"));
         let signalled = Arc::clone(&wake);
-        let signals = Arc::new(Signals { wake: Arc::new(move || signalled.signal()), queued_at: 0.into(), is_evicted: false.into() });
+        let signals = Arc::new(Signals {
+            wake: Arc::new(move || signalled.signal()),
+            queued_at: 0.into(),
+            is_evicted: false.into(),
+        });
         let stream = WatchStream::new(Arc::clone(&node.watches), signals.clone(), Rc::clone(&viewer), requires_leader);
         Client { stream, viewer, signals, wake, now: NOW, poll_at: None }
     }
@@ -112,8 +120,9 @@ fn revision_of(reply: &WatchResponse) -> i64 {
 }
 
 fn describe(reply: &WatchResponse) -> String {
-    let pair =
-        |kv: &KeyValue| format!("{}={}@{}", kv.key.escape_ascii(), kv.value[..kv.value.len().min(4)].escape_ascii(), kv.mod_revision);
+    let pair = |kv: &KeyValue| {
+        format!("{}={}@{}", kv.key.escape_ascii(), kv.value[..kv.value.len().min(4)].escape_ascii(), kv.mod_revision)
+    };
     let mut words = vec![format!("{}@{}", reply.watch_id, revision_of(reply))];
     let flags = [(reply.created, "created"), (reply.canceled, "canceled"), (reply.fragment, "fragment")];
     words.extend(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, name)| (*name).to_owned()));
@@ -179,9 +188,15 @@ fn filters_and_previous_values() {
         (vec![0], "1@4 -a=@4 was a=3@3"),
         (vec![1], "2@4 +a=1@1 +a=3@3 was a=1@1"),
     ] {
-        assert_eq!(client.create(WatchCreateRequest { filters, prev_kv: true, ..range("a", "", 1) }).replies()[1..], [expected]);
+        assert_eq!(
+            client.create(WatchCreateRequest { filters, prev_kv: true, ..range("a", "", 1) }).replies()[1..],
+            [expected]
+        );
     }
-    assert_eq!(client.create(WatchCreateRequest { filters: vec![1, 0], ..range("a", "", 1) }).replies(), ["3@4 created"]);
+    assert_eq!(
+        client.create(WatchCreateRequest { filters: vec![1, 0], ..range("a", "", 1) }).replies(),
+        ["3@4 created"]
+    );
 }
 
 #[test]
@@ -197,9 +212,15 @@ fn ids_refusals_and_cancellation() {
         (range("a", "", -1), "etcdserver: mvcc: required revision has been compacted"),
         (WatchCreateRequest { key: user_key(b"root").to_vec(), ..named(0) }, "keys that start with"),
     ] {
-        assert!(matches!(&client.create(request).replies()[..], [only] if only.starts_with(&format!("-1@2 created canceled {reason}"))));
+        assert!(matches!(
+            &client.create(request).replies()[..],
+            [only] if only.starts_with(&format!("-1@2 created canceled {reason}"))
+        ));
     }
-    assert_eq!(client.cancel(0).cancel(0).cancel(1).cancel(2).cancel(9).replies(), ["0@2 canceled", "1@2 canceled", "2@2 canceled"]);
+    assert_eq!(
+        client.cancel(0).cancel(0).cancel(1).cancel(2).cancel(9).replies(),
+        ["0@2 canceled", "1@2 canceled", "2@2 canceled"]
+    );
     node.set(b"a", b"3");
     assert_eq!(client.replies(), ["-7@3 +a=3@3"]);
     client.stream.receive(&[0xff], NOW);
@@ -223,7 +244,12 @@ fn a_stream_has_a_limited_number_of_watches() {
 fn quiet_watches_that_ask_get_progress_unless_they_start_in_the_future() {
     let (mut node, mut client) = start();
     let notified = |key, start| WatchCreateRequest { progress_notify: true, ..range(key, "", start) };
-    client.create(notified("a", 0)).create(notified("b", 0)).create(notified("c", 5)).create(range("d", "", 0)).replies();
+    client
+        .create(notified("a", 0))
+        .create(notified("b", 0))
+        .create(notified("c", 5))
+        .create(range("d", "", 0))
+        .replies();
     node.set(b"b", b"3");
     assert_eq!(client.after(&node, 4_999).replies(), ["1@3 +b=3@3"]);
     assert_eq!(client.after(&node, 1).replies(), ["0@3"]);
@@ -298,9 +324,15 @@ fn a_revision_is_split_only_on_request_and_then_nothing_comes_between() {
     }
     node.apply(&[b"a", b"b", b"c"].map(|key| Operation::Delete { key }));
     let request = |fragment| WatchCreateRequest { fragment, prev_kv: true, ..range("a", "z", 4) };
-    assert_eq!(client.create(request(false)).replies()[1..], ["0@4 -a=@4 was a=vvvv@1 -b=@4 was b=vvvv@2 -c=@4 was c=vvvv@3"]);
+    assert_eq!(
+        client.create(request(false)).replies()[1..],
+        ["0@4 -a=@4 was a=vvvv@1 -b=@4 was b=vvvv@2 -c=@4 was c=vvvv@3"]
+    );
     client.create(request(true)).next();
-    assert_eq!(client.next().as_ref().map(describe).as_deref(), Some("1@4 fragment -a=@4 was a=vvvv@1 -b=@4 was b=vvvv@2"));
+    assert_eq!(
+        client.next().as_ref().map(describe).as_deref(),
+        Some("1@4 fragment -a=@4 was a=vvvv@1 -b=@4 was b=vvvv@2")
+    );
     assert_eq!(client.cancel(0).replies(), ["1@4 -c=@4 was c=vvvv@3", "0@4 canceled"]);
 }
 
@@ -311,7 +343,10 @@ fn a_revision_that_can_never_fit_cancels_the_watch_after_the_earlier_events() {
     node.set(b"a", b"1");
     node.apply(&[b"a", b"b"].map(|key| Operation::Set { key, value: &[0; 5_000] }));
     node.set(b"a", b"3");
-    assert_eq!(client.create(range("a", "z", 1)).replies(), ["0@3 created", "0@1 +a=1@1", "0@0 canceled compacted to 3"]);
+    assert_eq!(
+        client.create(range("a", "z", 1)).replies(),
+        ["0@3 created", "0@1 +a=1@1", "0@0 canceled compacted to 3"]
+    );
 }
 
 #[test]
@@ -328,7 +363,9 @@ fn events_wait_for_memory_and_the_client_that_holds_it_is_evicted() {
     node.watches.supervise(NOW + READING_MS_MAX);
     assert!(!slow.signals.is_evicted.load(SeqCst));
     node.watches.supervise(NOW + READING_MS_MAX + 1_000);
-    assert!(slow.signals.is_evicted.load(SeqCst) && slow.wake.is_signalled() && !client.signals.is_evicted.load(SeqCst));
+    assert!(
+        slow.signals.is_evicted.load(SeqCst) && slow.wake.is_signalled() && !client.signals.is_evicted.load(SeqCst)
+    );
     drop(unsent);
     assert_eq!(slow.signals.queued_at.load(SeqCst), 0);
     assert_eq!(client.after(&node, 50).replies(), ["0@3 +a=3@3", "-1@3"]);
@@ -400,7 +437,8 @@ fn every_reply_is_a_bookmark() {
             let choice = if step < 300 { random.random_range(0..12) } else { [3, 6][step % 2] };
             match choice {
                 0..3 => {
-                    let keys: Vec<[u8; 1]> = (1..6).filter(|_| random.random_bool(0.3)).chain([9]).map(|key| [key]).collect();
+                    let keys: Vec<[u8; 1]> =
+                        (1..6).filter(|_| random.random_bool(0.3)).chain([9]).map(|key| [key]).collect();
                     node.apply(&keys.iter().map(|key| Operation::Set { key, value: b"" }).collect::<Vec<_>>());
                     writes.extend(keys.iter().map(|[key]| (applied + 1, *key)));
                 }
@@ -410,14 +448,22 @@ fn every_reply_is_a_bookmark() {
                 4 if positions.len() + requested.len() < 5 => {
                     let first = random.random_range(1..5);
                     let start_revision = random.random_range(0..applied + 4);
-                    client.create(WatchCreateRequest { key: vec![first], range_end: vec![first + 2], ..range("", "", start_revision) });
+                    client.create(WatchCreateRequest {
+                        key: vec![first],
+                        range_end: vec![first + 2],
+                        ..range("", "", start_revision)
+                    });
                     requested.push_back((first..first + 2, start_revision));
                 }
                 5 => {
                     client.request_progress();
                 }
                 _ => {
-                    for reply in std::iter::from_fn(|| client.after(&node, 5).next()).take(if step < 300 { 1 } else { usize::MAX }) {
+                    for reply in std::iter::from_fn(|| client.after(&node, 5).next()).take(if step < 300 {
+                        1
+                    } else {
+                        usize::MAX
+                    }) {
                         let revision = revision_of(&reply);
                         if reply.created {
                             let (keys, start) = requested.pop_front().expect("a request");
@@ -427,10 +473,19 @@ fn every_reply_is_a_bookmark() {
                         if reply.watch_id == -1 {
                             answers += 1;
                         }
-                        let sent: Vec<_> = reply.events.iter().flat_map(|event| &event.kv).map(|kv| (kv.mod_revision, kv.key[0])).collect();
-                        for (_, (keys, position)) in positions.iter_mut().filter(|(id, _)| [-1, **id].contains(&reply.watch_id)) {
+                        let sent: Vec<_> = reply
+                            .events
+                            .iter()
+                            .flat_map(|event| &event.kv)
+                            .map(|kv| (kv.mod_revision, kv.key[0]))
+                            .collect();
+                        for (_, (keys, position)) in
+                            positions.iter_mut().filter(|(id, _)| [-1, **id].contains(&reply.watch_id))
+                        {
                             assert!((*position..=applied).contains(&revision));
-                            let due = writes.iter().filter(|(at, key)| (*position + 1..=revision).contains(at) && keys.contains(key));
+                            let due = writes
+                                .iter()
+                                .filter(|(at, key)| (*position + 1..=revision).contains(at) && keys.contains(key));
                             assert_eq!(sent, due.copied().collect::<Vec<_>>());
                             *position = revision;
                         }
@@ -441,8 +496,9 @@ fn every_reply_is_a_bookmark() {
                 node.notify();
             }
         }
-        let is_complete =
-            |(keys, position): &(std::ops::Range<u8>, i64)| !writes.iter().any(|(at, key)| at > position && keys.contains(key));
+        let is_complete = |(keys, position): &(std::ops::Range<u8>, i64)| {
+            !writes.iter().any(|(at, key)| at > position && keys.contains(key))
+        };
         assert!(answers > 0 && requested.is_empty() && positions.values().all(is_complete));
     }
 }
@@ -452,7 +508,10 @@ fn both_bounds_of_a_range_count_against_the_memory_for_watches() {
     let (node, mut client) = start();
     let wide = range(&"a".repeat(MEMORY / 5), &"z".repeat(MEMORY / 5), 0);
     assert_eq!(client.create(wide.clone()).replies(), ["0@2 created"]);
-    assert!(matches!(&client.create(wide).replies()[..], [only] if only.starts_with("-1@2 created canceled this node has no memory")));
+    assert!(matches!(
+        &client.create(wide).replies()[..],
+        [only] if only.starts_with("-1@2 created canceled this node has no memory")
+    ));
     drop(client);
     assert!(!node.memory.is_above(usize::MAX));
 }

@@ -132,17 +132,28 @@ fn put_stream_item(stream: &mut Object, item: &StreamItem, encode: Encoding) -> 
             set(stream, "entries_added", *entries_added);
             return Some(());
         }
-        StreamItem::Entry { id, fields } => {
-            ("entries", json!({"id": id, "fields": fields.iter().map(|field| encode(field)).collect::<Option<Vec<_>>>()?}))
-        }
-        StreamItem::Group { name, last_delivered_id, entries_read } => {
-            ("groups", json!({"name": encode(name)?, "last_delivered_id": last_delivered_id, "entries_read": entries_read}))
-        }
+        StreamItem::Entry { id, fields } => (
+            "entries",
+            json!({"id": id, "fields": fields.iter().map(|field| encode(field)).collect::<Option<Vec<_>>>()?}),
+        ),
+        StreamItem::Group { name, last_delivered_id, entries_read } => (
+            "groups",
+            json!({"name": encode(name)?, "last_delivered_id": last_delivered_id, "entries_read": entries_read}),
+        ),
         StreamItem::Consumer { group, name } => ("consumers", json!({"group": encode(group)?, "name": encode(name)?})),
         StreamItem::Pending { group, id, consumer, delivered_at, deliveries } => {
             let group = encode(group)?;
             let consumer = encode(consumer)?;
-            ("pending", json!({"group": group, "id": id, "consumer": consumer, "delivered_at_ms": delivered_at, "deliveries": deliveries}))
+            (
+                "pending",
+                json!({
+                    "group": group,
+                    "id": id,
+                    "consumer": consumer,
+                    "delivered_at_ms": delivered_at,
+                    "deliveries": deliveries,
+                }),
+            )
         }
     };
     stream.entry(list).or_insert_with(|| json!([])).as_array_mut()?.push(value);

@@ -1,5 +1,5 @@
-//! Exports: the keys that a user may read, from one state, as JSON lines. An export belongs to one connection, whose thread reads the
-//! values (`reader`) and writes the text (`lines`). It goes on if the node loses its leadership.
+//! Exports: the keys that a user may read, from one state, as JSON lines. An export belongs to one connection, whose
+//! thread reads the values (`reader`) and writes the text (`lines`). It goes on if the node loses its leadership.
 
 mod lines;
 mod reader;
@@ -87,7 +87,9 @@ pub(super) fn run(
         });
     }
     let Some(mut export) = export.filter(|export| Instant::now() <= export.deadline) else {
-        return Ok(Err("no export is open on this connection: it was read to the end, or too slowly; start another".into()));
+        return Ok(Err(
+            "no export is open on this connection: it was read to the end, or too slowly; start another".into()
+        ));
     };
     let permissions = client.session.caller.permissions();
     if !export.prefixes.iter().all(|prefix| permissions.include(Need::ReadAll(prefix))) {
@@ -105,7 +107,11 @@ pub(super) fn run(
     Ok(Ok(Reply::Bytes(reply.into())))
 }
 
-fn open(current: &mut Option<Box<OpenExport>>, client: &ConnectedClient, prefix: &[u8]) -> Result<Reply<'static>, Fault> {
+fn open(
+    current: &mut Option<Box<OpenExport>>,
+    client: &ConnectedClient,
+    prefix: &[u8],
+) -> Result<Reply<'static>, Fault> {
     let node = &client.host.node;
     let permissions = client.session.caller.permissions();
     let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
@@ -124,7 +130,8 @@ fn open(current: &mut Option<Box<OpenExport>>, client: &ConnectedClient, prefix:
     let mut text = Vec::new();
     lines::header(&mut text, maker.cluster(), index.index, prefix, is_restricted);
     if is_restricted {
-        // This depends only on the user's own record, so it tells nothing about the other keys, not even whether there are any.
+        // This depends only on the user's own record, so it tells nothing about the other keys, not even whether there
+        // are any.
         let quoted: Vec<_> = prefixes.iter().map(|prefix| format!("'{}'", escape(prefix))).collect();
         reply.extend(quoted.join(", ").bytes());
     }

@@ -4,7 +4,9 @@ use crate::commands::contents::{Contents, ExportedItem, PinnedData, too_many_cha
 use crate::protocols::native::export::lines::{self, KeyFields};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
-use crate::storage::files::reserved::{DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database};
+use crate::storage::files::reserved::{
+    DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database,
+};
 use crate::storage::index::pinned::PinnedScan;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::prefix_end;
@@ -94,7 +96,13 @@ impl ExportReader {
         }
         let Some((database, name)) = split_database(key) else { return Ok(()) };
         let ttl_ms = (deadline > 0).then(|| self.now.left(deadline));
-        let fields = KeyFields { name: name.to_vec(), database, value_type: located.kind().value_type, ttl_ms, is_leased: lease.is_some() };
+        let fields = KeyFields {
+            name: name.to_vec(),
+            database,
+            value_type: located.kind().value_type,
+            ttl_ms,
+            is_leased: lease.is_some(),
+        };
         self.keys += 1;
         if located.kind().is_head() {
             let mut contents = Contents::open(&self.data, key, located)?;

@@ -6,7 +6,10 @@ use apexkv_client::protocol::{Extension, encode_extended_request, encode_request
 use proptest::prelude::*;
 
 fn parsed(bytes: &[u8]) -> Parsed<'_> {
-    let shared = &SharedState { limits: Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() }, ..SharedState::default() };
+    let shared = &SharedState {
+        limits: Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() },
+        ..SharedState::default()
+    };
     let context = Context {
         shared,
         cluster: &NoCluster,
@@ -24,7 +27,12 @@ fn parsed(bytes: &[u8]) -> Parsed<'_> {
 
 /// Frames that are mostly valid, so that the test reaches all checks.
 fn frame() -> impl Strategy<Value = Vec<u8>> {
-    let parts = (0u8..0x14, prop::collection::vec(any::<u8>(), 0..20), prop::collection::vec(any::<u8>(), 0..80), any::<bool>());
+    let parts = (
+        0u8..0x14,
+        prop::collection::vec(any::<u8>(), 0..20),
+        prop::collection::vec(any::<u8>(), 0..80),
+        any::<bool>(),
+    );
     parts.prop_map(|(command, key, value, extended)| {
         let mut frame = Vec::new();
         if extended {

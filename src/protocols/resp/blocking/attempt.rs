@@ -1,5 +1,6 @@
-//! The attempts of one blocking command. Their replies take the usual way to the client, but those that do not end the command are
-//! *hidden*: they encode to nothing, and only their status is known. The tag of the reply format says which, so the leader hides them too.
+//! The attempts of one blocking command. Their replies take the usual way to the client, but those that do not end the
+//! command are *hidden*: they encode to nothing, and only their status is known. The tag of the reply format says
+//! which, so the leader hides them too.
 
 use crate::commands::blocking::{Awaited, POP, PROBE};
 use crate::commands::connection::WATCH;
@@ -31,7 +32,8 @@ use std::time::{Duration, Instant};
 /// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
 const ACKNOWLEDGE_TRIES: usize = 3;
 
-const LAGGING: &str = "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
+const LAGGING: &str =
+    "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
@@ -155,11 +157,13 @@ impl<'a> Attempts<'a> {
         matches!(self.call.call.command.name, "blpop" | "brpop")
     }
 
-    /// False for a command with redelivery, until this node has caught up with a leader since its start. Before that it may not know that
-    /// redelivery is on, and would pop without a receipt.
+    /// False for a command with redelivery, until this node has caught up with a leader since its start. Before that it
+    /// may not know that redelivery is on, and would pop without a receipt.
     pub(super) fn may_pop(&self) -> bool {
         let age = || self.client.node().attached.get().and_then(|attached| attached.values.time.age());
-        !self.may_redeliver() || age().is_some_and(|age| age < u64::MAX) || matches!(self.client.host.route(), Route::Local(_))
+        !self.may_redeliver()
+            || age().is_some_and(|age| age < u64::MAX)
+            || matches!(self.client.host.route(), Route::Local(_))
     }
 
     /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.
@@ -176,8 +180,8 @@ impl<'a> Attempts<'a> {
         self.read_locally(|txn| !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))).unwrap_or(false)
     }
 
-    /// Replaces each `$` of an XREAD by the last id of its stream, read from this node's state once that is as recent as the leader's.
-    /// Returns false if the client got an error instead.
+    /// Replaces each `$` of an XREAD by the last id of its stream, read from this node's state once that is as recent
+    /// as the leader's. Returns false if the client got an error instead.
     pub(super) fn resolve_last_ids(&mut self) -> Result<bool, Closed> {
         let BlockingCall { call: Call { command, args }, awaited } = &self.call;
         let count = awaited.keys.len();
@@ -186,8 +190,13 @@ impl<'a> Attempts<'a> {
         if open.is_empty() {
             return Ok(true);
         }
-        let watch = Call { command: &WATCH, args: self.args_of([&b"WATCH"[..]].into_iter().chain(open.iter().map(|key| &args[*key]))) };
-        let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM)? else { return Ok(false) };
+        let watch = Call {
+            command: &WATCH,
+            args: self.args_of([&b"WATCH"[..]].into_iter().chain(open.iter().map(|key| &args[*key]))),
+        };
+        let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM)? else {
+            return Ok(false);
+        };
         let is_recent = self.client.wait_until_applied(index, self.timeout());
         let mut parts: Vec<Vec<u8>> = self.call.call.args.from(0).map(<[u8]>::to_vec).collect();
         for key in open {
@@ -218,8 +227,8 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Removes the receipt of the client's item, if it has one, once the reply is written to the socket. It stays if the client has
-    /// disconnected before it read the reply.
+    /// Removes the receipt of the client's item, if it has one, once the reply is written to the socket. It stays if
+    /// the client has disconnected before it read the reply.
     pub(super) fn acknowledge(&mut self, socket: &ClientSocket) -> Result<(), Closed> {
         let Some(id) = self.receipt.take() else { return Ok(()) };
         self.client.pipeline.pause(Wait::Drained)?;

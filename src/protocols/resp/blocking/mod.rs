@@ -1,12 +1,12 @@
-//! Blocking commands: BLPOP, XREAD with BLOCK, and the like. **A client waits on its own node, and the leader holds nothing for it.** So
-//! an idle client writes nothing, holds up no drain, and does not notice a leader change.
+//! Blocking commands: BLPOP, XREAD with BLOCK, and the like. **A client waits on its own node, and the leader holds
+//! nothing for it.** So an idle client writes nothing, holds up no drain, and does not notice a leader change.
 //!
-//! 1. The command is *attempted*: it runs on the leader without waiting, as in MULTI. A result or an error is the reply. Unless this node's
-//!    own state shows something to take, a *probe* comes first, which is a read.
-//! 2. If there is nothing, the client joins the [queues](crate::watch::wait_queues) of its keys, and sleeps. From then on nil is a correct
-//!    reply, so an attempt that finds no leader is ignored.
-//! 3. When it is due, it looks at this node's state, and attempts the command again if that shows something. While that state is stale, and
-//!    after a change of users, it probes.
+//! 1. The command is *attempted*: it runs on the leader without waiting, as in MULTI. A result or an error is the
+//!    reply. Unless this node's own state shows something to take, a *probe* comes first, which is a read.
+//! 2. If there is nothing, the client joins the [queues](crate::watch::wait_queues) of its keys, and sleeps. From then
+//!    on nil is a correct reply, so an attempt that finds no leader is ignored.
+//! 3. When it is due, it looks at this node's state, and attempts the command again if that shows something. While that
+//!    state is stale, and after a change of users, it probes.
 //!
 //! The timeout never interrupts an attempt.
 //!
@@ -35,7 +35,8 @@ use crate::watch::notifier::refresh;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// While this node's state is older than this, it may lack the change that a client waits for, so the client probes this often.
+/// While this node's state is older than this, it may lack the change that a client waits for, so the client probes
+/// this often.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an attempt that found no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -47,8 +48,13 @@ const POSITION_BYTES: usize = 64;
 const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
 
-/// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed without a reply.
-pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, input: &mut ReceiveBuffer) -> Result<Flow, Closed> {
+/// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed
+/// without a reply.
+pub(super) fn run(
+    mut attempts: Attempts<'_>,
+    sleeper: &mut Option<Sleeper>,
+    input: &mut ReceiveBuffer,
+) -> Result<Flow, Closed> {
     let deadline = attempts.call.awaited.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
@@ -72,8 +78,9 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, inp
     Ok(flow)
 }
 
-/// Delays the first attempt until `is_possible`. Returns a flow if the command has ended instead: with `refusal` at the timeout, or because
-/// the client has disconnected, so that nothing is popped for it. Without a delay, a client that has closed only its sending side is served.
+/// Delays the first attempt until `is_possible`. Returns a flow if the command has ended instead: with `refusal` at the
+/// timeout, or because the client has disconnected, so that nothing is popped for it. Without a delay, a client that
+/// has closed only its sending side is served.
 fn delay_until(
     attempts: &mut Attempts<'_>,
     input: &mut ReceiveBuffer,
@@ -137,8 +144,8 @@ fn serve(
     }
 }
 
-/// Waits, and returns what is left to reply, or `None` if the client has disconnected. `users` is the last change of a user that the
-/// attempts so far have seen.
+/// Waits, and returns what is left to reply, or `None` if the client has disconnected. `users` is the last change of a
+/// user that the attempts so far have seen.
 fn wait(
     attempts: &mut Attempts<'_>,
     sleeper: &Sleeper,
@@ -150,7 +157,9 @@ fn wait(
     let host = Arc::clone(&attempts.client.host);
     let BlockingCall { call: Call { args, .. }, awaited } = &attempts.call;
     if awaited.keys.len() > AWAITED_KEYS_MAX {
-        return Ok(Some(Fault::from(format!("a command waits for at most {AWAITED_KEYS_MAX} keys; use several connections")).into()));
+        return Ok(Some(
+            Fault::from(format!("a command waits for at most {AWAITED_KEYS_MAX} keys; use several connections")).into(),
+        ));
     }
     let mut memory = host.node.outlet.memory.session.reservation();
     if !memory.try_grow(args.memory() + awaited.keys.len() * POSITION_BYTES) {

@@ -1,4 +1,5 @@
-//! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its input. Later commands wait.
+//! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its input. Later
+//! commands wait.
 
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
@@ -17,9 +18,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
-pub(super) const NO_LINKS: &str = "blocking commands are not available, because the leader runs release 0.1.0 or this node is embedded. \
-                                   When all nodes run this release, run `apexkv-client upgrade`";
-const NO_DESCRIPTOR: &str = "this node has too few file descriptors left for a blocked client; raise its ulimit -n, or ask another node";
+pub(super) const NO_LINKS: &str = "blocking commands are not available, because the leader runs release 0.1.0 or this \
+                                   node is embedded. When all nodes run this release, run `apexkv-client upgrade`";
+const NO_DESCRIPTOR: &str =
+    "this node has too few file descriptors left for a blocked client; raise its ulimit -n, or ask another node";
 /// Longer than a round trip to a client in the same region.
 const RESET_TIMEOUT: Duration = Duration::from_millis(50);
 
@@ -39,7 +41,12 @@ pub(crate) struct Sleeper {
 impl Sleeper {
     pub(super) fn new(client: &ConnectedClient) -> Result<Sleeper, Fault> {
         let watches = Arc::clone(client.host.watches().ok_or(Fault::failed(NO_LINKS))?);
-        let wake = Arc::new(Wake::new().ok().filter(|wake| has_spare_files(&wake.descriptor())).ok_or(Fault::overload(NO_DESCRIPTOR))?);
+        let wake = Arc::new(
+            Wake::new()
+                .ok()
+                .filter(|wake| has_spare_files(&wake.descriptor()))
+                .ok_or(Fault::overload(NO_DESCRIPTOR))?,
+        );
         Ok(Sleeper { waiter: Waiter::new(Arc::clone(&watches), Arc::clone(&wake) as Arc<dyn Watcher>), watches, wake })
     }
 
@@ -71,7 +78,8 @@ struct OpenWait {
 }
 
 impl Unblocker {
-    /// Ends the wait with `reply`, unless an attempt that is in flight succeeds. Returns whether the client was waiting.
+    /// Ends the wait with `reply`, unless an attempt that is in flight succeeds. Returns whether the client was
+    /// waiting.
     pub(crate) fn unblock(&self, reply: Reply<'static>) -> bool {
         let mut open = self.0.lock();
         let Some(wait) = open.as_mut().filter(|wait| wait.reply.is_none()) else { return false };
@@ -107,9 +115,11 @@ impl Drop for Blocked<'_> {
     }
 }
 
-/// Whether the client has reset the connection, as its system does if the socket was closed before the reply was read. A client that has
-/// closed only its sending side, or has left in order with the reply, sends no reset.
+/// Whether the client has reset the connection, as its system does if the socket was closed before the reply was read.
+/// A client that has closed only its sending side, or has left in order with the reply, sends no reset.
 pub(super) fn has_refused_reply(socket: &ClientSocket) -> bool {
     let mut events = [PollFd::new(socket, PollFlags::empty())];
-    socket.has_hung_up() && poll(&mut events, Some(&timespec(RESET_TIMEOUT))).is_ok() && events[0].revents().contains(PollFlags::ERR)
+    socket.has_hung_up()
+        && poll(&mut events, Some(&timespec(RESET_TIMEOUT))).is_ok()
+        && events[0].revents().contains(PollFlags::ERR)
 }

@@ -1,5 +1,6 @@
-//! The thread that redelivers items. On the leader, each round pushes back the items of the receipts that the previous round has already
-//! seen. A round comes every two request timeouts, so a node that works has removed its receipt by then.
+//! The thread that redelivers items. On the leader, each round pushes back the items of the receipts that the previous
+//! round has already seen. A round comes every two request timeouts, so a node that works has removed its receipt by
+//! then.
 
 use crate::commands::receipts::REDELIVER;
 use crate::dispatch::node::NodeContext;
@@ -64,7 +65,10 @@ fn run(node: &Arc<NodeContext>, store: &Store, stopped: &Receiver<()>) {
             }
         }
         if count > 0 {
-            log::info!(target: "redelivered", "pushed {count} popped items back, because their replies may have been lost");
+            log::info!(
+                target: "redelivered",
+                "pushed {count} popped items back, because their replies may have been lost"
+            );
         }
         seen = present;
     }
@@ -73,7 +77,8 @@ fn run(node: &Arc<NodeContext>, store: &Store, stopped: &Receiver<()>) {
 fn receipt_keys(store: &Store) -> BTreeSet<Box<[u8]>> {
     let mut all = BTreeSet::<Box<[u8]>>::new();
     loop {
-        let (page, more) = stored_keys(store, RECEIPTS, all.last().map_or(&[], |key| key), READ_KEYS_MAX, NAMES_BYTES_MAX);
+        let (page, more) =
+            stored_keys(store, RECEIPTS, all.last().map_or(&[], |key| key), READ_KEYS_MAX, NAMES_BYTES_MAX);
         all.extend(page);
         if !more {
             return all;
@@ -85,7 +90,10 @@ fn receipt_keys(store: &Store) -> BTreeSet<Box<[u8]>> {
 fn redeliver(node: &Arc<NodeContext>, term: u64, receipt_key: &[u8]) -> Option<Status> {
     let replies = ReplyQueue::detached(&node.outlet);
     let mut pipeline = Pipeline::new(Arc::clone(node), Arc::clone(&replies), Scope::Forwarded(term));
-    let call = Call { command: &REDELIVER, args: Args::from_parts(&[REDELIVER.name.as_bytes(), &receipt_key[RECEIPTS.len()..]]) };
+    let call = Call {
+        command: &REDELIVER,
+        args: Args::from_parts(&[REDELIVER.name.as_bytes(), &receipt_key[RECEIPTS.len()..]]),
+    };
     let request = Request {
         action: Action::Call(call),
         format: ReplyFormat::new(report, 0),

@@ -28,7 +28,9 @@ static DOCUMENTS: LazyLock<Vec<Document>> = LazyLock::new(|| {
         }
         let document = Document::parse(line, group).ok_or(line).expect("each line of the table is well-formed");
         match documents.last_mut() {
-            Some(last) if document.name.split_once('|').is_some_and(|(parent, _)| parent == last.name) => last.subcommands.push(document),
+            Some(last) if document.name.split_once('|').is_some_and(|(parent, _)| parent == last.name) => {
+                last.subcommands.push(document)
+            }
             _ => documents.push(document),
         }
     }
@@ -38,7 +40,14 @@ static DOCUMENTS: LazyLock<Vec<Document>> = LazyLock::new(|| {
 impl Document {
     fn parse(line: &'static str, group: &'static str) -> Option<Document> {
         let [name, since, syntax, summary] = line.split(" |").map(str::trim).collect::<Vec<_>>().try_into().ok()?;
-        Some(Document { name: name.replace(' ', "|"), since, group, summary, arguments: syntax::parse(syntax)?, subcommands: Vec::new() })
+        Some(Document {
+            name: name.replace(' ', "|"),
+            since,
+            group,
+            summary,
+            arguments: syntax::parse(syntax)?,
+            subcommands: Vec::new(),
+        })
     }
 
     fn entry(&self) -> (Reply<'static>, Reply<'static>) {
@@ -46,7 +55,10 @@ impl Document {
         let mut fields = Vec::from(texts.map(|(field, text)| (Reply::bytes(field), Reply::bytes(text))));
         fields.extend(arguments_field(&self.arguments));
         if !self.subcommands.is_empty() {
-            fields.push((Reply::bytes("subcommands"), Reply::Map(self.subcommands.iter().map(Document::entry).collect())));
+            fields.push((
+                Reply::bytes("subcommands"),
+                Reply::Map(self.subcommands.iter().map(Document::entry).collect()),
+            ));
         }
         (Reply::bytes(&self.name), Reply::Map(fields))
     }
@@ -58,7 +70,8 @@ pub(super) fn all() -> Reply<'static> {
 
 /// Leaves out unknown names, and repeated ones so that the reply stays small.
 pub(super) fn named<'a>(names: impl Iterator<Item = &'a [u8]>) -> Reply<'static> {
-    let mut unsent: Vec<&Document> = DOCUMENTS.iter().flat_map(|document| std::iter::once(document).chain(&document.subcommands)).collect();
+    let mut unsent: Vec<&Document> =
+        DOCUMENTS.iter().flat_map(|document| std::iter::once(document).chain(&document.subcommands)).collect();
     let mut entries = Vec::new();
     for name in names {
         if let Some(at) = unsent.iter().position(|document| document.name.as_bytes().eq_ignore_ascii_case(name)) {

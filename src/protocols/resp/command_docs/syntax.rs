@@ -16,7 +16,11 @@ const TYPES: [(&str, &str); 6] = [
     ("pattern", "pattern"),
     ("unix-time", "unix-seconds unix-milliseconds"),
     ("double", "amount score timeout weight"),
-    ("integer", "bit client-id count cursor database decrement increment index length limit milliseconds min-idle-time number numkeys"),
+    (
+        "integer",
+        "bit client-id count cursor database decrement increment index length limit milliseconds min-idle-time number \
+         numkeys",
+    ),
     ("integer", "offset rank replicas seconds start stop version"),
 ];
 const PURE_TOKEN: &str = "pure-token";
@@ -42,7 +46,10 @@ impl Argument {
         if !word.starts_with(|first: char| first.is_ascii_lowercase()) {
             return Argument { name, kind: PURE_TOKEN, token: Some(word), ..Argument::default() };
         }
-        let kind = TYPES.iter().find(|(_, names)| names.split(' ').any(|name| name == word)).map_or("string", |(kind, _)| kind);
+        let kind = TYPES
+            .iter()
+            .find(|(_, names)| names.split(' ').any(|name| name == word))
+            .map_or("string", |(kind, _)| kind);
         Argument { name, kind, ..Argument::default() }
     }
 
@@ -51,7 +58,8 @@ impl Argument {
         if children.len() == 1 {
             return children.remove(0);
         }
-        let names: Vec<_> = children.iter().map(|child| child.token.unwrap_or(&child.name).to_ascii_lowercase()).collect();
+        let names: Vec<_> =
+            children.iter().map(|child| child.token.unwrap_or(&child.name).to_ascii_lowercase()).collect();
         Argument { name: names.join(separator), kind, children, ..Argument::default() }
     }
 
@@ -69,9 +77,12 @@ impl Argument {
     }
 
     pub(super) fn reply(&self) -> Reply<'static> {
-        let flags = [("optional", self.is_optional), ("multiple", self.is_multiple), ("multiple_token", self.repeats_token)];
-        let flags: Vec<_> = flags.into_iter().filter(|(_, applies)| *applies).map(|(flag, _)| Reply::simple(flag)).collect();
-        let mut fields = vec![(Reply::bytes("name"), Reply::bytes(&self.name)), (Reply::bytes("type"), Reply::bytes(self.kind))];
+        let flags =
+            [("optional", self.is_optional), ("multiple", self.is_multiple), ("multiple_token", self.repeats_token)];
+        let flags: Vec<_> =
+            flags.into_iter().filter(|(_, applies)| *applies).map(|(flag, _)| Reply::simple(flag)).collect();
+        let mut fields =
+            vec![(Reply::bytes("name"), Reply::bytes(&self.name)), (Reply::bytes("type"), Reply::bytes(self.kind))];
         if let Some(token) = self.token {
             fields.push((Reply::bytes("token"), Reply::bytes(token)));
         }
@@ -85,7 +96,8 @@ impl Argument {
 
 /// Returns the field `arguments` of a command or a group, unless it has none.
 pub(super) fn arguments_field(arguments: &[Argument]) -> Option<(Reply<'static>, Reply<'static>)> {
-    (!arguments.is_empty()).then(|| (Reply::bytes("arguments"), Reply::Array(arguments.iter().map(Argument::reply).collect())))
+    (!arguments.is_empty())
+        .then(|| (Reply::bytes("arguments"), Reply::Array(arguments.iter().map(Argument::reply).collect())))
 }
 
 /// Returns `None` if the text is malformed.

@@ -17,7 +17,11 @@ fn words(argument: &Argument) -> (usize, bool) {
     } else {
         total_words(&argument.children)
     };
-    if argument.is_optional { (0, true) } else { (fewest + usize::from(argument.token.is_some()), varies || argument.is_multiple) }
+    if argument.is_optional {
+        (0, true)
+    } else {
+        (fewest + usize::from(argument.token.is_some()), varies || argument.is_multiple)
+    }
 }
 
 fn total_words(arguments: &[Argument]) -> (usize, bool) {
@@ -43,7 +47,10 @@ fn every_command_has_one_line_whose_syntax_agrees_with_its_arity() {
     let known: Vec<_> = descriptions().iter().map(|description| (description.name, description.arity)).collect();
     let missing: Vec<_> = known.iter().filter(|command| !documented.contains(command)).collect();
     let wrong: Vec<_> = documented.iter().filter(|command| !known.contains(command)).collect();
-    assert!(missing.is_empty() && wrong.is_empty(), "command_docs/table.txt lacks {missing:?}, and should not have {wrong:?}");
+    assert!(
+        missing.is_empty() && wrong.is_empty(),
+        "command_docs/table.txt lacks {missing:?}, and should not have {wrong:?}"
+    );
     assert_eq!(documented.len(), known.len(), "a line is repeated");
 }
 
@@ -52,7 +59,8 @@ fn declared_subcommands_have_lines_that_agree_with_their_arities() {
     for command in commands::all().filter(|command| !command.subcommands.is_empty()) {
         let document = DOCUMENTS.iter().find(|document| document.name == command.name).expect("it has a line");
         let mut documented: Vec<_> = document.subcommands.iter().map(|line| (line.name.clone(), arity(line))).collect();
-        let mut declared: Vec<_> = command.subcommands.iter().map(|(name, arity)| (format!("{}|{name}", command.name), *arity)).collect();
+        let mut declared: Vec<_> =
+            command.subcommands.iter().map(|(name, arity)| (format!("{}|{name}", command.name), *arity)).collect();
         documented.sort();
         declared.sort();
         assert_eq!(documented, declared);
@@ -61,7 +69,9 @@ fn declared_subcommands_have_lines_that_agree_with_their_arities() {
 
 fn show(reply: &Reply<'_>) -> String {
     match reply {
-        Reply::Map(fields) => format!("{{{}}}", fields.iter().map(|(_, value)| show(value)).collect::<Vec<_>>().join(" ")),
+        Reply::Map(fields) => {
+            format!("{{{}}}", fields.iter().map(|(_, value)| show(value)).collect::<Vec<_>>().join(" "))
+        }
         Reply::Array(items) | Reply::Set(items) => items.iter().map(show).collect::<Vec<_>>().join(" "),
         Reply::Bytes(bytes) => bytes.escape_ascii().to_string(),
         Reply::Simple(flag) => format!("+{flag}"),

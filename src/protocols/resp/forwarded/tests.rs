@@ -20,7 +20,10 @@ fn the_leader_gets_a_script_only_on_request_and_evalsha_keeps_its_name() {
     for with_scripts in [false, true] {
         let bytes = wire(Action::Call(call_at(&follower, &["EVALSHA", &sha, "0"])), with_scripts);
         let requests = decode(&bytes, 2, &SharedState::default());
-        let calls: Vec<_> = requests.iter().map(|request| request.call().map(|call| (call.command.name, call.lacks_script()))).collect();
+        let calls: Vec<_> = requests
+            .iter()
+            .map(|request| request.call().map(|call| (call.command.name, call.lacks_script())))
+            .collect();
         assert_eq!(calls, [Some(("evalsha", !with_scripts))]);
     }
 }
@@ -42,8 +45,11 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
     call.args.database = 3;
     assert_released_frames("0.2.0/request_frames", &[bytes.clone(), wire(Action::Call(call), false)]);
     let requests = decode(&bytes, 2, &SharedState::default());
-    let [Request { action: Action::Multi(multi), .. }] = &requests[..] else { panic!("not one transaction: {requests:?}") };
-    let [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] = &multi.commands[..] else {
+    let [Request { action: Action::Multi(multi), .. }] = &requests[..] else {
+        panic!("not one transaction: {requests:?}")
+    };
+    let [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] = &multi.commands[..]
+    else {
         panic!("other commands: {multi:?}")
     };
     assert_eq!(reply, b"+PONG\r\n");
@@ -60,6 +66,7 @@ fn each_command_of_a_batch_keeps_its_database() {
         wire(Action::Call(call), false)
     };
     let bytes = databases.map(get).concat();
-    let found: Vec<_> = decode(&bytes, 2, &node).iter().filter_map(Request::call).map(|call| call.args.database).collect();
+    let found: Vec<_> =
+        decode(&bytes, 2, &node).iter().filter_map(Request::call).map(|call| call.args.database).collect();
     assert_eq!(found, databases);
 }

@@ -7,5 +7,8 @@ fn a_follower_that_poses_as_master_still_tells_its_raft_role() {
     let end = "connected_slaves:0\r\nmaster_repl_offset:0\r\n";
     assert_eq!(replication(&facts, false), format!("{start}{end}raft_role:follower\r\n"));
     assert_eq!(replication(&facts, true), format!("role:master\r\n{end}raft_role:follower\r\n"));
-    assert_eq!(replication(&NodeInfo { leads: true, ..facts }, false), format!("role:master\r\n{end}raft_role:leader\r\n"));
+    assert_eq!(
+        replication(&NodeInfo { leads: true, ..facts }, false),
+        format!("role:master\r\n{end}raft_role:leader\r\n")
+    );
 }

@@ -23,25 +23,26 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The maximum bytes of commands that are sent together, unless a single one is larger. Replies are read only after sending, so a larger
-/// group could deadlock.
+/// The maximum bytes of commands that are sent together, unless a single one is larger. Replies are read only after
+/// sending, so a larger group could deadlock.
 pub(super) const GROUP_BYTES: usize = 16 << 10;
-/// This much of a write's reply is buffered before the client gets its first byte. If the connection broke in the middle of the reply, the
-/// client's library would resend the write.
+/// This much of a write's reply is buffered before the client gets its first byte. If the connection broke in the
+/// middle of the reply, the client's library would resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
-/// How the errors for an unknown command or setting begin. This node has accepted the command, so they mean that the leader is older.
-/// Release 0.1.0 sends nothing but the text to go by.
+/// How the errors for an unknown command or setting begin. This node has accepted the command, so they mean that the
+/// leader is older. Release 0.1.0 sends nothing but the text to go by.
 const UNSUPPORTED: [&[u8]; 3] =
     [b"-ERR unknown command ", b"-ERR Unknown option or number of arguments for CONFIG SET", b"-ERR CONFIG SET failed"];
-const OLD_LEADER: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
-                          `apexkv-client upgrade`";
+const OLD_LEADER: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this \
+                          release, run `apexkv-client upgrade`";
 
 pub(super) fn is_call_of(request: &Request<'_>, command: &'static Command) -> bool {
     request.call().is_some_and(|call| std::ptr::eq(call.command, command))
 }
 
-/// Whether the leader is too old for a request, or for a command that it was asked to queue. A script may return any error.
+/// Whether the leader is too old for a request, or for a command that it was asked to queue. A script may return any
+/// error.
 fn is_unsupported(reply: &[u8], request: Option<&Request<'_>>) -> bool {
     UNSUPPORTED.iter().any(|start| reply.starts_with(start)) && !request.is_some_and(|request| request.has(SCRIPT))
 }
@@ -53,8 +54,8 @@ fn put_call<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>, out: &mut Vec<u
     put_request(out, [name.as_bytes(), &script.text].into_iter().chain(call.args.from(2)));
 }
 
-/// Appends a request as a client would send it, with the source of every script that this node has. Returns how many replies precede its
-/// own.
+/// Appends a request as a client would send it, with the source of every script that this node has. Returns how many
+/// replies precede its own.
 fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize {
     match (&request.action, &principal.identity) {
         (Action::Call(call), ClientIdentity::LoggedIn { secret, .. }) if is_call_of(request, &CHECK_LOGIN) => {
@@ -78,8 +79,9 @@ fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize
     0
 }
 
-/// Sends a group of requests and passes their replies on. Returns how many were answered; the others had no effect, and may be resent. The
-/// connection is returned only if all were answered, because a late reply would be mistaken for that of the next command.
+/// Sends a group of requests and passes their replies on. Returns how many were answered; the others had no effect, and
+/// may be resent. The connection is returned only if all were answered, because a late reply would be mistaken for that
+/// of the next command.
 pub(super) fn exchange(
     pipeline: &mut Pipeline,
     mut upstream: Upstream,
@@ -93,7 +95,8 @@ pub(super) fn exchange(
         skipped += put(request, principal, &mut bytes);
     }
     let slot = pipeline.replies.reserve_slot();
-    let mut exchange = Exchange { pipeline, cluster: cluster.as_ref(), group, slot, answered: 0, out: Encoded::default() };
+    let mut exchange =
+        Exchange { pipeline, cluster: cluster.as_ref(), group, slot, answered: 0, out: Encoded::default() };
     let is_sent = upstream.send(&bytes, exchange.leader_wait());
     // If a single command was not sent completely, the leader has not executed it.
     if is_sent || group.len() > 1 {
@@ -119,7 +122,11 @@ struct Exchange<'a> {
 
 impl<'a> Exchange<'a> {
     fn leader_wait(&self) -> LeaderWait<'a> {
-        LeaderWait { until: Instant::now() + self.pipeline.time_left(self.group[0].timeout_ms), view: self.cluster, outlasts_leader: false }
+        LeaderWait {
+            until: Instant::now() + self.pipeline.time_left(self.group[0].timeout_ms),
+            view: self.cluster,
+            outlasts_leader: false,
+        }
     }
 
     /// Receives the replies, after discarding `skipped` ones such as `+QUEUED`.
@@ -136,7 +143,8 @@ impl<'a> Exchange<'a> {
             let is_unsupported = is_unsupported(reply.bytes, at.map(|at| &self.group[at]));
             has_unsupported |= is_unsupported;
             let Some(at) = at else { continue };
-            let lacks_leader = reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()));
+            let lacks_leader =
+                reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()));
             if lacks_leader {
                 continue;
             }
@@ -148,7 +156,9 @@ impl<'a> Exchange<'a> {
             if is_unsupported {
                 self.out.bytes.extend_from_slice(format!("-ERR {OLD_LEADER}\r\n").as_bytes());
             } else if has_unsupported && skipped > 0 && reply.bytes.starts_with(b"-EXECABORT ") {
-                self.out.bytes.extend_from_slice(format!("-EXECABORT Transaction discarded because of: {OLD_LEADER}\r\n").as_bytes());
+                self.out.bytes.extend_from_slice(
+                    format!("-EXECABORT Transaction discarded because of: {OLD_LEADER}\r\n").as_bytes(),
+                );
             } else if !(is_call_of(request, &CHECK_LOGIN) && summary.status == Status::Ok) {
                 self.out.bytes.extend_from_slice(reply.bytes);
             }
@@ -175,7 +185,8 @@ impl<'a> Exchange<'a> {
         Ok(())
     }
 
-    /// Passes on the rest of a large reply, which begins at `start` of the output. False if it broke off before the client got any of it.
+    /// Passes on the rest of a large reply, which begins at `start` of the output. False if it broke off before the
+    /// client got any of it.
     fn pass_rest(&mut self, upstream: &mut Upstream, start: usize, writes: bool) -> Result<bool, Closed> {
         let mut is_streaming = false;
         loop {
@@ -184,7 +195,9 @@ impl<'a> Exchange<'a> {
                 self.flush()?;
             }
             let until = Instant::now() + self.pipeline.node.shared.limits.redis_timeout;
-            let Some(chunk) = upstream.reply(LeaderWait { until, outlasts_leader: true, ..self.leader_wait() }) else { break };
+            let Some(chunk) = upstream.reply(LeaderWait { until, outlasts_leader: true, ..self.leader_wait() }) else {
+                break;
+            };
             self.out.bytes.extend_from_slice(chunk.bytes);
             if chunk.ends {
                 return Ok(true);
@@ -213,7 +226,8 @@ impl<'a> Exchange<'a> {
     /// Answers the requests before `end` that have no reply yet with an error. Those from `sent` on may have run.
     fn answer_until(&mut self, end: usize, sent: usize) {
         for (at, request) in self.group.iter().enumerate().take(end).skip(self.answered) {
-            let fault = if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
+            let fault =
+                if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
             self.out.push(request.format, &Reply::Error(fault));
         }
         self.answered = end;

@@ -1,8 +1,9 @@
-//! The fallback for a leader without forwarding links: one of release 0.1.0, or any leader if this node is embedded in another application.
-//! The client's thread sends its commands to the leader's client port, over a dedicated connection that starts with `APEXKV RELAY`.
+//! The fallback for a leader without forwarding links: one of release 0.1.0, or any leader if this node is embedded in
+//! another application. The client's thread sends its commands to the leader's client port, over a dedicated connection
+//! that starts with `APEXKV RELAY`.
 //!
-//! The rules for resending are those of `src/forward/`; `-NOLEADER` means that a command was not executed. The leader holds the client's
-//! watches, so EXEC fails if that connection has closed since the WATCH. A subscriber gets a tunnel.
+//! The rules for resending are those of `src/forward/`; `-NOLEADER` means that a command was not executed. The leader
+//! holds the client's watches, so EXEC fails if that connection has closed since the WATCH. A subscriber gets a tunnel.
 
 mod exchange;
 mod scanner;
@@ -34,8 +35,9 @@ use std::time::{Duration, Instant};
 pub(super) use upstream::CLOSED_TRAILER;
 
 /// The error for a command in another database.
-pub(super) const ONLY_DATABASE_0: &str = "only database 0 is available, because the leader runs release 0.1.0 or this node is embedded. \
-                                          When all nodes run this release, run `apexkv-client upgrade`";
+pub(super) const ONLY_DATABASE_0: &str = "only database 0 is available, because the leader runs release 0.1.0 or this \
+                                          node is embedded. When all nodes run this release, run `apexkv-client \
+                                          upgrade`";
 /// How often a tunnel checks whether the leader has changed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -114,7 +116,8 @@ fn group(requests: &[Request<'_>]) -> usize {
 }
 
 impl Remote {
-    /// Returns a connection to the leader on which `principal` is logged in. If `watched` is given, it must watch exactly these keys.
+    /// Returns a connection to the leader on which `principal` is logged in. If `watched` is given, it must watch
+    /// exactly these keys.
     fn connect(
         &mut self,
         pipeline: &Pipeline,
@@ -128,7 +131,8 @@ impl Remote {
         let resp3 = format.tag == 3;
         // An empty key stands for a refused WATCH.
         let is_relayed = |watched: &WatchedKey| watched.since.is_none() && !watched.key.is_empty();
-        let is_watching = |open: &Upstream| watched.is_none_or(|keys| keys.len() == open.watched && keys.iter().all(is_relayed));
+        let is_watching =
+            |open: &Upstream| watched.is_none_or(|keys| keys.len() == open.watched && keys.iter().all(is_relayed));
         if let Some(mut open) = self.upstream.take()
             && let Some(leader) = &leader
             && is_watching(&open)
@@ -143,8 +147,8 @@ impl Remote {
         Upstream::open(&leader, pipeline.node.tls.as_ref(), resp3, principal, session.caller.is_exposed(), wait)
     }
 
-    /// Called after each WATCH, with the number of watched keys `before` and `after` it. EXEC may only use a connection that has carried
-    /// every WATCH, because watching a key again would not cover the time since its first WATCH.
+    /// Called after each WATCH, with the number of watched keys `before` and `after` it. EXEC may only use a connection
+    /// that has carried every WATCH, because watching a key again would not cover the time since its first WATCH.
     pub(super) fn note_watch(&mut self, before: usize, after: usize) {
         if let Some(upstream) = &mut self.upstream {
             let has_all = upstream.has_new_watch && upstream.watched == before;
@@ -163,8 +167,9 @@ impl Remote {
         self.upstream.take_if(|upstream| upstream.watched == 0);
     }
 
-    /// Passes all bytes through unchanged, in both directions, until either side closes or the leader changes. Used from a client's first
-    /// subscription on, since messages can arrive at any time. `first` is the subscribing command.
+    /// Passes all bytes through unchanged, in both directions, until either side closes or the leader changes. Used
+    /// from a client's first subscription on, since messages can arrive at any time. `first` is the subscribing
+    /// command.
     pub(super) fn tunnel(
         &mut self,
         client: &mut ConnectedClient,
@@ -180,14 +185,15 @@ impl Remote {
             view: node.outlet.cluster.as_ref(),
             outlasts_leader: false,
         };
-        let mut upstream = match self.connect(&client.pipeline, &client.session, &caller.principal(), format, Some(watched), wait()) {
-            Ok(upstream) => upstream,
-            Err(RelayFailure::WatchLost) => return Ok(Flow::Close),
-            Err(failure) => {
-                client.reply(format, failure.reply());
-                return Ok(Flow::Close);
-            }
-        };
+        let mut upstream =
+            match self.connect(&client.pipeline, &client.session, &caller.principal(), format, Some(watched), wait()) {
+                Ok(upstream) => upstream,
+                Err(RelayFailure::WatchLost) => return Ok(Flow::Close),
+                Err(failure) => {
+                    client.reply(format, failure.reply());
+                    return Ok(Flow::Close);
+                }
+            };
         let mut is_open = upstream.send(first, wait());
         while is_open {
             if !input.bytes().is_empty() && !upstream.send(input.bytes(), wait()) {
@@ -206,7 +212,8 @@ impl Remote {
                 replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
                 replies.wait(Wait::UnsentBelow(node.shared.limits.unsent_bytes))?;
             }
-            // Check on every round, not only when idle: a client that keeps sending commands would otherwise never notice.
+            // Check on every round, not only when idle: a client that keeps sending commands would otherwise never
+            // notice.
             is_open &= !upstream.has_lost_leadership(wait());
         }
         Ok(Flow::Close)
@@ -219,7 +226,9 @@ impl RelayFailure {
             RelayFailure::NotYet => Fault::NO_LEADER.into(),
             RelayFailure::Unavailable(reason) => Fault::overload(reason).into(),
             RelayFailure::Refused(line) if line.starts_with(b"-WRONGPASS") => Fault::WRONG_SECRET.into(),
-            RelayFailure::Refused(line) => Fault::coded(String::from_utf8_lossy(&line[1..]).trim_end().to_owned()).into(),
+            RelayFailure::Refused(line) => {
+                Fault::coded(String::from_utf8_lossy(&line[1..]).trim_end().to_owned()).into()
+            }
             RelayFailure::WatchLost => Reply::NilArray,
         }
     }

@@ -30,8 +30,8 @@ pub(super) struct ReplyScanner {
 }
 
 impl ReplyScanner {
-    /// Scans up to the end of the current reply, and returns that offset if it is within `bytes`. Calls `count` with the reply's status
-    /// once its first line is complete.
+    /// Scans up to the end of the current reply, and returns that offset if it is within `bytes`. Calls `count` with
+    /// the reply's status once its first line is complete.
     pub(super) fn reply(&mut self, bytes: &[u8], count: &mut impl FnMut(Status)) -> Option<usize> {
         let mut at = 0;
         loop {

@@ -18,15 +18,17 @@ use std::io::{self, ErrorKind, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The last line of a relay connection: all earlier commands were answered, and no later one was executed. Nodes of other releases compare
-/// this text, so it must not change.
+/// The last line of a relay connection: all earlier commands were answered, and no later one was executed. Nodes of
+/// other releases compare this text, so it must not change.
 pub(crate) const CLOSED_TRAILER: &[u8] = b"-CLOSED nothing behind this reply was done\r\n";
 /// The error for a leader without TLS, which is possible only with `--tls-mode allow`.
-const PLAIN: &str = "the leader has no TLS, so this node will not send it a secret; use TLS on all nodes, or start them with --insecure";
+const PLAIN: &str = "the leader has no TLS, so this node will not send it a secret; use TLS on all nodes, or start \
+                     them with --insecure";
 /// A larger reply is passed on while it arrives.
 const CHUNK_BYTES: usize = 64 << 10;
 const RECEIVE_BYTES: usize = 16 << 10;
-/// How often a waiting thread checks whether the leader has changed. A paused or partitioned leader does not close its connections.
+/// How often a waiting thread checks whether the leader has changed. A paused or partitioned leader does not close its
+/// connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of one connection attempt.
 const CONNECT_MAX: Duration = Duration::from_millis(300);
@@ -52,7 +54,8 @@ impl LeaderWait<'_> {
 
     /// Whether the deadline has passed, or `leader` no longer leads.
     fn is_over(&self, leader: &str) -> bool {
-        self.left().is_zero() || !self.outlasts_leader && self.view.leader(Duration::ZERO).is_some_and(|present| present != leader)
+        self.left().is_zero()
+            || !self.outlasts_leader && self.view.leader(Duration::ZERO).is_some_and(|present| present != leader)
     }
 }
 
@@ -100,7 +103,8 @@ pub(super) struct ReplyChunk<'a> {
 }
 
 impl Upstream {
-    /// Connects to `leader`, and logs the client in there. `is_exposed` means that other machines can read what the client sends.
+    /// Connects to `leader`, and logs the client in there. `is_exposed` means that other machines can read what the
+    /// client sends.
     pub(super) fn open(
         leader: &str,
         tls: Option<&Arc<Tls>>,
@@ -115,14 +119,16 @@ impl Upstream {
             if let Some(left_out) = DIAL_FAILURES.allow() {
                 log::warn!(
                     target: "relay_failed",
-                    "cannot relay Redis commands to the leader's client port {leader}: {error}; if the leader is running, check its \
-                     --advertise-client and the firewall{left_out}"
+                    "cannot relay Redis commands to the leader's client port {leader}: {error}; if the leader is \
+                     running, check its --advertise-client and the firewall{left_out}"
                 );
             }
             RelayFailure::NotYet
         })?;
         if !has_spare_files(stream.socket()) {
-            return Err(RelayFailure::Unavailable("this node has too few open files left to ask the leader; raise ulimit -n".to_owned()));
+            return Err(RelayFailure::Unavailable(
+                "this node has too few open files left to ask the leader; raise ulimit -n".to_owned(),
+            ));
         }
         stream.socket().set_read_timeout(Some(POLL_INTERVAL)).map_err(|_| RelayFailure::NotYet)?;
         let mut upstream = Upstream {
@@ -178,14 +184,18 @@ impl Upstream {
         }
     }
 
-    /// Whether this connection can be reused: it leads to `leader`, is open, and has no unread bytes. A command sent on it will then
-    /// arrive, unless the leader fails at that very moment.
+    /// Whether this connection can be reused: it leads to `leader`, is open, and has no unread bytes. A command sent on
+    /// it will then arrive, unless the leader fails at that very moment.
     pub(super) fn serves(&mut self, leader: &str, resp3: bool, client: &Arc<Principal>) -> bool {
         let silent = self.returned == self.received.len();
         self.received.clear();
         self.returned = 0;
         self.scanned = 0;
-        silent && self.leader == leader && self.resp3 == resp3 && Arc::ptr_eq(&self.client, client) && self.stream.is_silent()
+        silent
+            && self.leader == leader
+            && self.resp3 == resp3
+            && Arc::ptr_eq(&self.client, client)
+            && self.stream.is_silent()
     }
 
     pub(super) fn stream(&self) -> &Stream {
@@ -228,7 +238,8 @@ impl Upstream {
         }
     }
 
-    /// Returns the next reply, or a chunk of it if it is large. Returns `None` if none will arrive; the connection must then be dropped.
+    /// Returns the next reply, or a chunk of it if it is large. Returns `None` if none will arrive; the connection must
+    /// then be dropped.
     pub(super) fn reply(&mut self, wait: LeaderWait<'_>) -> Option<ReplyChunk<'_>> {
         loop {
             let unread = &self.received[self.scanned..];
@@ -236,7 +247,11 @@ impl Upstream {
             self.scanned += end.unwrap_or(unread.len());
             if end.is_some() || self.scanned - self.returned >= CHUNK_BYTES {
                 let start = std::mem::replace(&mut self.returned, self.scanned);
-                return Some(ReplyChunk { bytes: &self.received[start..self.scanned], ends: end.is_some(), status: self.status });
+                return Some(ReplyChunk {
+                    bytes: &self.received[start..self.scanned],
+                    ends: end.is_some(),
+                    status: self.status,
+                });
             }
             if !self.receive(wait) {
                 return None;

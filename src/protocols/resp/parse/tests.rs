@@ -63,8 +63,14 @@ fn protocol_errors_have_the_texts_of_redis() {
         ("*1\r\n:1\r\n".to_owned(), "expected '$', got ':'"),
         ("*1\r\n$+1\r\n".to_owned(), "invalid bulk length"),
         ("*1\r\n$-1\r\n".to_owned(), "invalid bulk length"),
-        ("*1\r\n$101\r\n".to_owned(), "invalid bulk length: 101 bytes are over this server's limit of 100 (--max-value-bytes)"),
-        (format!("get {}\n", &long[..101]), "invalid bulk length: 101 bytes are over this server's limit of 100 (--max-value-bytes)"),
+        (
+            "*1\r\n$101\r\n".to_owned(),
+            "invalid bulk length: 101 bytes are over this server's limit of 100 (--max-value-bytes)",
+        ),
+        (
+            format!("get {}\n", &long[..101]),
+            "invalid bulk length: 101 bytes are over this server's limit of 100 (--max-value-bytes)",
+        ),
         (format!("*{long}"), "too big mbulk count string"),
         (format!("*1\r\n${long}"), "too big bulk count string"),
         (long.clone(), "too big inline request"),
@@ -78,7 +84,9 @@ fn protocol_errors_have_the_texts_of_redis() {
 
 #[test]
 fn inline_commands_have_quotes_and_escapes() {
-    let Split::Args(args, length) = whole(b" set  'it\\'s' \"\\x41\\n\\q\" ab\"c d\"\t\r\nPING\r\n") else { panic!("a complete line") };
+    let Split::Args(args, length) = whole(b" set  'it\\'s' \"\\x41\\n\\q\" ab\"c d\"\t\r\nPING\r\n") else {
+        panic!("a complete line")
+    };
     let array = b"*4\r\n$3\r\nset\r\n$4\r\nit's\r\n$3\r\nA\nq\r\n$5\r\nabc d\r\n";
     assert_eq!((length, Split::Args(args, array.len())), (35, whole(array)));
 }

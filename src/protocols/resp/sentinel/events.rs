@@ -13,14 +13,20 @@ pub(super) struct KnownTopology {
 
 impl KnownTopology {
     /// Returns the events since the last call, as channel and message. `name` is the master name.
-    pub(super) fn update(&mut self, name: &str, leader: Option<String>, topology: &Topology) -> Vec<(&'static str, String)> {
+    pub(super) fn update(
+        &mut self,
+        name: &str,
+        leader: Option<String>,
+        topology: &Topology,
+    ) -> Vec<(&'static str, String)> {
         let mut events = Vec::new();
         // Every event names the leader, so changes during an election are reported after it.
         let leader = match leader {
             Some(leader) if !topology.is_leaderless => leader,
             _ => return events,
         };
-        let down: BTreeSet<String> = topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
+        let down: BTreeSet<String> =
+            topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
         if let Some(old) = &self.leader {
             let (host, port) = host_and_port(&leader);
             if *old != leader {

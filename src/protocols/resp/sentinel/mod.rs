@@ -1,5 +1,5 @@
-//! The Sentinel port (`--listen-sentinel`). Client libraries ask it for the leader, as they would ask a Redis Sentinel for the master.
-//! Every node answers, with the advertised client addresses.
+//! The Sentinel port (`--listen-sentinel`). Client libraries ask it for the leader, as they would ask a Redis Sentinel
+//! for the master. Every node answers, with the advertised client addresses.
 
 mod events;
 
@@ -66,14 +66,18 @@ impl Monitor<'_> {
             let address = format!("{}:{}", host_and_port(&node.address).0, self.setting.port);
             self.describe(&address, &NodeHealth { address: address.clone(), ..node.clone() }, "sentinel", &[])
         };
-        Reply::Array(self.topology.nodes.iter().filter(|node| host_and_port(&node.address).0 != own).map(sentinel).collect())
+        Reply::Array(
+            self.topology.nodes.iter().filter(|node| host_and_port(&node.address).0 != own).map(sentinel).collect(),
+        )
     }
 
     /// `SENTINEL CKQUORUM`: whether enough voters are up to elect a leader.
     fn check_quorum(&self) -> Reply<'static> {
         let usable = self.topology.nodes.iter().filter(|node| node.is_voter && !node.is_down).count();
         if usable >= quorum::majority(self.facts.members) {
-            return Reply::Simple(format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached").into());
+            return Reply::Simple(
+                format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached").into(),
+            );
         }
         let reason = "Not enough available Sentinels to reach the majority and authorize a failover";
         Fault::coded(format!("NOQUORUM {usable} usable Sentinels. {reason}")).into()
@@ -131,7 +135,11 @@ impl Sentinel {
         }
         let is_known = !wants_name || args[2] == *setting.name.as_bytes();
         // During an election, the client waits for the result.
-        let timeout = if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.limits.redis_timeout };
+        let timeout = if matches!(&*subcommand, "MYID" | "CKQUORUM") {
+            Duration::ZERO
+        } else {
+            context.shared.limits.redis_timeout
+        };
         let leader = cluster.leader(timeout);
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
         let leader = if is_known && !monitor.topology.is_leaderless { leader } else { None };
@@ -143,7 +151,9 @@ impl Sentinel {
                 Reply::Array(vec![Reply::bytes(host), Reply::bytes(port)])
             }
             ("GET-MASTER-ADDR-BY-NAME", None) => Reply::NilArray,
-            ("MASTER" | "REPLICAS" | "SLAVES" | "SENTINELS" | "CKQUORUM", _) if !is_known => return Some(Err(NO_SUCH_MASTER.into())),
+            ("MASTER" | "REPLICAS" | "SLAVES" | "SENTINELS" | "CKQUORUM", _) if !is_known => {
+                return Some(Err(NO_SUCH_MASTER.into()));
+            }
             ("MASTER" | "REPLICAS" | "SLAVES" | "SENTINELS", None) => {
                 return Some(Err(format!("{NO_SUCH_MASTER}: this node knows no leader").into()));
             }
@@ -157,7 +167,9 @@ impl Sentinel {
 
     /// Publishes what has changed since the last call. Libraries then ask for the leader again.
     pub(super) fn publish_events(&mut self, cluster: &dyn NodeView) {
-        for (channel, text) in self.known.update(&self.setting.name, cluster.leader(Duration::ZERO), &cluster.topology()) {
+        for (channel, text) in
+            self.known.update(&self.setting.name, cluster.leader(Duration::ZERO), &cluster.topology())
+        {
             self.channels.publish(0, ChannelMessage { channel: channel.as_bytes(), payload: text.as_bytes() });
         }
     }

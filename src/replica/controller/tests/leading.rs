@@ -1,4 +1,5 @@
-//! Tests of the membership controller on a leader of three voters. Node 2 replies immediately, node 3 only when the test says so.
+//! Tests of the membership controller on a leader of three voters. Node 2 replies immediately, node 3 only when the
+//! test says so.
 
 use crate::raft::{Message, Settings};
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};

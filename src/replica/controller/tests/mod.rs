@@ -1,4 +1,5 @@
-//! Tests of the controller's rules and commands: a table of cases, and every combination of dead, live and ready members.
+//! Tests of the controller's rules and commands: a table of cases, and every combination of dead, live and ready
+//! members.
 
 mod leading;
 mod upgrade;
@@ -84,7 +85,8 @@ impl Scenario {
         voters.into_iter().rev().find(|voter| *voter != self.own && self.health[voter].live).expect("a successor")
     }
 
-    /// Runs the controller until it is done, and returns its steps. For example, `-3 4` means: remove member 3, promote member 4.
+    /// Runs the controller until it is done, and returns its steps. For example, `-3 4` means: remove member 3, promote
+    /// member 4.
     fn steps(&self) -> String {
         let mut scene = self.clone();
         let mut steps = Vec::new();
@@ -124,12 +126,22 @@ fn member(number: u32, role: Role, plan: Plan, replaces: Option<u32>) -> Member 
     // A replacement has the name of the old member, except in a planned move to another machine.
     let name = if plan == Plan::Vote { number } else { replaces.unwrap_or(number) };
     let id = format!("n{name}:8001");
-    Member { number: NodeId(number), role, plan, replaces: replaces.map(NodeId), uuid: number.into(), address: id.clone(), id }
+    Member {
+        number: NodeId(number),
+        role,
+        plan,
+        replaces: replaces.map(NodeId),
+        uuid: number.into(),
+        address: id.clone(),
+        id,
+    }
 }
 
-/// Describes a change: `-3` for a removed member, `+4` for a new learner, `+4/3` for one that replaces 3, and `4` for a promotion.
+/// Describes a change: `-3` for a removed member, `+4` for a new learner, `+4/3` for one that replaces 3, and `4` for a
+/// promotion.
 fn difference(before: &Membership, after: &Membership) -> String {
-    let left = before.members.iter().filter(|old| after.member(old.number).is_none()).map(|old| format!("-{}", old.number.0));
+    let left =
+        before.members.iter().filter(|old| after.member(old.number).is_none()).map(|old| format!("-{}", old.number.0));
     let changed = after.members.iter().filter_map(|new| match before.member(new.number) {
         None => Some(format!("+{}{}", new.number.0, new.replaces.map_or(String::new(), |old| format!("/{}", old.0)))),
         Some(old) if old.role != new.role => Some(new.number.0.to_string()),
@@ -148,10 +160,22 @@ fn the_table_of_cases() {
         ("a dead member stays without a replacement", Scenario::new(3).with(3, DEAD), ""),
         ("five machines stop in turn", Scenario::new(5).with(3, DEAD).with(4, DEAD), ""),
         // Automatic replacement.
-        ("dead, and an empty machine in its place", Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Wait), "+4/3 -3 4"),
+        (
+            "dead, and an empty machine in its place",
+            Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Wait),
+            "+4/3 -3 4",
+        ),
         ("the old disk is heard", Scenario::new(3).joining(3, JoinMode::Wait), ""),
-        ("it is not silent for long", Scenario::new(3).with(3, MemberHealth { silent_ms: 29_000, ..DEAD }).joining(3, JoinMode::Wait), ""),
-        ("two machines ask to join", Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Wait).joining(3, JoinMode::Wait), ""),
+        (
+            "it is not silent for long",
+            Scenario::new(3).with(3, MemberHealth { silent_ms: 29_000, ..DEAD }).joining(3, JoinMode::Wait),
+            "",
+        ),
+        (
+            "two machines ask to join",
+            Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Wait).joining(3, JoinMode::Wait),
+            "",
+        ),
         (
             "… while a log is being repaired",
             Scenario { repairing: true, ..Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Wait) },
@@ -159,10 +183,17 @@ fn the_table_of_cases() {
         ),
         (
             "… which a learner may have",
-            Scenario { repairing: true, ..Scenario::new(3).learner(4, VoteIfUseful, None).with(4, DEAD).joining(4, JoinMode::Wait) },
+            Scenario {
+                repairing: true,
+                ..Scenario::new(3).learner(4, VoteIfUseful, None).with(4, DEAD).joining(4, JoinMode::Wait)
+            },
             "",
         ),
-        ("only by command", Scenario { replace_after_ms: None, ..Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Join) }, ""),
+        (
+            "only by command",
+            Scenario { replace_after_ms: None, ..Scenario::new(3).with(3, DEAD).joining(3, JoinMode::Join) },
+            "",
+        ),
         ("five voters, two dead", Scenario::new(5).with(4, DEAD).with(5, DEAD).joining(4, JoinMode::Wait), "+6/4 -4 6"),
         (
             "both at once",
@@ -179,12 +210,23 @@ fn the_table_of_cases() {
         ("… and the new machine is gone", Scenario::new(3).learner(4, VoteIfUseful, Some(3)).with(4, DEAD), "-4"),
         (
             "its disk is full",
-            Scenario::new(3).with(3, DEAD).learner(4, VoteIfUseful, Some(3)).with(4, MemberHealth { able: false, ..LIVE }),
+            Scenario::new(3)
+                .with(3, DEAD)
+                .learner(4, VoteIfUseful, Some(3))
+                .with(4, MemberHealth { able: false, ..LIVE }),
             "",
         ),
-        ("the replacement is behind", Scenario::new(3).with(3, DEAD).learner(4, VoteIfUseful, Some(3)).with(4, BEHIND), ""),
+        (
+            "the replacement is behind",
+            Scenario::new(3).with(3, DEAD).learner(4, VoteIfUseful, Some(3)).with(4, BEHIND),
+            "",
+        ),
         ("a new leader after the first half", Scenario::new(2).learner(4, VoteIfUseful, Some(3)), "4"),
-        ("… while another learner waits", Scenario::new(2).learner(4, VoteIfUseful, None).learner(5, VoteIfUseful, Some(3)), "5"),
+        (
+            "… while another learner waits",
+            Scenario::new(2).learner(4, VoteIfUseful, None).learner(5, VoteIfUseful, Some(3)),
+            "5",
+        ),
         // A planned move.
         ("a live member moves", Scenario::new(3).learner(4, Vote, Some(3)), "4 -3"),
         ("the leader moves", Scenario::new(3).learner(4, Vote, Some(1)), "4 lead=4 -1"),
@@ -199,11 +241,19 @@ fn the_table_of_cases() {
         ("the leader of nine moves", Scenario::new(9).learner(10, Vote, Some(1)), "lead=9 -1 10"),
         ("a move while another is dead", Scenario::new(3).with(2, DEAD).learner(4, Vote, Some(3)), "4 -3"),
         ("the moved member dies on the way", Scenario::new(3).with(3, DEAD).learner(4, Vote, Some(3)), "-3 4"),
-        ("a learner is added even without a quorum", Scenario::new(3).with(2, DEAD).with(3, DEAD).joining(3, JoinMode::Wait), "+4/3"),
+        (
+            "a learner is added even without a quorum",
+            Scenario::new(3).with(2, DEAD).with(3, DEAD).joining(3, JoinMode::Wait),
+            "+4/3",
+        ),
         // Growing.
         ("1 to 2", Scenario::new(1).learner(2, VoteIfUseful, None), ""),
         ("1 to 3", Scenario::new(1).learner(2, VoteIfUseful, None).learner(3, VoteIfUseful, None), "2 3"),
-        ("… one is behind", Scenario::new(1).learner(2, VoteIfUseful, None).learner(3, VoteIfUseful, None).with(3, BEHIND), ""),
+        (
+            "… one is behind",
+            Scenario::new(1).learner(2, VoteIfUseful, None).learner(3, VoteIfUseful, None).with(3, BEHIND),
+            "",
+        ),
         ("an operator insists", Scenario::new(1).learner(2, Vote, None), "2"),
         ("a learner that stays one", Scenario::new(2).learner(3, Stay, None), ""),
         ("2 to 3", Scenario::new(2).learner(3, VoteIfUseful, None), "3"),
@@ -213,15 +263,24 @@ fn the_table_of_cases() {
             "3@elsewhere:1",
         ),
         ("at most nine voters", Scenario::new(9).learner(10, Vote, None), ""),
-        ("nodes that join by themselves", Scenario::new(1).joining(2, JoinMode::Join).joining(3, JoinMode::Join), "+2 +3 2 3"),
-        ("one that wants to learn, and one that waits", Scenario::new(1).joining(2, JoinMode::Learn).joining(3, JoinMode::Wait), "+2"),
+        (
+            "nodes that join by themselves",
+            Scenario::new(1).joining(2, JoinMode::Join).joining(3, JoinMode::Join),
+            "+2 +3 2 3",
+        ),
+        (
+            "one that wants to learn, and one that waits",
+            Scenario::new(1).joining(2, JoinMode::Learn).joining(3, JoinMode::Wait),
+            "+2",
+        ),
     ];
     for (what, scene, steps) in cases {
         assert_eq!(scene.steps(), steps, "{what}");
     }
 }
 
-/// For all combinations of dead and live voters and ready learners, the cluster keeps its quorum and no step lowers its fault tolerance.
+/// For all combinations of dead and live voters and ready learners, the cluster keeps its quorum and no step lowers its
+/// fault tolerance.
 #[test]
 fn no_step_of_any_cluster_costs_tolerance() {
     let mut steps = 0;
@@ -250,7 +309,10 @@ fn no_step_of_any_cluster_costs_tolerance() {
                     let minimum = if plan == Plan::Vote { tolerated.saturating_sub(1) } else { tolerated };
                     assert!(quorum.decides() && quorum.may_fail() >= minimum, "{scene:?} becomes {next:?}");
                     assert_eq!(next.fault(), None, "{next:?}");
-                    assert!(next.config().voters.len().abs_diff(scene.membership.config().voters.len()) <= 1, "{next:?}");
+                    assert!(
+                        next.config().voters.len().abs_diff(scene.membership.config().voters.len()) <= 1,
+                        "{next:?}"
+                    );
                     assert!(next.member(scene.own).is_some_and(|own| own.role == Role::Voter), "the leader leaves");
                     for member in &next.members {
                         scene.health.entry(member.number).or_insert(LIVE);
@@ -278,7 +340,8 @@ fn commands_are_executed_or_refused_with_a_remedy() {
         (
             Scenario::new(3),
             add(4),
-            "waits: waiting for n4:8001: start it with an empty data directory and --id n4:8001 --peers n1:8001,n2:8001,n3:8001",
+            "waits: waiting for n4:8001: start it with an empty data directory and --id n4:8001 --peers \
+             n1:8001,n2:8001,n3:8001",
         ),
         (Scenario::new(3).joining(4, JoinMode::Wait), add(4), "+4"),
         (Scenario::new(3), add(3), "done: n3:8001 is a voter: 3 voters, 1 may fail"),
@@ -290,8 +353,8 @@ fn commands_are_executed_or_refused_with_a_remedy() {
         (
             Scenario::new(1).learner(2, Plan::VoteIfUseful, None),
             add(2),
-            "done: n2:8001 has caught up, and stays a learner until a second learner has, too: 2 voters would tolerate no more failures \
-             than 1, which is 0. To promote it anyway: apexkv-client member promote n2:8001",
+            "done: n2:8001 has caught up, and stays a learner until a second learner has, too: 2 voters would tolerate \
+             no more failures than 1, which is 0. To promote it anyway: apexkv-client member promote n2:8001",
         ),
         (Scenario::new(1).learner(2, Plan::VoteIfUseful, None), MembershipCommand::Promote(NodeId(2)), "2!"),
         (Scenario::new(3), remove(3), "asks: 3 voters become 2, with 2 live: afterwards none may fail, instead of 1"),
@@ -311,9 +374,17 @@ fn commands_are_executed_or_refused_with_a_remedy() {
             "done: member 7 has been removed: 3 voters, 1 may fail",
         ),
         // The reply was lost, and meanwhile another machine has taken the name.
-        (Scenario::new(2).learner(4, Plan::VoteIfUseful, Some(3)), remove(3), "done: member 3 has been removed: 2 voters, none may fail"),
+        (
+            Scenario::new(2).learner(4, Plan::VoteIfUseful, Some(3)),
+            remove(3),
+            "done: member 3 has been removed: 2 voters, none may fail",
+        ),
         (Scenario::new(3), remove(7), "refused: there is no member 7; see apexkv-client member list"),
-        (Scenario::new(3).with(3, MemberHealth { silent_ms: 4000, ..DEAD }).joining(3, JoinMode::Wait), replace(3, ""), "+4/3"),
+        (
+            Scenario::new(3).with(3, MemberHealth { silent_ms: 4000, ..DEAD }).joining(3, JoinMode::Wait),
+            replace(3, ""),
+            "+4/3",
+        ),
         (
             Scenario::new(3).joining(3, JoinMode::Wait),
             replace(3, ""),
@@ -328,7 +399,11 @@ fn commands_are_executed_or_refused_with_a_remedy() {
         (Scenario::new(3), replace(3, "n2:8001"), "refused: n2:8001 is a member already (member 2): remove it first"),
         (Scenario::new(3), MembershipCommand::Transfer(NodeId(2)), "lead=2"),
         (Scenario::new(3), MembershipCommand::Transfer(NodeId(1)), "done: n1:8001 is the leader"),
-        (Scenario::new(3).with(2, DEAD), MembershipCommand::Transfer(NodeId(2)), "refused: n2:8001 does not respond or cannot lead now"),
+        (
+            Scenario::new(3).with(2, DEAD),
+            MembershipCommand::Transfer(NodeId(2)),
+            "refused: n2:8001 does not respond or cannot lead now",
+        ),
         (
             Scenario::new(3).with(2, BEHIND),
             MembershipCommand::Transfer(NodeId(2)),

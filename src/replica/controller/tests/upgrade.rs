@@ -8,7 +8,8 @@ use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::storage::files::membership::Membership;
 use std::sync::Arc;
 
-/// A leader whose log holds only its no-op. Node 2 supports level 2. Node 3 replies to heartbeats, but has sent no hello.
+/// A leader whose log holds only its no-op. Node 2 supports level 2. Node 3 replies to heartbeats, but has sent no
+/// hello.
 fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     let mut leading = LeaderFixture::with(Settings::default());
     let levels = Arc::new(SupportedLevels::default());
@@ -78,7 +79,8 @@ fn a_used_cluster_is_upgraded_only_on_command() {
 fn an_upgrade_names_the_members_that_are_too_old_or_down() {
     let (mut leading, levels) = used_cluster();
     levels.forget(SECOND);
-    let text = "feature level 2 needs every member; too old: n3:1 (restart with the new release); down: n2:1 (start, replace or remove)";
+    let text = "feature level 2 needs every member; too old: n3:1 (restart with the new release); down: n2:1 (start, \
+                replace or remove)";
     assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
     // Node 3 goes silent, and its link stays open.
     for peer in [SECOND, THIRD] {

@@ -15,7 +15,8 @@ fn survivors(events: impl FnOnce(&Feed)) -> [bool; 2] {
 
 #[test]
 fn a_subscriber_survives_only_a_complete_handover_to_a_successor_that_knew_it() {
-    let cases = [(true, 6, 2, [true, true]), (true, 6, 1, [true, false]), (true, 7, 2, [false; 2]), (false, 6, 2, [false; 2])];
+    let cases =
+        [(true, 6, 2, [true, true]), (true, 6, 1, [true, false]), (true, 7, 2, [false; 2]), (false, 6, 2, [false; 2])];
     for (has_marker, term, known_sequence, expected) in cases {
         let open = survivors(|feed| {
             feed.end(if has_marker { OLD } else { Leader { term: OLD.term - 1, ..OLD } });

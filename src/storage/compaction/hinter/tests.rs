@@ -3,7 +3,8 @@ use std::collections::BTreeMap;
 
 #[test]
 fn the_newest_operation_of_each_key_survives_any_sort_interval() {
-    let keys: [&[u8]; 8] = [b"", b"a", b"a\0", b"a\0\0\0\0\0\0\0", b"a\0\0\0\0\0\0\0b", b"b", b"12345678", b"123456789"];
+    let keys: [&[u8]; 8] =
+        [b"", b"a", b"a\0", b"a\0\0\0\0\0\0\0", b"a\0\0\0\0\0\0\0b", b"b", b"12345678", b"123456789"];
     for sort_every in [1, 3, 50, 1000] {
         let mut effects = EffectiveOps::new();
         let mut expected = BTreeMap::new();
@@ -28,7 +29,15 @@ fn few_keys_take_little_memory_however_often_they_are_written() {
     let mut effects = EffectiveOps::new();
     for version in 0..DEDUP_OPERATIONS_MIN as u64 * 3 {
         let key = [version as u8 % 10; 100];
-        effects.push(HintKey { key: &key, version, offset: 0, record_bytes: 0, value_bytes: None, expires_at: 0, typed: None });
+        effects.push(HintKey {
+            key: &key,
+            version,
+            offset: 0,
+            record_bytes: 0,
+            value_bytes: None,
+            expires_at: 0,
+            typed: None,
+        });
         assert!(effects.operations.len() <= DEDUP_OPERATIONS_MIN && effects.keys.len() <= DEDUP_KEY_BYTES_MIN + 100);
     }
     assert_eq!(effects.newest().len(), 10);

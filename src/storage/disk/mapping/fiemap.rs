@@ -1,4 +1,5 @@
-//! Uses the `FIEMAP` ioctl to find out whether a file shares blocks with another, in which case overwriting it needs new space.
+//! Uses the `FIEMAP` ioctl to find out whether a file shares blocks with another, in which case overwriting it needs
+//! new space.
 
 use std::os::fd::{AsRawFd, BorrowedFd};
 
@@ -35,7 +36,8 @@ pub(in crate::storage::disk) fn shares_blocks(file: BorrowedFd<'_>) -> bool {
     loop {
         let mut map = ExtentMap { start, length: u64::MAX, ..ExtentMap::default() };
         map.capacity = map.extents.len() as u32;
-        // SAFETY: the descriptor is open, `map` has the layout that the request expects, and the kernel writes at most `capacity` extents.
+        // SAFETY: the descriptor is open, `map` has the layout that the request expects, and the kernel writes at most
+        // `capacity` extents.
         let failed = unsafe { libc::ioctl(file.as_raw_fd(), FS_IOC_FIEMAP as _, &raw mut map) } != 0;
         if failed {
             return false;

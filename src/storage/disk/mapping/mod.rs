@@ -8,10 +8,10 @@
 //! | `fiemap` | asks the file system whether a file shares blocks with another |
 //! | `write_back` | writes a range of a file to the device, without a sync |
 //!
-//! Safety contract for the maps: they are read-only and shared; ApexKV never truncates a mapped file or overwrites its data; callers of
-//! [`Mapping::with`] pass only ranges that are already written and never change again; and no reference into a map outlives that call. If
-//! another process truncates the file, or the device loses a sector, the kernel sends SIGBUS. That is not undefined behaviour: the process
-//! reports the file and offset, and restarts itself.
+//! Safety contract for the maps: they are read-only and shared; ApexKV never truncates a mapped file or overwrites its
+//! data; callers of [`Mapping::with`] pass only ranges that are already written and never change again; and no
+//! reference into a map outlives that call. If another process truncates the file, or the device loses a sector, the
+//! kernel sends SIGBUS. That is not undefined behaviour: the process reports the file and offset, and restarts itself.
 
 #![allow(unsafe_code)]
 
@@ -49,9 +49,13 @@ pub(in crate::storage) fn map(file: &File, path: &Path) -> io::Result<Arc<dyn Ma
 impl Mapping for FileMapping {
     fn with(&self, offset: u64, length: usize, visit: &mut dyn FnMut(&[u8])) {
         let end = usize::try_from(offset).ok().and_then(|offset| offset.checked_add(length));
-        assert!(end.is_some_and(|end| end <= self.length), "{length} bytes at offset {offset} exceed a mapping of {} bytes", self.length);
-        // SAFETY: the range lies inside the map, which lives as long as `self`. By the contract above these bytes never change again.
-        // The slice covers the range only: the end of the map may still be written.
+        assert!(
+            end.is_some_and(|end| end <= self.length),
+            "{length} bytes at offset {offset} exceed a mapping of {} bytes",
+            self.length
+        );
+        // SAFETY: the range lies inside the map, which lives as long as `self`. By the contract above these bytes never
+        // change again. The slice covers the range only: the end of the map may still be written.
         let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(offset as usize), length) };
         visit(bytes);
     }

@@ -10,13 +10,15 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering, fence};
 
 /// File in the data directory in which the SIGBUS handler leaves its message for the next startup.
 pub(in crate::storage) const NOTE: &str = "unreadable";
-/// Capacity of the handler's table of maps: more than the manifest can list files. Entries that are never used take no memory.
+/// Capacity of the handler's table of maps: more than the manifest can list files. Entries that are never used take no
+/// memory.
 const TABLE_ENTRIES: usize = 1 << 15;
 /// Bytes of a path that the table keeps. A longer path loses its beginning.
 const NAME_BYTES: usize = 96;
 
-/// A map registered with the SIGBUS handler. Only the thread that set `claimed` changes the other fields. `version` works as a seqlock and
-/// is odd during a change. The handler must not wait, so it skips an entry that is being changed.
+/// A map registered with the SIGBUS handler. Only the thread that set `claimed` changes the other fields. `version`
+/// works as a seqlock and is odd during a change. The handler must not wait, so it skips an entry that is being
+/// changed.
 pub(super) struct MappingEntry {
     claimed: AtomicBool,
     version: AtomicUsize,
@@ -92,14 +94,14 @@ pub(super) fn register(start: usize, length: usize, path: &Path) -> Option<&'sta
 
 /// Installs the SIGBUS handler. Call this once, before the first map is read.
 ///
-/// On SIGBUS inside a map, the handler writes a line with the file and offset to standard error and to the file `unreadable` in
-/// `directory`, then restarts the process with [`begin_anew`]. The next startup treats that file as a report of corruption. SIGBUS anywhere
-/// else keeps its default action.
+/// On SIGBUS inside a map, the handler writes a line with the file and offset to standard error and to the file
+/// `unreadable` in `directory`, then restarts the process with [`begin_anew`]. The next startup treats that file as a
+/// report of corruption. SIGBUS anywhere else keeps its default action.
 pub fn install_sigbus_handler(directory: &Path) -> io::Result<()> {
     let path = CString::new(directory.join(NOTE).into_os_string().into_encoded_bytes())?;
     NOTE_PATH.get_or_init(|| path);
-    // SAFETY: an all-zero sigaction is a valid value (no flags, empty mask), filled in before it is used; the handler calls only
-    // async-signal-safe functions.
+    // SAFETY: an all-zero sigaction is a valid value (no flags, empty mask), filled in before it is used; the handler
+    // calls only async-signal-safe functions.
     let result = unsafe {
         let mut action: libc::sigaction = MaybeUninit::zeroed().assume_init();
         action.sa_sigaction = on_sigbus as *const () as libc::sighandler_t;
@@ -109,10 +111,12 @@ pub fn install_sigbus_handler(directory: &Path) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Runs on the thread that touched the page. Takes no lock, allocates nothing, and calls only async-signal-safe functions. The entry of the
-/// faulting map cannot change meanwhile: this thread is inside `Mapping::with`, which keeps the map alive.
+/// Runs on the thread that touched the page. Takes no lock, allocates nothing, and calls only async-signal-safe
+/// functions. The entry of the faulting map cannot change meanwhile: this thread is inside `Mapping::with`, which keeps
+/// the map alive.
 extern "C" fn on_sigbus(_signal: libc::c_int, info: *mut libc::siginfo_t, _context: *mut libc::c_void) {
-    // SAFETY: with SA_SIGINFO the kernel passes a valid siginfo_t; for SIGBUS it holds the address (0 if another process sent it).
+    // SAFETY: with SA_SIGINFO the kernel passes a valid siginfo_t; for SIGBUS it holds the address (0 if another
+    // process sent it).
     let address = unsafe { (*info).si_addr() } as usize;
     for entry in &TABLE {
         if let Some(offset) = entry.offset_of(address) {
@@ -120,7 +124,8 @@ extern "C" fn on_sigbus(_signal: libc::c_int, info: *mut libc::siginfo_t, _conte
             begin_anew();
         }
     }
-    // SAFETY: both calls are async-signal-safe. The signal is blocked until the handler returns, and then has its default action.
+    // SAFETY: both calls are async-signal-safe. The signal is blocked until the handler returns, and then has its
+    // default action.
     unsafe {
         libc::signal(libc::SIGBUS, libc::SIG_DFL);
         libc::raise(libc::SIGBUS);
@@ -137,15 +142,16 @@ fn report(entry: &MappingEntry, offset: usize) {
     line.push(b" cannot be read at offset ");
     line.push_number(offset);
     line.push(
-        b" (SIGBUS): the device lost the page or the file was truncated; the node restarts, and refuses the value until it is repaired; \
-          check the disk\n",
+        b" (SIGBUS): the device lost the page or the file was truncated; the node restarts, and refuses the value \
+          until it is repaired; check the disk\n",
     );
-    // SAFETY: the pointer and the length describe initialised bytes of `line`, the path is NUL-terminated, and `open` and `write` are
-    // async-signal-safe. Nothing can be done if one of them fails.
+    // SAFETY: the pointer and the length describe initialised bytes of `line`, the path is NUL-terminated, and `open`
+    // and `write` are async-signal-safe. Nothing can be done if one of them fails.
     unsafe {
         libc::write(2, line.bytes.as_ptr().cast(), line.length);
         if let Some(path) = NOTE_PATH.get() {
-            let note = libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC, 0o644);
+            let note =
+                libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC | libc::O_CLOEXEC, 0o644);
             libc::write(note, line.bytes.as_ptr().cast(), line.length);
         }
     }

@@ -55,7 +55,9 @@ fn the_table_forgets_a_map_that_is_dropped() {
     assert_eq!(entry.offset_of(start + 17), Some(17));
     assert_eq!(entry.offset_of(start + 4096), None);
     drop(FileMapping { map, length: 4096, entry: Some(entry) });
-    assert!(TABLE.iter().all(|entry| entry.offset_of(start + 17).is_none() || entry.start.load(Ordering::Relaxed) != start));
+    assert!(
+        TABLE.iter().all(|entry| entry.offset_of(start + 17).is_none() || entry.start.load(Ordering::Relaxed) != start)
+    );
 }
 
 /// Not a test by itself: the following tests run it as a child process that receives SIGBUS.
@@ -67,7 +69,10 @@ fn sigbus_child() {
     if mode == "restart" {
         // SAFETY: the call takes no pointer.
         let policy = unsafe { libc::sched_getscheduler(0) };
-        eprintln!("scheduled with policy {policy} on {} CPUs", sched_getaffinity(None).expect("it is this thread").count());
+        eprintln!(
+            "scheduled with policy {policy} on {} CPUs",
+            sched_getaffinity(None).expect("it is this thread").count()
+        );
         let note = notes.join(NOTE);
         let older = notes.join("older");
         if note.exists() {

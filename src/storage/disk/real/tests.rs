@@ -115,7 +115,10 @@ fn a_directory_that_other_users_could_change_is_refused() {
     let path = directory.path().join("parent/data");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o777)).expect("it is ours");
     let error = RealDisk::open(&path).expect_err("writable by all").to_string();
-    assert!(error.contains("parent/data is writable by all users: chmod o-w it, or name another one with --data-dir"), "{error}");
+    assert!(
+        error.contains("parent/data is writable by all users: chmod o-w it, or name another one with --data-dir"),
+        "{error}"
+    );
 }
 
 #[test]

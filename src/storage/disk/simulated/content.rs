@@ -1,5 +1,5 @@
-//! The content of a simulated file, in copy-on-write pages. Pages that were never written take no memory, so large reserved files and
-//! copies of whole disks cost next to nothing.
+//! The content of a simulated file, in copy-on-write pages. Pages that were never written take no memory, so large
+//! reserved files and copies of whole disks cost next to nothing.
 
 use std::sync::Arc;
 
@@ -54,7 +54,12 @@ impl Content {
 
     /// Fills `buffer` from `offset`. Panics if the range exceeds the length.
     pub(super) fn read(&self, buffer: &mut [u8], offset: usize) {
-        assert!(offset + buffer.len() <= self.length, "{} bytes at {offset} exceed {} bytes", buffer.len(), self.length);
+        assert!(
+            offset + buffer.len() <= self.length,
+            "{} bytes at {offset} exceed {} bytes",
+            buffer.len(),
+            self.length
+        );
         let mut rest = buffer;
         let mut at = offset;
         while !rest.is_empty() {

@@ -1,5 +1,5 @@
-//! The simulated disk for one process: [`Disk`], [`DiskFile`] and [`Mapping`] on top of the device's state. Each call first checks that
-//! its process still runs.
+//! The simulated disk for one process: [`Disk`], [`DiskFile`] and [`Mapping`] on top of the device's state. Each call
+//! first checks that its process still runs.
 
 use super::image::{InodeNumber, SECTOR};
 use super::state::{Hold, OperationKind, OperationRef, SharedDevice, next_random};
@@ -45,7 +45,10 @@ impl Disk for ProcessDisk {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.shared.state.lock();
-        state.begin(self.process_id, &OperationRef { bytes: to.as_bytes(), ..operation(OperationKind::Rename, from) })??;
+        state.begin(
+            self.process_id,
+            &OperationRef { bytes: to.as_bytes(), ..operation(OperationKind::Rename, from) },
+        )??;
         state.image.rename(from, to)
     }
 
@@ -150,8 +153,8 @@ impl SimulatedFile {
     }
 }
 
-/// How many bytes remain of a write that fails after `bytes`. The kernel copies whole pages into the cache, so a partial write ends at a
-/// sector boundary.
+/// How many bytes remain of a write that fails after `bytes`. The kernel copies whole pages into the cache, so a
+/// partial write ends at a sector boundary.
 fn partial_write_length(offset: u64, bytes: u64) -> usize {
     ((offset + bytes) / SECTOR * SECTOR).saturating_sub(offset) as usize
 }
@@ -251,7 +254,11 @@ struct SimulatedMapping {
 impl Mapping for SimulatedMapping {
     fn with(&self, offset: u64, length: usize, visit: &mut dyn FnMut(&[u8])) {
         let end = offset.checked_add(length as u64);
-        assert!(end.is_some_and(|end| end <= self.length), "{length} bytes at offset {offset} exceed a mapping of {} bytes", self.length);
+        assert!(
+            end.is_some_and(|end| end <= self.length),
+            "{length} bytes at offset {offset} exceed a mapping of {} bytes",
+            self.length
+        );
         let mut bytes = vec![0; length];
         if let Err(error) = self.file.read_at(&mut bytes, offset) {
             panic!("SIGBUS in {:?} at offset {offset}: {error}", self.file);

@@ -49,8 +49,8 @@ pub(super) struct OperationRef<'a> {
 /// What a fault does to the operation that triggers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The operation fails. A failed write still writes a random prefix that ends at a sector boundary. After a failed sync the pages are
-    /// marked clean although they are not durable.
+    /// The operation fails. A failed write still writes a random prefix that ends at a sector boundary. After a failed
+    /// sync the pages are marked clean although they are not durable.
     Fail(Errno),
     /// The operation has no effect, and every further call fails until [`crash`](super::SimulatedDisk::crash) or
     /// [`kill`](super::SimulatedDisk::kill).
@@ -120,8 +120,8 @@ impl DeviceState {
         if self.off || self.process_id != process_id { Err(powered_off()) } else { Ok(()) }
     }
 
-    /// Counts and records an operation. The outer error means that the process is terminated or the power is off; the inner error is an
-    /// injected fault.
+    /// Counts and records an operation. The outer error means that the process is terminated or the power is off; the
+    /// inner error is an injected fault.
     pub(super) fn begin(&mut self, process_id: u64, operation: &OperationRef<'_>) -> io::Result<Result<(), Errno>> {
         self.check_alive(process_id)?;
         self.operations += 1;

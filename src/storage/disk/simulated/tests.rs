@@ -166,8 +166,15 @@ fn every_call_of_a_terminated_process_fails() {
         let (device, disk) = machine();
         let file = durable_file(&disk, "a", b"x");
         end(&device);
-        let errors = [disk.create("b").err(), disk.list().err(), disk.sync_directory().err(), disk.remove("a").err(), disk.lock("l").err()];
-        let more = [file.write_at(&[b"y"], 0).err(), file.read_at(&mut [0], 0).err(), file.sync().err(), file.map().err()];
+        let errors = [
+            disk.create("b").err(),
+            disk.list().err(),
+            disk.sync_directory().err(),
+            disk.remove("a").err(),
+            disk.lock("l").err(),
+        ];
+        let more =
+            [file.write_at(&[b"y"], 0).err(), file.read_at(&mut [0], 0).err(), file.sync().err(), file.map().err()];
         for error in errors.into_iter().chain(more) {
             assert_eq!(error.expect("dead").to_string(), "disk was powered off");
         }
@@ -201,7 +208,8 @@ fn the_power_goes_off_right_before_the_chosen_operation() {
     }
     assert!(file.write_at(&[b"3"], 0).is_err() && file.sync().is_err() && disk.list().is_err() && device.is_off());
     assert_eq!(device.operations(), before + 3);
-    let write = |bytes: &[u8]| Operation { kind: OperationKind::Write, name: "a".into(), offset: 0, bytes: bytes.to_vec() };
+    let write =
+        |bytes: &[u8]| Operation { kind: OperationKind::Write, name: "a".into(), offset: 0, bytes: bytes.to_vec() };
     assert_eq!(device.recorded(), [write(b"1"), write(b"2"), write(b"3")]);
     device.crash(&CrashPolicy::KeepAll);
     assert_eq!(content(&device.boot(), "a"), b"2");

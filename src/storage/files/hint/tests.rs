@@ -28,7 +28,10 @@ fn log() -> HintLog {
         end: 9000,
         last_batch: 77,
         runs: vec![(10, 2), (12, 5)],
-        memberships: vec![MembershipEntry { id: EntryId { term: 2, index: 11 }, ..MembershipEntry::founded(&bootstrap) }],
+        memberships: vec![MembershipEntry {
+            id: EntryId { term: 2, index: 11 },
+            ..MembershipEntry::founded(&bootstrap)
+        }],
         offsets: vec![4192, 5000, 6000, 7000],
         hash: StateHash::START,
     }
@@ -77,19 +80,17 @@ fn a_record_is_checked_once_while_its_bytes_are_in_memory() {
 fn the_hint_encoding_matches_the_golden_bytes() {
     let expiring = HintKey { expires_at: 99, ..key(b"ba", 11, Some(7)) };
     let hash = StateHash::from_number(9);
-    let bytes = encode(&header(4), &HintLog { hash, ..log() }, &[key(b"a", 10, Some(5)), key(b"ab", 13, None), expiring]);
-    let golden = "417065784b56686903000000bc80bfe1010000000000000000000000000000000200000000000000000000000000000004000000020000\
-                  0001000000000000000a000000000000000d0000000000000028230000000000004d000000000000000300000000000000090000000000\
-                  00000a0000000000000002000000000000000c0000000000000005000000000000000b000000000000002e000000010000000100000001\
-                  0001000000010000000000050000000000000000000000000000000300613a310300613a31601000008813000070170000581b00000a00\
-                  000000000000601000003c0000000500000001000000610d00000000000000581b00003c000000ffffffff0200000061620b0000000000\
-                  0000881300003c000000070000800200000063000000000000006261";
+    let bytes =
+        encode(&header(4), &HintLog { hash, ..log() }, &[key(b"a", 10, Some(5)), key(b"ab", 13, None), expiring]);
+    let golden = "417065784b56686903000000bc80bfe10100000000000000000000000000000002000000000000000000000000000000040000000200000001000000000000000a000000000000000d0000000000000028230000000000004d00000000000000030000000000000009000000000000000a0000000000000002000000000000000c0000000000000005000000000000000b000000000000002e0000000100000001000000010001000000010000000000050000000000000000000000000000000300613a310300613a31601000008813000070170000581b00000a00000000000000601000003c0000000500000001000000610d00000000000000581b00003c000000ffffffff0200000061620b00000000000000881300003c000000070000800200000063000000000000006261";
     assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
 }
 
 #[test]
 fn merging_hints_yields_the_newest_version_of_each_key() {
-    let hint = |id, keys: &[HintKey<'_>]| (id, Hint::decode(encode(&header(id), &log(), keys), &header(id)).expect("just encoded"));
+    let hint = |id, keys: &[HintKey<'_>]| {
+        (id, Hint::decode(encode(&header(id), &log(), keys), &header(id)).expect("just encoded"))
+    };
     let hints = [
         hint(1, &[key(b"a", 10, Some(1)), key(b"b", 11, Some(1)), key(b"d", 12, Some(1))]),
         hint(2, &[key(b"b", 12, None), key(b"c", 13, Some(2))]),
@@ -102,7 +103,10 @@ fn merging_hints_yields_the_newest_version_of_each_key() {
 
 #[test]
 fn only_a_hint_with_a_typed_put_has_version_4() {
-    let typed = |name, value_type, collection| HintKey { typed: Some(ValueKind { value_type, collection }), ..key(name, 11, Some(7)) };
+    let typed = |name, value_type, collection| HintKey {
+        typed: Some(ValueKind { value_type, collection }),
+        ..key(name, 11, Some(7))
+    };
     let head = HintKey { expires_at: 99, ..typed(b"c", ValueType::Stream, u64::MAX) };
     let keys = [key(b"a", 13, None), typed(b"b", ValueType::String, 0), head, typed(b"d", ValueType::Hash, 0)];
     let bytes = encode(&header(4), &log(), &keys);
@@ -110,6 +114,9 @@ fn only_a_hint_with_a_typed_put_has_version_4() {
     assert!(Hint::decode(bytes, &header(4)).expect("just encoded").keys().eq(keys));
     for record_bytes in [31, 990] {
         let outside = encode(&header(4), &log(), &[HintKey { record_bytes, ..head }]);
-        assert!(Hint::decode(outside, &header(4)).is_err(), "an operation at {record_bytes} of a record of 1,000 bytes");
+        assert!(
+            Hint::decode(outside, &header(4)).is_err(),
+            "an operation at {record_bytes} of a record of 1,000 bytes"
+        );
     }
 }

@@ -26,15 +26,14 @@ fn a_manifest_reads_back() {
     let payload = manifest.encode();
     assert_eq!(Manifest::decode(&payload).expect("just encoded"), manifest);
     let of_version = |version: u32| [&version.to_le_bytes(), &payload[4..]].concat();
-    for (version, remedy) in [(VERSION - 1, "write them to a new cluster"), (LEVEL_2_VERSION + 1, "start a newer apexkv")] {
+    for (version, remedy) in
+        [(VERSION - 1, "write them to a new cluster"), (LEVEL_2_VERSION + 1, "start a newer apexkv")]
+    {
         let refused = Manifest::decode(&of_version(version)).expect_err("another format").to_string();
         assert!(refused.contains(remedy), "{refused}");
     }
     let data = listed(4, FileState::Data(extent));
-    let golden = "05000000010000000100000000000000020000000000000003000000000000000400000000000000000000000700000000000000080000\
-                  00000000000900000000000000010000000001030000000000000004000000000000002e00010000000100000001000100000001000000\
-                  0000050000000000000000000000000000000300613a310300613a31040000000500000007000000000000000000000000000000000010\
-                  00000000000a0000000000000014000000000000007017000000000000";
+    let golden = "0500000001000000010000000000000002000000000000000300000000000000040000000000000000000000070000000000000008000000000000000900000000000000010000000001030000000000000004000000000000002e000100000001000000010001000000010000000000050000000000000000000000000000000300613a310300613a3104000000050000000700000000000000000000000000000000001000000000000a0000000000000014000000000000007017000000000000";
     let bytes = Manifest { segments: vec![data], ..manifest }.encode();
     assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
     for length in 0..payload.len() {

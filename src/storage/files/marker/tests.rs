@@ -1,7 +1,14 @@
 use super::*;
 
-const SEGMENT: SegmentHeader =
-    SegmentHeader { cluster: 1, node: 2, id: 26, length: 24 << 10, seed: 0x1122_3344_5566_7788, data: false, has_marker: true };
+const SEGMENT: SegmentHeader = SegmentHeader {
+    cluster: 1,
+    node: 2,
+    id: 26,
+    length: 24 << 10,
+    seed: 0x1122_3344_5566_7788,
+    data: false,
+    has_marker: true,
+};
 const MARKER: Marker = Marker { end: 8304, last: EntryId { term: 3, index: 7 } };
 
 fn hex(bytes: &[u8]) -> String {
@@ -22,8 +29,11 @@ fn the_header_and_the_marker_have_the_documented_bytes() {
 fn a_marker_is_valid_only_unchanged_and_in_its_own_segment() {
     let mut bytes = MARKER.encode(&SEGMENT);
     assert_eq!(Marker::decode(&bytes, &SEGMENT), Some(MARKER));
-    for other in [SegmentHeader { seed: 1, ..SEGMENT }, SegmentHeader { id: 27, ..SEGMENT }, SegmentHeader { length: 16 << 10, ..SEGMENT }]
-    {
+    for other in [
+        SegmentHeader { seed: 1, ..SEGMENT },
+        SegmentHeader { id: 27, ..SEGMENT },
+        SegmentHeader { length: 16 << 10, ..SEGMENT },
+    ] {
         assert_eq!(Marker::decode(&bytes, &other), None, "{other:?}");
     }
     for bit in 0..BYTES * 8 {

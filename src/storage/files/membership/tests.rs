@@ -2,7 +2,15 @@ use super::*;
 
 fn member(number: u32, role: Role, plan: Plan) -> Member {
     let id = format!("n{number}:8001");
-    Member { number: NodeId(number), role, plan, replaces: None, uuid: u128::from(number) << 100, address: id.clone(), id }
+    Member {
+        number: NodeId(number),
+        role,
+        plan,
+        replaces: None,
+        uuid: u128::from(number) << 100,
+        address: id.clone(),
+        id,
+    }
 }
 
 fn membership() -> Membership {

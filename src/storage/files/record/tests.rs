@@ -24,8 +24,7 @@ fn check(operations: &[Operation<'_>], change: impl Fn(&mut Vec<u8>)) -> Result<
 fn the_encoding_of_operations_matches_the_golden_bytes() {
     let mut bytes = Vec::new();
     encode_operations(&mut bytes, &OPERATIONS);
-    let golden = "01010000000100000061310201000000000000006203010000000100000002000000000000006333040100000000000000040000000000000061\
-                  050100000000000000620601000000010000000600000000000000643507010000000000000065080100000000000000070000000000000066";
+    let golden = "01010000000100000061310201000000000000006203010000000100000002000000000000006333040100000000000000040000000000000061050100000000000000620601000000010000000600000000000000643507010000000000000065080100000000000000070000000000000066";
     let found: String = bytes[HEADER_BYTES..].iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(found, golden);
     assert!(operations(&bytes[HEADER_BYTES..]).flatten().eq(OPERATIONS));
@@ -35,7 +34,11 @@ fn the_encoding_of_operations_matches_the_golden_bytes() {
 fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
     assert_eq!(check(&OPERATIONS, |_| {}), Ok(()));
     assert_eq!(check(&[], |_| {}), Err(BadRecord::Malformed), "no operation");
-    assert_eq!(check(&OPERATIONS, |payload| payload.truncate(payload.len() - 1)), Err(BadRecord::Malformed), "truncated");
+    assert_eq!(
+        check(&OPERATIONS, |payload| payload.truncate(payload.len() - 1)),
+        Err(BadRecord::Malformed),
+        "truncated"
+    );
     assert_eq!(check(&[OPERATIONS[0], OPERATIONS[0]], |_| {}), Err(BadRecord::Malformed), "a key written twice");
     let keys: Vec<[u8; 2]> = (0..=u16::MAX).map(u16::to_le_bytes).collect();
     let many: Vec<Operation<'_>> = keys.iter().map(|key| Operation::Remove { key }).collect();
@@ -64,10 +67,20 @@ fn only_updates_of_existing_sessions_and_leases_are_exempt_from_shortages() {
     assert_eq!(judge(b"k", 5, &[]), (true, true));
 }
 
-const HEAD: TypedPut<'static> =
-    TypedPut { key: b"h", value: b"", expires_at: 2, kind: ValueKind { value_type: ValueType::List, collection: 5 }, shrinks: true };
-const ELEMENT: TypedPut<'static> =
-    TypedPut { key: b"e", value: b"v", expires_at: 0, kind: ValueKind { value_type: ValueType::String, collection: 0 }, shrinks: false };
+const HEAD: TypedPut<'static> = TypedPut {
+    key: b"h",
+    value: b"",
+    expires_at: 2,
+    kind: ValueKind { value_type: ValueType::List, collection: 5 },
+    shrinks: true,
+};
+const ELEMENT: TypedPut<'static> = TypedPut {
+    key: b"e",
+    value: b"v",
+    expires_at: 0,
+    kind: ValueKind { value_type: ValueType::String, collection: 0 },
+    shrinks: false,
+};
 
 fn record_of(ops: &[Op<'_>]) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -97,7 +110,10 @@ fn an_invalid_typed_put_is_refused_and_an_unknown_type_is_from_a_newer_release()
         assert_eq!(check(&[&payload[..17], &[tag], &payload[18..]].concat()), Err(BadRecord::Unknown), "type {tag}");
     }
     let mut out = vec![7];
-    assert!(!encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Operation::Remove { key: HEAD.key }.into()], 2), "a key written twice");
+    assert!(
+        !encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Operation::Remove { key: HEAD.key }.into()], 2),
+        "a key written twice"
+    );
     assert!(!encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Op::Typed(ELEMENT)], 1), "too many operations");
     assert_eq!(out, [7]);
 }
@@ -122,6 +138,13 @@ fn etcd_strings_and_range_counts_match_the_golden_bytes_and_read_as_plain_operat
     let golden = "0a010000000100000007000000000000006162090100000011000000000000000000000001832bb8b0650300000000000000020000000000000076";
     assert_eq!(payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
     assert!(placed_ops(payload).eq([(32, Some(both[0])), (32 + both[0].bytes() as u32, Some(both[1]))]));
-    assert!(operations(payload).flatten().eq([Operation::Check { key: NEVER, version: 0 }, Operation::Set { key: b"e", value: b"v" }]));
-    assert!(!encode_ops_if_valid(&mut Vec::new(), &[Op::Typed(TypedPut { value: &value[..15], ..put })], 1), "incomplete counters");
+    assert!(
+        operations(payload)
+            .flatten()
+            .eq([Operation::Check { key: NEVER, version: 0 }, Operation::Set { key: b"e", value: b"v" }])
+    );
+    assert!(
+        !encode_ops_if_valid(&mut Vec::new(), &[Op::Typed(TypedPut { value: &value[..15], ..put })], 1),
+        "incomplete counters"
+    );
 }

@@ -1,5 +1,5 @@
-//! Operation 9, the typed put: stores a value with its type, from feature level 2 on. It has a CRC of its own, so a reader verifies one
-//! value without reading the rest of a large record.
+//! Operation 9, the typed put: stores a value with its type, from feature level 2 on. It has a CRC of its own, so a
+//! reader verifies one value without reading the rest of a large record.
 //!
 //! ```text
 //! offset size field
@@ -85,7 +85,8 @@ impl<'a> TypedPut<'a> {
         LE::write_u32(&mut out[start + CRC_AT..], crc);
     }
 
-    /// Parses the typed put at the start of `bytes`, whose key and value have these lengths. Also returns the rest. Checks no CRC.
+    /// Parses the typed put at the start of `bytes`, whose key and value have these lengths. Also returns the rest.
+    /// Checks no CRC.
     pub(super) fn parse(bytes: &'a [u8], key_length: usize, value_length: usize) -> Option<(TypedPut<'a>, &'a [u8])> {
         let (fixed, rest) = bytes.split_at_checked(METADATA_AT)?;
         let value_type = ValueType::from_number(fixed[TAG_AT] & !SHRINKS)?;
@@ -110,8 +111,13 @@ impl<'a> TypedPut<'a> {
         Some((put, rest))
     }
 
-    /// Parses and verifies `bytes` as exactly one typed put of this key and type. The error says what was found instead.
-    pub(in crate::storage) fn verified(bytes: &'a [u8], key: &[u8], value_type: ValueType) -> Result<TypedPut<'a>, String> {
+    /// Parses and verifies `bytes` as exactly one typed put of this key and type. The error says what was found
+    /// instead.
+    pub(in crate::storage) fn verified(
+        bytes: &'a [u8],
+        key: &[u8],
+        value_type: ValueType,
+    ) -> Result<TypedPut<'a>, String> {
         let length_at = |at: usize| LE::read_u32(&bytes[at..]) as usize;
         let has_header = bytes.len() >= METADATA_AT && bytes[0] == CODE;
         let parsed = if has_header { TypedPut::parse(bytes, length_at(1), length_at(5)) } else { None };

@@ -1,4 +1,5 @@
-//! Tests that after every crash, I/O error and corrupt byte, a slot file either returns the right payload or fails to open.
+//! Tests that after every crash, I/O error and corrupt byte, a slot file either returns the right payload or fails to
+//! open.
 
 use super::*;
 use crate::storage::disk::real::RealDisk;
@@ -28,14 +29,15 @@ fn reopen(device: &SimulatedDisk) -> Result<Vec<u8>> {
     SlotFile::open(&device.boot(), NAME).map(|(_, payload)| payload)
 }
 
-/// All outcomes of a power cut with `unsynced` changes, if they are few. Otherwise a selection: one change lost, one kept, prefixes,
-/// random.
+/// All outcomes of a power cut with `unsynced` changes, if they are few. Otherwise a selection: one change lost, one
+/// kept, prefixes, random.
 fn power_cuts(unsynced: usize) -> Vec<CrashPolicy> {
     let mask = |keep: &dyn Fn(usize) -> bool| CrashPolicy::Mask((0..unsynced).map(keep).collect());
     if unsynced <= 8 {
         return (0..1_usize << unsynced).map(|bits| mask(&|unit| bits >> unit & 1 == 1)).collect();
     }
-    let mut policies: Vec<CrashPolicy> = (0..unsynced).flat_map(|one| [mask(&|unit| unit == one), mask(&|unit| unit != one)]).collect();
+    let mut policies: Vec<CrashPolicy> =
+        (0..unsynced).flat_map(|one| [mask(&|unit| unit == one), mask(&|unit| unit != one)]).collect();
     policies.extend((0..=unsynced).map(|kept| mask(&|unit| unit < kept)));
     policies.extend((0..16).map(|_| CrashPolicy::Random));
     policies
@@ -72,8 +74,8 @@ fn a_slot_that_fits_a_sector_costs_one_sync_and_a_longer_one_two() {
     }
 }
 
-/// Cuts the power at every operation of a write, with every outcome for unsynced changes, and a second time during the repair. The file
-/// always holds the old payload or the new one, and can be written.
+/// Cuts the power at every operation of a write, with every outcome for unsynced changes, and a second time during the
+/// repair. The file always holds the old payload or the new one, and can be written.
 #[test]
 fn every_power_cut_leaves_the_old_or_the_new_payload() {
     for capacity in CAPACITIES {
@@ -95,8 +97,8 @@ fn every_power_cut_leaves_the_old_or_the_new_payload() {
     }
 }
 
-/// Opens the file, with a power cut at every operation of opening. A payload that an open has returned must survive: the node may have sent
-/// it to other nodes.
+/// Opens the file, with a power cut at every operation of opening. A payload that an open has returned must survive:
+/// the node may have sent it to other nodes.
 fn crash_while_opening(device: &SimulatedDisk, capacity: usize, done: bool) -> Vec<u8> {
     let crashed = device.snapshot();
     for operation in 1..=6 {
@@ -166,7 +168,10 @@ fn after_a_failed_sync_writes_fail_and_the_cache_is_not_trusted() {
     for capacity in CAPACITIES {
         let (device, mut slots) = machine(1, capacity, 4);
         device.fail_at(OperationKind::Sync, 1, Errno::IO);
-        assert!(matches!(slots.write(&payload(5, capacity)), Err(Error::Io { source, .. }) if source.raw_os_error() == Some(5)));
+        assert!(matches!(
+            slots.write(&payload(5, capacity)),
+            Err(Error::Io { source, .. }) if source.raw_os_error() == Some(5)
+        ));
         let error = slots.write(&payload(5, capacity)).expect_err("an earlier write failed").to_string();
         assert!(error.contains("an earlier write failed"), "{error}");
         device.kill();
@@ -202,7 +207,9 @@ fn two_corrupt_copies_of_either_pair_are_refused_with_file_and_offset() {
             device.rot(NAME, (pair + 2) * area + second, 0x01).expect("there");
             let before = device.durable(NAME).expect("there");
             match reopen(&device).expect_err("the newest may be among them") {
-                Error::Corrupt { file, offset, .. } => assert_eq!((file.as_str(), offset), ("simulated/hardstate", pair * area)),
+                Error::Corrupt { file, offset, .. } => {
+                    assert_eq!((file.as_str(), offset), ("simulated/hardstate", pair * area))
+                }
                 other => panic!("{other}"),
             }
             assert_eq!(device.durable(NAME).expect("there"), before, "a corrupt file is left unchanged");
@@ -264,7 +271,9 @@ fn a_truncated_or_extended_file_is_refused() {
     for capacity in CAPACITIES {
         let (device, _) = machine(1, capacity, 4);
         let content = device.durable(NAME).expect("there");
-        for length in [0, 1, 4096, content.len() - 4 * 4096, content.len() - 1, content.len() + 1, content.len() + 4 * 4096] {
+        for length in
+            [0, 1, 4096, content.len() - 4 * 4096, content.len() - 1, content.len() + 1, content.len() + 4 * 4096]
+        {
             let mut other = content.clone();
             other.resize(length, 0);
             device.put(NAME, &other);

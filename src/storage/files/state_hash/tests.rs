@@ -42,14 +42,18 @@ fn an_unknown_hash_stays_unknown() {
 
 #[test]
 fn old_checkpoints_are_dropped_and_a_restarted_node_replaces_them() {
-    let checkpoint = |index: u64, hash| Checkpoint { index: index * CHECKPOINT_SPACING, hash: StateHash::from_number(hash) };
+    let checkpoint =
+        |index: u64, hash| Checkpoint { index: index * CHECKPOINT_SPACING, hash: StateHash::from_number(hash) };
     let mut checkpoints = Checkpoints::default();
     for index in 1..=100 {
         checkpoints.push(checkpoint(index, index));
     }
     assert_eq!(checkpoints.at(36 * CHECKPOINT_SPACING), None);
     assert_eq!(checkpoints.at(37 * CHECKPOINT_SPACING), Some(StateHash::from_number(37)));
-    assert_eq!(checkpoints.after(98 * CHECKPOINT_SPACING).collect::<Vec<_>>(), [checkpoint(99, 99), checkpoint(100, 100)]);
+    assert_eq!(
+        checkpoints.after(98 * CHECKPOINT_SPACING).collect::<Vec<_>>(),
+        [checkpoint(99, 99), checkpoint(100, 100)]
+    );
     checkpoints.push(checkpoint(50, 7));
     assert_eq!((checkpoints.newest(), checkpoints.at(51 * CHECKPOINT_SPACING)), (Some(checkpoint(50, 7)), None));
 }

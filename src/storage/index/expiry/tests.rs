@@ -27,7 +27,10 @@ fn leases_and_sessions_expire_but_are_not_counted_as_keys_with_a_ttl() {
         expiry.set(4, &session_key(7), deadline + 1);
     }
     assert!(expiry.by_deadline().eq([(10, 1), (30, 3), (31, 4)]) && expiry.leases.orphaned().next().is_none());
-    assert_eq!((expiry.expiring(0), expiry.mean_deadline(0), expiry.leases.count(), expiry.sessions), (1, Some(10), 1, 1));
+    assert_eq!(
+        (expiry.expiring(0), expiry.mean_deadline(0), expiry.leases.count(), expiry.sessions),
+        (1, Some(10), 1, 1)
+    );
     expiry.set(3, &lease_key(7), 0);
     expiry.set(4, &session_key(7), 0);
     assert!(expiry.leases.orphaned().eq([7]));

@@ -30,7 +30,8 @@ fn changes_keep_every_bit_of_their_fields() {
 fn a_usual_overwrite_takes_less_than_30_bytes_and_its_key() {
     let revision = 900_000_000;
     let mut encoded = Vec::new();
-    let states = [state(revision - 1_000_000, [100, 60 << 20, 320, 256], 0), state(revision, [105, 60 << 20, 320, 256], 0)];
+    let states =
+        [state(revision - 1_000_000, [100, 60 << 20, 320, 256], 0), state(revision, [105, 60 << 20, 320, 256], 0)];
     encode(&mut encoded, revision - 500, revision, b"key", states);
     assert!(encoded.len() < 30 + 3, "{}", encoded.len());
 }

@@ -69,10 +69,16 @@ fn a_key_takes_little_more_than_its_bytes() {
 
 #[test]
 fn expected_keys_reserve_no_more_capacity_than_growing_would_take() {
-    let keys: Vec<[u8; 4]> = (0..20_000_u32).map(|number| std::array::from_fn(|digit| (number >> (24 - 8 * digit)) as u8)).collect();
+    let keys: Vec<[u8; 4]> =
+        (0..20_000_u32).map(|number| std::array::from_fn(|digit| (number >> (24 - 8 * digit)) as u8)).collect();
     let pairs = || keys.iter().map(|key| (&key[..], value(1)));
     let alone = Keydir::from_sorted(pairs(), 0);
     let expecting = Keydir::from_sorted(pairs(), usize::MAX);
-    assert!(expecting.table_bytes <= 3 * alone.table_bytes, "{} bytes, and {}", expecting.table_bytes, alone.table_bytes);
+    assert!(
+        expecting.table_bytes <= 3 * alone.table_bytes,
+        "{} bytes, and {}",
+        expecting.table_bytes,
+        alone.table_bytes
+    );
     assert!(expecting.get(&keys[19_999]).is_some() && expecting.len() == 20_000);
 }

@@ -6,11 +6,15 @@ use std::collections::BTreeSet;
 
 impl<const N: usize> SortedRun<N> {
     fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
-        let rising = |pair: &[Element<N>]| key_of(pair[0].number) < key_of(pair[1].number) && pair[0].abbrev <= pair[1].abbrev;
+        let rising =
+            |pair: &[Element<N>]| key_of(pair[0].number) < key_of(pair[1].number) && pair[0].abbrev <= pair[1].abbrev;
         assert!(self.elements.windows(2).all(rising), "seed {seed}");
         let shared = |element: &Element<N>| &key_of(element.number)[..self.prefix_len];
         assert!(self.elements.iter().all(|element| shared(element) == shared(&self.elements[0])), "seed {seed}");
-        assert!(self.elements.iter().all(|element| element.abbrev == abbreviate(key_of(element.number), self.prefix_len)), "seed {seed}");
+        assert!(
+            self.elements.iter().all(|element| element.abbrev == abbreviate(key_of(element.number), self.prefix_len)),
+            "seed {seed}"
+        );
     }
 }
 
@@ -21,7 +25,10 @@ impl<const BLOCK_MAX: usize, const GROUP: usize> Ordered<BLOCK_MAX, GROUP> {
         }
         self.heads.check(seed, key_of);
         assert!(self.blocks.iter().all(|block| (1..BLOCK_MAX).contains(&block.elements.len())), "seed {seed}");
-        assert!(self.heads.elements.iter().map(|head| head.number).eq(self.blocks.iter().map(SortedRun::first)), "seed {seed}");
+        assert!(
+            self.heads.elements.iter().map(|head| head.number).eq(self.blocks.iter().map(SortedRun::first)),
+            "seed {seed}"
+        );
     }
 }
 
@@ -32,7 +39,8 @@ fn random_keys(random: &mut ChaCha8Rng) -> Vec<Vec<u8>> {
     let count = random.random_range(1..4);
     let key = |random: &mut ChaCha8Rng| {
         let family = families[(first + random.random_range(0..count)) % families.len()];
-        let tail: Vec<u8> = (0..random.random_range(0..7)).map(|_| [0, 1, b'0', 255][random.random_range(0..4)]).collect();
+        let tail: Vec<u8> =
+            (0..random.random_range(0..7)).map(|_| [0, 1, b'0', 255][random.random_range(0..4)]).collect();
         [family, &tail].concat()
     };
     (0..1_000).map(|_| key(random)).collect::<BTreeSet<_>>().into_iter().collect()
@@ -52,7 +60,10 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
     let keys = random_keys(random);
     let there: Vec<Cell<bool>> = keys.iter().map(|_| Cell::new(false)).collect();
     let key_of = |number: u32| {
-        assert!(there[number as usize].get(), "seed {seed}: the key of {number} is asked for, which is not in the list");
+        assert!(
+            there[number as usize].get(),
+            "seed {seed}: the key of {number} is asked for, which is not in the list"
+        );
         &*keys[number as usize]
     };
     let mut ordered = Ordered::<16, 3>::default();
@@ -84,8 +95,15 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
             ordered.check(seed, &key_of);
             let from = [&keys[anywhere as usize][..], &[0][..random.random_range(0..2)]].concat();
             let first = keys.partition_point(|key| *key < from) as u32;
-            assert!(ordered.range(&from, &key_of).eq(model.range(first..).copied()), "seed {seed}, step {step}, from {from:?}");
-            assert_eq!(ordered.rank(&from, &key_of), model.range(..first).count() as u64, "seed {seed}, step {step}, rank of {from:?}");
+            assert!(
+                ordered.range(&from, &key_of).eq(model.range(first..).copied()),
+                "seed {seed}, step {step}, from {from:?}"
+            );
+            assert_eq!(
+                ordered.rank(&from, &key_of),
+                model.range(..first).count() as u64,
+                "seed {seed}, step {step}, rank of {from:?}"
+            );
             let start = random.random_range(0..model.len() + 3);
             let end = random.random_range(0..model.len() + 3);
             let expected: Vec<u32> = model.iter().copied().take(end).skip(start).collect();
@@ -137,7 +155,8 @@ fn sparse_blocks_are_joined() {
 #[test]
 fn a_search_fetches_few_keys_whether_they_are_alike_or_not() {
     for families in [&["key:"][..], &["order:", "user:"]] {
-        let numbered = |family: &&str| (0..100_000 / families.len()).map(move |number| format!("{family}{number:08}")).collect();
+        let numbered =
+            |family: &&str| (0..100_000 / families.len()).map(move |number| format!("{family}{number:08}")).collect();
         let keys: Vec<String> = families.iter().map(numbered).collect::<Vec<Vec<String>>>().concat();
         let fetched = Cell::new(0);
         let key_of = |number: u32| {

@@ -17,7 +17,8 @@ fn a_lock_key_ends_with_a_slash_and_its_own_lease() {
 #[test]
 fn the_subsets_follow_every_change_of_a_key_and_survive_a_reload() {
     let value = |typed, expires_at| {
-        let entry = ValueEntry::new(1, Location { segment: 1, offset: 0, bytes: 1 }, 0, expires_at > 0).with_type(typed);
+        let entry =
+            ValueEntry::new(1, Location { segment: 1, offset: 0, bytes: 1 }, 0, expires_at > 0).with_type(typed);
         Some(IndexedValue { entry, expires_at, collection: 0 })
     };
     let states = [
@@ -46,7 +47,8 @@ fn the_subsets_follow_every_change_of_a_key_and_survive_a_reload() {
     let reloaded = Keydir::from_sorted(model.iter().filter_map(|(key, (value, _))| Some((&key[..], (*value)?))), 0);
     for keydir in [&keydir, &reloaded] {
         for subset in [Subset::Queues, Subset::Locks] {
-            let expected: Vec<_> = model.iter().filter(|(_, (_, found))| *found == Some(subset)).map(|(key, _)| &key[..]).collect();
+            let expected: Vec<_> =
+                model.iter().filter(|(_, (_, found))| *found == Some(subset)).map(|(key, _)| &key[..]).collect();
             assert_eq!(keydir.select_in(Some(subset), 0..u64::MAX).map(|(key, _)| key).collect::<Vec<_>>(), expected);
             assert_eq!(keydir.rank_in(Some(subset), None), 2 * states.len() as u64);
         }

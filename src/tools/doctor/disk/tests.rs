@@ -6,7 +6,8 @@ fn a_disk_is_rated_by_its_p99_and_median_sync_latency() {
         let times = (0..500).map(|number| Duration::from_micros(if number % 50 == 7 { slow } else { usual })).collect();
         rate_syncs(times).to_string()
     };
-    let cases = [(70, 200, "[+]"), (1_000, 11_000, "[!]"), (1_000, 101_000, "[-]"), (5, 10, "[!]"), (5, 101_000, "[-]")];
+    let cases =
+        [(70, 200, "[+]"), (1_000, 11_000, "[!]"), (1_000, 101_000, "[-]"), (5, 10, "[!]"), (5, 101_000, "[-]")];
     for (usual, slow, mark) in cases {
         assert!(rated(usual, slow).starts_with(mark), "{usual} and {slow}: {}", rated(usual, slow));
     }

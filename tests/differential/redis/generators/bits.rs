@@ -4,11 +4,12 @@ use crate::redis::case::{Case, args};
 use crate::redis::generators::Generator;
 use apexkv_kit::resp::Args;
 
-/// The prefix of the keys of HyperLogLogs. Only their counts are comparable, since Redis keeps small ones in a sparse form. So no other
-/// command gets these keys.
+/// The prefix of the keys of HyperLogLogs. Only their counts are comparable, since Redis keeps small ones in a sparse
+/// form. So no other command gets these keys.
 pub(in crate::redis) const HYPERLOGLOG: &str = "hll";
 
-/// Mutations could make an offset or a value so large that Redis and ApexKV have different limits, so only reads are mutable.
+/// Mutations could make an offset or a value so large that Redis and ApexKV have different limits, so only reads are
+/// mutable.
 pub(super) fn case(random: &mut Generator) -> Case {
     let key = random.key("bits");
     let write = match random.number(0..=11) {
@@ -32,13 +33,17 @@ pub(super) fn case(random: &mut Generator) -> Case {
 
 fn range(random: &mut Generator) -> Args {
     let count = random.pick(&[0, 1, 2, 2, 2]);
-    args![random.repeat(count, |random| args![random.index()]), if count == 2 { random.pick(&["", "BIT", "bit", "BYTE"]) } else { "" }]
+    args![
+        random.repeat(count, |random| args![random.index()]),
+        if count == 2 { random.pick(&["", "BIT", "bit", "BYTE"]) } else { "" }
+    ]
 }
 
 /// Returns the type and the offset of an integer.
 fn field(random: &mut Generator) -> Args {
     let bits = if random.one_in(2) { random.pick(&[1, 4, 8, 63, 64]) } else { random.number(1..=64) };
-    let offset = if random.one_in(3) { format!("#{}", random.number(0..=2)) } else { random.number(0..=70).to_string() };
+    let offset =
+        if random.one_in(3) { format!("#{}", random.number(0..=2)) } else { random.number(0..=70).to_string() };
     args![format!("{}{bits}", random.pick(&["i", "u"])), offset]
 }
 

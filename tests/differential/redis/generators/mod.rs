@@ -41,8 +41,25 @@ const KEY_PREFIXES: &[&str] = &["hash", "list", "set", "zset", "stream"];
 pub(super) const DATABASES: [i64; 2] = [0, 9];
 
 /// Arguments that replace or join those of a valid command.
-const JUNK: &[&str] =
-    &["x", "0", "1", "2", "-1", "-3", "1.5", "nan", "inf", "(", "01", "9223372036854775807", "COUNT", "LIMIT", "WITHSCORES", "NX", "REV"];
+const JUNK: &[&str] = &[
+    "x",
+    "0",
+    "1",
+    "2",
+    "-1",
+    "-3",
+    "1.5",
+    "nan",
+    "inf",
+    "(",
+    "01",
+    "9223372036854775807",
+    "COUNT",
+    "LIMIT",
+    "WITHSCORES",
+    "NX",
+    "REV",
+];
 
 pub(super) struct Generator {
     random: ChaCha8Rng,
@@ -61,11 +78,14 @@ impl Generator {
         let padded = |prefix: &str, length: usize| format!("{prefix:.<length$}").into_bytes();
         let mut long_names: Vec<_> = [223, 224, 225, 255].map(|length| padded("a", length)).into();
         long_names.extend([256, 257, 700, 2_500].map(|length| padded(&format!("b{length}"), length)));
-        // Long members of a sorted set that share 224 bytes come in the order of their digests. For these, that is the order of Redis.
+        // Long members of a sorted set that share 224 bytes come in the order of their digests. For these, that is the
+        // order of Redis.
         let twins = (10..).map(|number| [padded("c", 280), format!("{number}").into_bytes()].concat());
         let mut twins = twins.take(90);
-        long_names
-            .extend([0..80, 80..160, 160..240].map(|first| twins.find(|name| first.contains(&Sha256::digest(name)[0])).expect("a twin")));
+        long_names.extend(
+            [0..80, 80..160, 160..240]
+                .map(|first| twins.find(|name| first.contains(&Sha256::digest(name)[0])).expect("a twin")),
+        );
         Generator { random: ChaCha8Rng::seed_from_u64(seed), favorite, long_names, mode: Mode::Alone, stream_ms: 0 }
     }
 
@@ -78,7 +98,10 @@ impl Generator {
             return self.case(mode);
         }
         // One wrong arity aborts a whole transaction. A changed timeout could block for ever.
-        if case.is_mutable && (mode == Mode::Multi || !case.blocks) && self.one_in(if mode == Mode::Multi { 30 } else { 7 }) {
+        if case.is_mutable
+            && (mode == Mode::Multi || !case.blocks)
+            && self.one_in(if mode == Mode::Multi { 30 } else { 7 })
+        {
             self.mutate(&mut case.args);
         }
         case
@@ -190,7 +213,11 @@ impl Generator {
 
     /// Returns the timeout of a blocking command.
     fn timeout(&mut self) -> &'static str {
-        if self.mode == Mode::Multi { self.pick(&["0", "0.5", "100", "1e3", "-1", "soon"]) } else { self.pick(&["0.002", "2e-3", "-1"]) }
+        if self.mode == Mode::Multi {
+            self.pick(&["0", "0.5", "100", "1e3", "-1", "soon"])
+        } else {
+            self.pick(&["0.002", "2e-3", "-1"])
+        }
     }
 
     /// Returns the arguments of a scan that follow the key.

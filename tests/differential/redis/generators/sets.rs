@@ -15,10 +15,19 @@ pub(super) fn case(random: &mut Generator) -> Case {
         11 => Case::new(args![random.pick(&["SCARD", "SMEMBERS"]), key]).checked(Rule::Unordered(1)),
         12 => Case::new(args!["SISMEMBER", key, random.name()]),
         13 => Case::new(args!["SMISMEMBER", key, random.names()]),
-        14 => Case::new(args!["SRANDMEMBER", key, random.maybe(|random| args![random.index()])]).checked(Rule::Sample(1)),
+        14 => {
+            Case::new(args!["SRANDMEMBER", key, random.maybe(|random| args![random.index()])]).checked(Rule::Sample(1))
+        }
         15 => Case::new(args!["SSCAN", key, random.scan_options()]).checked(Rule::Page(1)),
-        16..=17 => Case::new(args![random.pick(&["SUNION", "SINTER", "SDIFF"]), random.keys("set")]).checked(Rule::Unordered(1)),
-        18..=19 => Case::new(args![random.pick(&["SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE"]), key, random.keys("set")]),
-        _ => Case::new(args!["SINTERCARD", random.counted_keys("set"), random.maybe(|random| args!["LIMIT", random.count()])]),
+        16..=17 => Case::new(args![random.pick(&["SUNION", "SINTER", "SDIFF"]), random.keys("set")])
+            .checked(Rule::Unordered(1)),
+        18..=19 => {
+            Case::new(args![random.pick(&["SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE"]), key, random.keys("set")])
+        }
+        _ => Case::new(args![
+            "SINTERCARD",
+            random.counted_keys("set"),
+            random.maybe(|random| args!["LIMIT", random.count()])
+        ]),
     }
 }

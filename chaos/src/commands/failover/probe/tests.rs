@@ -12,8 +12,8 @@ fn only_writes_sent_after_the_signal_count() {
     let mut tracker = AckTracker::default();
     tracker.acknowledge(after(1), acknowledged(after(2)));
     tracker.armed = true;
-    // The first write was sent before the signal and acknowledged after it. The second was sent after the signal, but before
-    // `count_from` was called.
+    // The first write was sent before the signal and acknowledged after it. The second was sent after the signal, but
+    // before `count_from` was called.
     tracker.acknowledge(after(3), acknowledged(after(11)));
     tracker.acknowledge(after(12), acknowledged(after(15)));
     assert_eq!(tracker.first(), None, "the time of the signal is not known yet");

@@ -19,5 +19,8 @@ fn quantiles_are_measured_outages() {
     assert_eq!(object["outages_ms"][0], json!(70.0));
     assert!(summary.text(FailureMode::Pause).starts_with("10 leaders paused"), "{}", summary.text(FailureMode::Pause));
     let alone = FailoverSummary::of(&rounds[..1]).expect("there is a round");
-    assert_eq!((alone.quantile(0.0), alone.quantile(0.5), alone.quantile(1.0)), (rounds[0].outage, rounds[0].outage, rounds[0].outage));
+    assert_eq!(
+        (alone.quantile(0.0), alone.quantile(0.5), alone.quantile(1.0)),
+        (rounds[0].outage, rounds[0].outage, rounds[0].outage)
+    );
 }

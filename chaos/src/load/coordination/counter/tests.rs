@@ -1,7 +1,9 @@
 use super::*;
 
 fn violation(sums: &[i64], unknown: u64, stored: &str) -> String {
-    check(&mut CounterFindings { sums: sums.to_vec(), unknown, ..CounterFindings::default() }, stored).err().unwrap_or_default()
+    check(&mut CounterFindings { sums: sums.to_vec(), unknown, ..CounterFindings::default() }, stored)
+        .err()
+        .unwrap_or_default()
 }
 
 #[test]
@@ -15,7 +17,10 @@ fn without_unknown_outcomes_the_counter_is_exactly_the_acknowledged_sum() {
 
 #[test]
 fn each_unknown_outcome_allows_one_more() {
-    assert_eq!(["1", "2", "3", "4", "5"].map(|stored| violation(&[1, 2], 2, stored).is_empty()), [false, true, true, true, false]);
+    assert_eq!(
+        ["1", "2", "3", "4", "5"].map(|stored| violation(&[1, 2], 2, stored).is_empty()),
+        [false, true, true, true, false]
+    );
 }
 
 #[test]

@@ -38,13 +38,20 @@ fn violations<const N: usize>(deliveries: [Delivery; N]) -> Vec<String> {
 fn events_may_be_batched_and_ordered_freely_within_a_revision() {
     assert_eq!(violations([events(30, &all())]), [""; 0]);
     let first = events(12, &[put("b", 10), put("a", 10)]);
-    assert_eq!(violations([events(9, &[]), first, Delivery::Reopened, events(12, &[]), events(35, &all()[2..])]), [""; 0]);
+    assert_eq!(
+        violations([events(9, &[]), first, Delivery::Reopened, events(12, &[]), events(35, &all()[2..])]),
+        [""; 0]
+    );
 }
 
 #[test]
 fn a_gap_is_found_and_reported_once() {
     assert_eq!(violations([events(10, &all()[..2]), events(30, &all()[3..]), events(40, &[])]), ["gap"]);
-    assert_eq!(violations([events(30, &[put("a", 10), put("b", 10), put("a", 20), put("c", 30)])]), ["gap"], "a deletion is missing");
+    assert_eq!(
+        violations([events(30, &[put("a", 10), put("b", 10), put("a", 20), put("c", 30)])]),
+        ["gap"],
+        "a deletion is missing"
+    );
 }
 
 #[test]
@@ -70,7 +77,11 @@ fn a_reordering_is_found() {
 fn a_phantom_is_found() {
     let wrong_value = Change { value: Some("other".to_owned()), ..put("a", 20) };
     for phantom in [put("a", 19), put("d", 20), delete("a", 20), wrong_value, put("c", 30)] {
-        assert_eq!(violations([events(10, &all()[..2]), events(20, std::slice::from_ref(&phantom))]), ["phantom"], "{phantom}");
+        assert_eq!(
+            violations([events(10, &all()[..2]), events(20, std::slice::from_ref(&phantom))]),
+            ["phantom"],
+            "{phantom}"
+        );
     }
     assert_eq!(violations([events(30, &all()), events(40, &[put("a", 40)])]), ["phantom"], "after the last write");
 }
@@ -81,7 +92,11 @@ fn a_state_must_be_that_of_its_revision() {
     assert_eq!(violations([state(25, &at_20, None), events(30, &all()[3..])]), [""; 0]);
     assert_eq!(violations([state(30, &at_20, None)]), ["wrong state"], "it existed, but earlier");
     assert_eq!(violations([state(25, &at_20[..1], None)]), ["wrong state"], "a key that is deleted later is missing");
-    assert_eq!(violations([state(30, &[put("a", 20), put("b", 10), put("c", 30)], None)]), ["wrong state"], "half a write");
+    assert_eq!(
+        violations([state(30, &[put("a", 20), put("b", 10), put("c", 30)], None)]),
+        ["wrong state"],
+        "half a write"
+    );
 }
 
 #[test]
@@ -89,7 +104,11 @@ fn a_resynchronization_must_report_the_differences() {
     let resynchronized = |differences: &[Change]| state(35, &[put("a", 20), put("c", 30)], Some(differences));
     let start = || events(20, &all()[..3]);
     assert_eq!(violations([start(), resynchronized(&[put("c", 30), delete("b", 35)])]), [""; 0]);
-    assert_eq!(violations([start(), Delivery::Reopened, resynchronized(&[put("c", 30)])]), [""; 0], "this watch has never seen b");
+    assert_eq!(
+        violations([start(), Delivery::Reopened, resynchronized(&[put("c", 30)])]),
+        [""; 0],
+        "this watch has never seen b"
+    );
     for wrong in [&[put("c", 30)][..], &[delete("b", 35)], &[put("a", 20), put("c", 30), delete("b", 35)]] {
         assert_eq!(violations([start(), resynchronized(wrong)]), ["wrong differences"], "{wrong:?}");
     }

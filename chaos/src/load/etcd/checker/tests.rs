@@ -20,9 +20,21 @@ fn replied(revision: i64, succeeded: bool, results: &[&[Pair]]) -> Outcome {
 fn valid() -> History {
     use Operation::{Delete, Get, Put};
     let calls = vec![
-        call(1, Mode::Write, vec![Compare::CreatedIs(0..6, 0)], vec![Put(1), Put(0), Get(0..6)], replied(10, true, &[&[], &[], &[A, B]])),
+        call(
+            1,
+            Mode::Write,
+            vec![Compare::CreatedIs(0..6, 0)],
+            vec![Put(1), Put(0), Get(0..6)],
+            replied(10, true, &[&[], &[], &[A, B]]),
+        ),
         call(2, Mode::Write, vec![Compare::ModifiedIs(0..1, 10)], vec![Put(0)], Outcome::Unknown),
-        call(3, Mode::Write, vec![Compare::ModifiedBefore(0..6, 21)], vec![Get(1..2), Delete(1..6)], replied(30, true, &[&[B], &[B]])),
+        call(
+            3,
+            Mode::Write,
+            vec![Compare::ModifiedBefore(0..6, 21)],
+            vec![Get(1..2), Delete(1..6)],
+            replied(30, true, &[&[B], &[B]]),
+        ),
         call(4, Mode::Write, vec![Compare::VersionAbove(0..1, 2)], vec![Put(5)], replied(40, false, &[&[A2]])),
         call(5, Mode::Write, vec![], vec![Put(5)], Outcome::Refused),
         call(6, Mode::Write, vec![], vec![Put(5)], Outcome::Unknown),
@@ -30,7 +42,9 @@ fn valid() -> History {
         call(8, Mode::ReadAt(19), vec![], vec![Get(0..6)], replied(41, true, &[&[A, B]])),
         call(9, Mode::Serializable, vec![], vec![Get(0..6)], replied(25, true, &[&[A2, B]])),
     ];
-    let receipts = (1..5).map(|id: u64| (id, Receipt { revision: 10 * id.cast_signed(), succeeded: id < 4, version: 1 })).collect();
+    let receipts = (1..5)
+        .map(|id: u64| (id, Receipt { revision: 10 * id.cast_signed(), succeeded: id < 4, version: 1 }))
+        .collect();
     let delivery = |from, reached, events: &[(Pair, Option<Pair>)]| {
         let events = events.iter().map(|&(pair, previous)| Event { pair, previous }).collect();
         Delivery { node: 0, keys: 0..6, from, reached, events, received: 100 }
@@ -69,7 +83,9 @@ fn writes_take_effect_as_their_outcomes_say() {
     assert_rejected("share the revision", |history| receipt(history, 2).revision = 10);
     assert_rejected("wrong branch", |history| receipt(history, 2).succeeded = false);
     // A phantom: the compare has missed a key of its range.
-    assert_rejected("wrong branch", |history| history.calls[2].request.compares = vec![Compare::ModifiedBefore(0..6, 20)]);
+    assert_rejected("wrong branch", |history| {
+        history.calls[2].request.compares = vec![Compare::ModifiedBefore(0..6, 20)]
+    });
     assert_rejected("wrong reply", |history| history.calls[0].outcome = replied(10, true, &[&[], &[], &[]]));
     assert_rejected("wrong reply", |history| history.calls[3].outcome = replied(39, false, &[&[A2]]));
 }
@@ -77,7 +93,9 @@ fn writes_take_effect_as_their_outcomes_say() {
 #[test]
 fn reads_are_those_of_their_revision() {
     assert_rejected("not that of its revision", |history| history.calls[6].outcome = replied(41, true, &[&[A2, B]]));
-    assert_rejected("not that of its revision", |history| history.calls[6].outcome = replied(41, true, &[&[Pair { created: 20, ..A2 }]]));
+    assert_rejected("not that of its revision", |history| {
+        history.calls[6].outcome = replied(41, true, &[&[Pair { created: 20, ..A2 }]])
+    });
     assert_rejected("not that of its revision", |history| history.calls[7].request.mode = Mode::ReadAt(20));
     assert_rejected("not that of its revision", |history| history.calls[8].outcome = replied(25, true, &[&[A, B]]));
 }

@@ -3,7 +3,8 @@ use super::*;
 #[test]
 fn a_refused_increment_is_not_a_violation() {
     let mut ledger = BankLedger::default();
-    for reply in [":7", "-OOM no memory", "-MISCONF no disk", "-NOLEADER", "-UNKNOWN it may be done", "-ERR no number"] {
+    for reply in [":7", "-OOM no memory", "-MISCONF no disk", "-NOLEADER", "-UNKNOWN it may be done", "-ERR no number"]
+    {
         record_reply(&mut ledger, &RedisReply::of(reply));
     }
     assert_eq!((ledger.added, ledger.unknown, ledger.violations.len()), (1, 1, 1), "{:?}", ledger.violations);

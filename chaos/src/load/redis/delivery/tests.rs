@@ -49,6 +49,7 @@ fn duplicates_reordering_refused_messages_and_silent_gaps_are_violations() {
 
 #[test]
 fn a_subscriber_waits_for_the_last_acknowledged_message() {
-    let complete = [received(0, &[4]), received(0, &[5]), received(6, &[])].map(|received| received.is_complete(&published()));
+    let complete =
+        [received(0, &[4]), received(0, &[5]), received(6, &[])].map(|received| received.is_complete(&published()));
     assert_eq!(complete, [false, true, true]);
 }

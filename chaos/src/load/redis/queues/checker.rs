@@ -1,9 +1,11 @@
-//! Records what happens to each job of one queue, and checks it. No I/O. Times are microseconds since the start of the run.
+//! Records what happens to each job of one queue, and checks it. No I/O. Times are microseconds since the start of the
+//! run.
 //!
 //! * Every acknowledged job is delivered, and none that was refused, never pushed or altered.
 //! * A producer's jobs leave the queue in order: a job's pop does not return before the pop of an earlier job was sent.
 //! * With BLMOVE, a job leaves the queue once, and stays in its consumer's processing list until LREM removes it.
-//! * With BRPOP and redelivery, a fault may repeat or delay a job. These are [`Anomaly`]s, for which the caller must find a fault.
+//! * With BRPOP and redelivery, a fault may repeat or delay a job. These are [`Anomaly`]s, for which the caller must
+//!   find a fault.
 
 use super::findings::{Anomaly, JobCounts};
 use std::collections::BTreeMap;
@@ -11,7 +13,8 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long after a pop's reply its node may still be removing the receipt, in microseconds. A fault in this time repeats the job.
+/// How long after a pop's reply its node may still be removing the receipt, in microseconds. A fault in this time
+/// repeats the job.
 const RECEIPT_REMOVAL: u64 = 1_000_000;
 /// Maximum anomalies kept. A fault causes a few, a bug one for each job.
 const ANOMALIES_MAX: usize = 100_000;
@@ -105,10 +108,16 @@ impl JobChecker {
         JobChecker { pop, jobs, unanswered: BTreeMap::new(), counts: JobCounts::default(), anomalies: Vec::new() }
     }
 
-    /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its reply.
+    /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its
+    /// reply.
     pub(super) fn create(&mut self, producer: usize, count: usize, now: u64) -> Vec<JobId> {
         let jobs = &mut self.jobs[producer];
-        jobs.extend((0..count).map(|_| Job { pushed: Pushed::Unknown, sent: now, stage: JobStage::Queued, popped: None }));
+        jobs.extend((0..count).map(|_| Job {
+            pushed: Pushed::Unknown,
+            sent: now,
+            stage: JobStage::Queued,
+            popped: None,
+        }));
         (jobs.len() - count..jobs.len()).map(|number| JobId { producer, number }).collect()
     }
 
@@ -128,8 +137,12 @@ impl JobChecker {
     }
 
     fn identify(&self, payload: &str) -> Result<JobId, String> {
-        let exists = |id: &JobId| self.jobs.get(id.producer).is_some_and(|jobs| id.number < jobs.len()) && id.payload() == payload;
-        JobId::parse(payload).filter(exists).ok_or_else(|| format!("{payload:.SHOWN_CHARS$} was delivered, but never pushed"))
+        let exists = |id: &JobId| {
+            self.jobs.get(id.producer).is_some_and(|jobs| id.number < jobs.len()) && id.payload() == payload
+        };
+        JobId::parse(payload)
+            .filter(exists)
+            .ok_or_else(|| format!("{payload:.SHOWN_CHARS$} was delivered, but never pushed"))
     }
 
     /// Records that a pop, which lasted for `time`, returned a job.
@@ -152,7 +165,8 @@ impl JobChecker {
             return Err(text);
         }
         if self.anomalies.len() < ANOMALIES_MAX {
-            self.anomalies.push(Anomaly { text, during: Duration::from_micros(during.start)..Duration::from_micros(during.end) });
+            self.anomalies
+                .push(Anomaly { text, during: Duration::from_micros(during.start)..Duration::from_micros(during.end) });
         }
         Ok(())
     }
@@ -201,11 +215,15 @@ impl JobChecker {
 
     fn all(&self) -> impl Iterator<Item = (JobId, &Job)> {
         let producers = self.jobs.iter().enumerate();
-        producers.flat_map(|(producer, jobs)| jobs.iter().enumerate().map(move |(number, job)| (JobId { producer, number }, job)))
+        producers.flat_map(|(producer, jobs)| {
+            jobs.iter().enumerate().map(move |(number, job)| (JobId { producer, number }, job))
+        })
     }
 
     fn undelivered(&self) -> impl Iterator<Item = JobId> {
-        self.all().filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == JobStage::Queued).map(|(id, _)| id)
+        self.all()
+            .filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == JobStage::Queued)
+            .map(|(id, _)| id)
     }
 
     /// Returns whether every acknowledged job has been delivered.
@@ -249,8 +267,8 @@ impl JobChecker {
         (counts, violations, self.anomalies)
     }
 
-    /// Describes each job that a later one overtook, with the time in which a lost pop would explain that. A push with an unknown outcome
-    /// may take effect late, so anything may overtake it.
+    /// Describes each job that a later one overtook, with the time in which a lost pop would explain that. A push with
+    /// an unknown outcome may take effect late, so anything may overtake it.
     fn overtaken(&self) -> Vec<(String, Range<u64>)> {
         let mut overtaken = Vec::new();
         for (producer, jobs) in self.jobs.iter().enumerate() {
@@ -260,7 +278,10 @@ impl JobChecker {
                 let Some(popped) = &job.popped else { continue };
                 let (returned, later) = first_reply;
                 if job.pushed == Pushed::Acknowledged && returned < popped.start {
-                    overtaken.push((format!("{} was overtaken by its job {later}", JobId { producer, number }), job.sent..returned));
+                    overtaken.push((
+                        format!("{} was overtaken by its job {later}", JobId { producer, number }),
+                        job.sent..returned,
+                    ));
                 }
                 first_reply = first_reply.min((popped.end, number));
             }

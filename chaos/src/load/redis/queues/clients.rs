@@ -63,10 +63,12 @@ fn run_clients(session: &LoadSession, findings: &Mutex<QueueFindings>, queues: &
         workloads.push(Box::new(move |client| queue.produce(client)));
         workloads.push(Box::new(move |client| queue.consume(client)));
     }
-    let clients = (0..session.settings.endpoints.len()).flat_map(|node| workloads.iter().map(move |workload| (node, workload)));
+    let clients =
+        (0..session.settings.endpoints.len()).flat_map(|node| workloads.iter().map(move |workload| (node, workload)));
     thread::scope(|scope| {
         for (number, (node, workload)) in clients.enumerate() {
-            let random = ChaCha8Rng::seed_from_u64(session.settings.seed.wrapping_add(0x7175_6575_0000 + number as u64));
+            let random =
+                ChaCha8Rng::seed_from_u64(session.settings.seed.wrapping_add(0x7175_6575_0000 + number as u64));
             let run = move || workload(&mut RedisClient { session, findings, node, random, violations: 0.into() });
             thread::Builder::new().name(format!("queues-{number}")).spawn_scoped(scope, run)?;
         }

@@ -78,7 +78,8 @@ impl QueueFindings {
     pub(crate) fn explain_anomalies(&mut self, faults: impl Iterator<Item = Range<Duration>>) {
         self.disruptions.extend(faults);
         for Anomaly { text, during } in std::mem::take(&mut self.anomalies) {
-            if !self.disruptions.iter().any(|fault| fault.start <= during.end && during.start <= fault.end + AFTERMATH) {
+            if !self.disruptions.iter().any(|fault| fault.start <= during.end && during.start <= fault.end + AFTERMATH)
+            {
                 self.report(format!("{text}, although there was no fault at {:.1} s", during.start.as_secs_f64()));
             }
         }
@@ -90,7 +91,10 @@ impl QueueFindings {
             (self.failure.is_some(), "the queues could not be started or drained"),
             (self.blmove.is_some_and(|jobs| jobs.delivered == 0), "no job was delivered by BLMOVE"),
             (self.brpop.is_some_and(|jobs| jobs.delivered == 0), "no job was delivered by BRPOP"),
-            (self.mirror.is_some_and(|counts| counts.updates == 0 || counts.reads == 0), "the collections were never written and read"),
+            (
+                self.mirror.is_some_and(|counts| counts.updates == 0 || counts.reads == 0),
+                "the collections were never written and read",
+            ),
         ];
         idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what)
     }

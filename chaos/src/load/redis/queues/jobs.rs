@@ -56,7 +56,8 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Pushes jobs until the session ends: about as many as a consumer takes, so that the queue is often empty and often long.
+    /// Pushes jobs until the session ends: about as many as a consumer takes, so that the queue is often empty and
+    /// often long.
     pub(super) fn produce(&self, client: &mut RedisClient<'_, QueueFindings>) {
         let mut length = None;
         client.repeat(|client, connection| {
@@ -66,7 +67,11 @@ impl<'a> Queue<'a> {
                 }
                 return Ok(());
             }
-            let count = if length.is_none() || client.random.random_ratio(1, 200) { BURST } else { client.random.random_range(1..4) };
+            let count = if length.is_none() || client.random.random_ratio(1, 200) {
+                BURST
+            } else {
+                client.random.random_range(1..4)
+            };
             if let Some(current) = self.push(connection, client.node, count)? {
                 length = Some(current);
             }
@@ -132,7 +137,9 @@ impl<'a> Queue<'a> {
     fn take(&self, connection: &mut RedisConnection, consumer: usize, timeout: &str) -> Result<Option<usize>> {
         let sent = self.session.microseconds();
         let reply = match self.pop {
-            Pop::Blmove => self.call(connection, &["BLMOVE", &self.key, &self.processing_list(consumer), "RIGHT", "LEFT", timeout]),
+            Pop::Blmove => {
+                self.call(connection, &["BLMOVE", &self.key, &self.processing_list(consumer), "RIGHT", "LEFT", timeout])
+            }
             Pop::Brpop => self.call(connection, &["BRPOP", &self.key, timeout]),
         };
         let time = sent..self.session.microseconds();

@@ -1,5 +1,6 @@
-//! Clients that keep the same items in a list, a sorted set, a hash and a set. Every update is one transaction or script, so every read
-//! must find the four equal. They grow beyond the inline form, and are deleted, and renamed or copied over a second group of four.
+//! Clients that keep the same items in a list, a sorted set, a hash and a set. Every update is one transaction or
+//! script, so every read must find the four equal. They grow beyond the inline form, and are deleted, and renamed or
+//! copied over a second group of four.
 
 use super::findings::QueueFindings;
 use crate::load::redis::connection::{RedisClient, RedisConnection};
@@ -51,7 +52,11 @@ pub(super) fn run(client: &mut RedisClient<'_, QueueFindings>) {
         let mut keys: Vec<&str> = keys.iter().map(String::as_str).collect();
         keys.rotate_left(client.random.random_range(0..2) * TYPES.len());
         std::thread::sleep(Duration::from_millis(client.random.random_range(0..30)));
-        if client.random.random_ratio(1, 3) { read(client, connection, &keys) } else { update(client, connection, &keys) }
+        if client.random.random_ratio(1, 3) {
+            read(client, connection, &keys)
+        } else {
+            update(client, connection, &keys)
+        }
     });
 }
 
@@ -92,7 +97,8 @@ fn update(client: &mut RedisClient<'_, QueueFindings>, connection: &mut RedisCon
         }
     };
     let is_number = |reply: &RedisReply| matches!(reply, RedisReply::Number(_));
-    let has_succeeded = is_number(&reply) || matches!(&reply, RedisReply::List(replies) if replies.iter().all(is_number));
+    let has_succeeded =
+        is_number(&reply) || matches!(&reply, RedisReply::List(replies) if replies.iter().all(is_number));
     if !has_succeeded {
         client.unexpected("an update of the collections", &reply);
         return Ok(());
@@ -184,7 +190,10 @@ impl Snapshot<'_> {
         }
         for (name, items) in [("sorted set", &self.zset), ("hash", &fields), ("set", &self.set)] {
             if *items != self.list {
-                return Err(format!("one read found {count} items in the list, and {} in the {name} that differ from them", items.len()));
+                return Err(format!(
+                    "one read found {count} items in the list, and {} in the {name} that differ from them",
+                    items.len()
+                ));
             }
         }
         if self.lengths != [count as u64; TYPES.len()] {

@@ -1,5 +1,5 @@
-//! Brings the cluster to rest after the load: deletes the collections, drains the queues, and waits until the leader has removed all
-//! orphaned elements and pushed back the items of all receipts.
+//! Brings the cluster to rest after the load: deletes the collections, drains the queues, and waits until the leader
+//! has removed all orphaned elements and pushed back the items of all receipts.
 
 use super::findings::Leftovers;
 use super::jobs::Queue;
@@ -15,8 +15,8 @@ const REDELIVERY_DELAY: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(100);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns what is left once nothing is missing, or when the time is up; `None` for a cluster that is not a scratch cluster. Fails
-/// unless the last attempt has found the queues empty.
+/// Returns what is left once nothing is missing, or when the time is up; `None` for a cluster that is not a scratch
+/// cluster. Fails unless the last attempt has found the queues empty.
 pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Option<Leftovers>> {
     let deadline = Instant::now() + settings.patience + REDELIVERY_DELAY;
     let mut node = 0;
@@ -32,7 +32,12 @@ pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Op
     }
 }
 
-fn drain(settings: &LoadSettings, queues: &[Queue<'_>], endpoint: &str, deadline: Instant) -> Result<Option<Leftovers>> {
+fn drain(
+    settings: &LoadSettings,
+    queues: &[Queue<'_>],
+    endpoint: &str,
+    deadline: Instant,
+) -> Result<Option<Leftovers>> {
     let mut connection = RedisConnection::open(endpoint)?;
     let keys = mirror::keys(settings);
     let mut delete = vec!["DEL"];
@@ -63,7 +68,10 @@ fn metrics(address: &str) -> Result<String> {
 
 /// Reads the metrics of all nodes. A missing metric is an error, not 0.
 fn leftovers(pages: &[String]) -> Result<Leftovers> {
-    Ok(Leftovers { orphaned_elements: maximum(pages, "apexkv_orphaned_elements")?, receipts: maximum(pages, "apexkv_pop_receipts")? })
+    Ok(Leftovers {
+        orphaned_elements: maximum(pages, "apexkv_orphaned_elements")?,
+        receipts: maximum(pages, "apexkv_pop_receipts")?,
+    })
 }
 
 /// Returns the greatest value of a metric among the nodes.
@@ -80,7 +88,10 @@ fn maximum(pages: &[String], name: &str) -> Result<u64> {
 /// Describes each kind of leftover as a violation.
 pub(super) fn check(left: Leftovers) -> impl Iterator<Item = String> {
     let kinds = [(left.orphaned_elements, "elements of deleted collections"), (left.receipts, "receipts of pops")];
-    kinds.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("at rest, a node still has {count} {what}"))
+    kinds
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("at rest, a node still has {count} {what}"))
 }
 
 #[cfg(test)]

@@ -13,7 +13,10 @@ type Line<'a> = (usize, u64, usize, RegisterCommand, &'a str);
 fn histories(lines: &[Line<'_>]) -> Vec<Vec<RedisOperation>> {
     let mut histories = vec![Vec::new(); 3];
     for &(client, sent, key, command, reply) in lines {
-        assert!(record(&mut histories[client], key, command, &RedisReply::of(reply), sent, sent + 5), "{command:?} {reply}");
+        assert!(
+            record(&mut histories[client], key, command, &RedisReply::of(reply), sent, sent + 5),
+            "{command:?} {reply}"
+        );
     }
     histories
 }
@@ -65,12 +68,19 @@ fn a_refused_write_has_no_effect_and_an_unknown_one_at_most_one() {
     assert!(!is_valid(&[(1, 0, A, Get, "+1"), (0, 10, A, Set(1), UNKNOWN)]));
     assert!(is_valid(&[(0, 0, N, Incr, UNKNOWN), (1, 10, N, Incr, ":2")]));
     assert!(!is_valid(&[(0, 0, N, Incr, UNKNOWN), (1, 10, N, Incr, ":3")]));
-    assert!(is_valid(&[(0, 0, A, Set(1), "+OK"), (1, 10, A, Del, UNKNOWN), (2, 10, A, SetNx(2), UNKNOWN), (0, 20, A, Get, "+2")]));
+    assert!(is_valid(&[
+        (0, 0, A, Set(1), "+OK"),
+        (1, 10, A, Del, UNKNOWN),
+        (2, 10, A, SetNx(2), UNKNOWN),
+        (0, 20, A, Get, "+2")
+    ]));
 }
 
 #[test]
 fn a_reply_that_does_not_fit_its_command_is_rejected() {
-    for (command, reply) in [(Get, ":1"), (Get, "+OK"), (Set(1), "$-1"), (Del, ":2"), (Incr, "-ERR"), (SetNx(1), "+QUEUED")] {
+    for (command, reply) in
+        [(Get, ":1"), (Get, "+OK"), (Set(1), "$-1"), (Del, ":2"), (Incr, "-ERR"), (SetNx(1), "+QUEUED")]
+    {
         assert_eq!(command.meaning(&RedisReply::of(reply)), None, "{command:?} {reply}");
     }
 }

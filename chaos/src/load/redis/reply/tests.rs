@@ -2,9 +2,18 @@ use super::*;
 
 #[test]
 fn nested_replies_are_parsed_and_errors_classified() {
-    let errors = [RedisReply::Unknown, RedisReply::Refused("NOLEADER wait".into()), RedisReply::Error("NOSCRIPT".into())];
-    let expected = vec![RedisReply::Number(-7), RedisReply::Nil, RedisReply::Text("a\r\nb".into()), RedisReply::List(errors.to_vec())];
-    assert_eq!(RedisReply::of("*4|:-7|$-1|$4|a|b|*3|-UNKNOWN maybe|-NOLEADER wait|-NOSCRIPT"), RedisReply::List(expected));
+    let errors =
+        [RedisReply::Unknown, RedisReply::Refused("NOLEADER wait".into()), RedisReply::Error("NOSCRIPT".into())];
+    let expected = vec![
+        RedisReply::Number(-7),
+        RedisReply::Nil,
+        RedisReply::Text("a\r\nb".into()),
+        RedisReply::List(errors.to_vec()),
+    ];
+    assert_eq!(
+        RedisReply::of("*4|:-7|$-1|$4|a|b|*3|-UNKNOWN maybe|-NOLEADER wait|-NOSCRIPT"),
+        RedisReply::List(expected)
+    );
 }
 
 #[test]

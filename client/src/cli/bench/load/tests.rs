@@ -3,14 +3,28 @@ use super::*;
 
 #[test]
 fn the_key_number_fills_the_key() {
-    let mut load = RequestGenerator::new(&options(&["--workload", "get", "--keys", "1000", "--key-size", "10"])).expect("3 digits fit");
+    let mut load = RequestGenerator::new(&options(&["--workload", "get", "--keys", "1000", "--key-size", "10"]))
+        .expect("3 digits fit");
     assert_eq!(load.frame(RequestKind::Get, 7), b"\x02\x0a\0\0\0\0\0\0\0bench:0007");
     assert_eq!(load.frame(RequestKind::Get, 42), b"\x02\x0a\0\0\0\0\0\0\0bench:0042");
 }
 
 #[test]
 fn txn_writes_consecutive_keys_and_incr_uses_one_counter() {
-    let flags = ["--workload", "txn", "--keys-per-txn", "3", "--keys", "10", "--key-size", "7", "--value-size", "1", "--ttl", "5ms"];
+    let flags = [
+        "--workload",
+        "txn",
+        "--keys-per-txn",
+        "3",
+        "--keys",
+        "10",
+        "--key-size",
+        "7",
+        "--value-size",
+        "1",
+        "--ttl",
+        "5ms",
+    ];
     let mut load = RequestGenerator::new(&options(&flags)).expect("3 of 10 keys");
     let value = load.frame(RequestKind::Set, 8)[9..].to_vec();
     let keys: Vec<u8> = value.windows(7).filter(|window| window.starts_with(PREFIX)).map(|key| key[6]).collect();

@@ -9,7 +9,9 @@ struct BenchOnly {
 
 /// Parses flags.
 pub(in super::super) fn options(flags: &[&str]) -> BenchOptions {
-    BenchOnly::try_parse_from(["bench"].iter().chain(flags)).map(|alone| alone.options).unwrap_or_else(|error| panic!("{error}"))
+    BenchOnly::try_parse_from(["bench"].iter().chain(flags))
+        .map(|alone| alone.options)
+        .unwrap_or_else(|error| panic!("{error}"))
 }
 
 #[test]

@@ -15,12 +15,16 @@ fn stats() -> BenchStats {
 
 #[test]
 fn a_line_of_csv_has_a_field_for_each_heading() {
-    for flags in [&["--workload", "mixed", "--reads", "90", "--rate", "2.5k"][..], &["--distribution", "zipfian"], &[]] {
+    for flags in [&["--workload", "mixed", "--reads", "90", "--rate", "2.5k"][..], &["--distribution", "zipfian"], &[]]
+    {
         let line = csv(&options(flags), "localhost:9001", &stats());
         assert_eq!(line.split(',').count(), CSV_HEADER.split(',').count(), "{line}");
         assert!(line.ends_with(",8") && line.contains("localhost:9001,3,1,"), "{line}");
     }
-    assert!(csv(&options(&["--rate", "2.5k"]), "h:1", &stats()).starts_with("set,,,,64,1,10000,16,256,uniform,,2500,5,h:1,3,1,"));
+    assert!(
+        csv(&options(&["--rate", "2.5k"]), "h:1", &stats())
+            .starts_with("set,,,,64,1,10000,16,256,uniform,,2500,5,h:1,3,1,")
+    );
     assert!(!CSV_HEADER.contains(' '));
 }
 

@@ -23,7 +23,10 @@ fn deviation(ranks: u64, theta: f64) -> f64 {
 fn ranks_follow_the_distribution_for_theta_below_at_and_above_one() {
     for theta in [0.5, 0.99, 1.0, 1.2, 2.0] {
         let deviation = deviation(50, theta);
-        assert!((0.4..1.8).contains(&deviation), "theta {theta}: chi-squared is {deviation} times its degrees of freedom");
+        assert!(
+            (0.4..1.8).contains(&deviation),
+            "theta {theta}: chi-squared is {deviation} times its degrees of freedom"
+        );
     }
 }
 
@@ -37,7 +40,10 @@ fn every_rank_is_within_the_ranks() {
         }
         for extreme in [0.0, 1.0 - f64::EPSILON] {
             let mut first = Some(extreme);
-            assert!((1..=ranks).contains(&zipf.rank(|| first.take().unwrap_or_else(|| rng.unit()))), "{extreme} of {ranks} ranks");
+            assert!(
+                (1..=ranks).contains(&zipf.rank(|| first.take().unwrap_or_else(|| rng.unit()))),
+                "{extreme} of {ranks} ranks"
+            );
         }
     }
 }

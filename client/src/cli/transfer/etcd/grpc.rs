@@ -1,5 +1,5 @@
-//! Unary gRPC calls on one HTTP/2 connection, one at a time. etcd's JSON gateway would be simpler, but it is off in many installations, and
-//! refuses the usual client certificates once logins are enabled.
+//! Unary gRPC calls on one HTTP/2 connection, one at a time. etcd's JSON gateway would be simpler, but it is off in
+//! many installations, and refuses the usual client certificates once logins are enabled.
 
 use crate::cli::transfer::socket::{self, Socket, invalid};
 use httlib_hpack::{Decoder, Encoder};
@@ -127,7 +127,8 @@ impl Channel {
     }
 
     fn queue(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        self.unsent.extend([&encode_u32(payload.len() as u32)[1..], &[kind, flags], &encode_u32(stream), payload].concat());
+        self.unsent
+            .extend([&encode_u32(payload.len() as u32)[1..], &[kind, flags], &encode_u32(stream), payload].concat());
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -135,8 +136,15 @@ impl Channel {
         socket::send(&mut self.socket, &frames)
     }
 
-    /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's window.
-    pub(super) fn call(&mut self, path: &str, token: Option<&str>, request: &[u8], bytes_max: usize) -> Result<Vec<u8>, CallError> {
+    /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's
+    /// window.
+    pub(super) fn call(
+        &mut self,
+        path: &str,
+        token: Option<&str>,
+        request: &[u8],
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, CallError> {
         let stream = self.next_stream;
         self.next_stream += 2;
         let headers = [(":method", "POST"), (":scheme", self.scheme), (":path", path), (":authority", &self.authority)];
@@ -214,7 +222,9 @@ impl Channel {
         if received > 0 {
             self.queue(WINDOW_UPDATE, 0, 0, &encode_u32(received));
         }
-        let header = |name: &str| headers.iter().find(|field| field.0 == name.as_bytes()).map(|field| String::from_utf8_lossy(&field.1));
+        let header = |name: &str| {
+            headers.iter().find(|field| field.0 == name.as_bytes()).map(|field| String::from_utf8_lossy(&field.1))
+        };
         match header("grpc-status").and_then(|code| code.parse().ok()).ok_or_else(foreign)? {
             0 if message.len() >= MESSAGE_PREFIX && message[0] == 0 => Ok(message.split_off(MESSAGE_PREFIX)),
             0 => Err(foreign()),

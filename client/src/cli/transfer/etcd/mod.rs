@@ -46,12 +46,15 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
         if request.revision == 0 {
             // A node reports the lower half of its cluster's id.
             if loader.target.cluster_id.is_some_and(|id| id as u64 == header.cluster_id) {
-                return Err(Stop::usage("the source is the cluster that is imported into; --endpoints names the target"));
+                return Err(Stop::usage(
+                    "the source is the cluster that is imported into; --endpoints names the target",
+                ));
             }
             request.revision = header.revision;
             loader.bar.set_message(format!(", of {}", indicatif::HumanCount(page.count.unsigned_abs())));
         }
-        let average = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>() / page.kvs.len().max(1);
+        let average =
+            page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>() / page.kvs.len().max(1);
         request.limit = ((PAGE_BYTES / average.max(1)) as i64).clamp(1, LIMIT_MAX.min(4 * request.limit));
         let next = if page.more { page.kvs.last().map(|last| [&last.key, OPEN].concat()) } else { None };
         let mut leases = HashMap::new();
@@ -62,7 +65,8 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
             }
             let ttl_ms = leases.get(&lease).copied();
             if ttl_ms != Some(0) {
-                let record = Record { database, key, ttl_ms, is_first: true, is_last: true, contents: Contents::String(value) };
+                let record =
+                    Record { database, key, ttl_ms, is_first: true, is_last: true, contents: Contents::String(value) };
                 loader.add(record, Origin::Server)?;
             }
         }
@@ -81,7 +85,8 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
 
 /// Returns an upper bound for the milliseconds until a lease expires, or 0 if it is gone.
 fn time_left(session: &mut Session<'_>, id: i64) -> Result<u64, Stop> {
-    let reply = session.call("/etcdserverpb.Lease/LeaseTimeToLive", &LeaseTimeToLiveRequest { id }, SMALL_REPLY_BYTES)?;
+    let reply =
+        session.call("/etcdserverpb.Lease/LeaseTimeToLive", &LeaseTimeToLiveRequest { id }, SMALL_REPLY_BYTES)?;
     let LeaseTimeToLiveResponse { ttl, granted_ttl } =
         reply.ok_or_else(|| Stop::failed("the source has sent an invalid reply about a lease"))?;
     let Ok(ttl) = u64::try_from(ttl) else { return Ok(0) };

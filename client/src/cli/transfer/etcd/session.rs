@@ -1,4 +1,5 @@
-//! Calls to an etcd that is copied. They only read, so they are repeated after a lost connection, an election or an expired token.
+//! Calls to an etcd that is copied. They only read, so they are repeated after a lost connection, an election or an
+//! expired token.
 
 use super::grpc::{CallError, Channel};
 use super::messages::{AuthenticateRequest, AuthenticateResponse};
@@ -35,7 +36,12 @@ impl<'a> Session<'a> {
     }
 
     /// Makes a call. Returns `None` if its reply is longer than `bytes_max`.
-    pub(super) fn call<R: Message + Default>(&mut self, path: &str, request: &impl Message, bytes_max: usize) -> Result<Option<R>, Stop> {
+    pub(super) fn call<R: Message + Default>(
+        &mut self,
+        path: &str,
+        request: &impl Message,
+        bytes_max: usize,
+    ) -> Result<Option<R>, Stop> {
         let started = Instant::now();
         loop {
             let stop = match self.log_in().and_then(|()| self.attempt(path, request, bytes_max)) {
@@ -50,16 +56,23 @@ impl<'a> Session<'a> {
                     if self.token.is_some() && (has("invalid auth token") || has("revision of auth store is old")) {
                         self.must_log_in = true;
                         Stop::denied(text)
-                    } else if matches!(code, UNAVAILABLE | DEADLINE_EXCEEDED) || has("future revision") || has("too many requests") {
+                    } else if matches!(code, UNAVAILABLE | DEADLINE_EXCEEDED)
+                        || has("future revision")
+                        || has("too many requests")
+                    {
                         Stop::unavailable(text)
                     } else if has("compacted") {
-                        return Err(Stop::failed(format!("{text}; pause what compacts it, such as the Kubernetes API servers")));
+                        return Err(Stop::failed(format!(
+                            "{text}; pause what compacts it, such as the Kubernetes API servers"
+                        )));
                     } else if has("user name is empty") {
                         return Err(Stop::denied(format!("{text}; log in with --from-user, or with --from-cert")));
                     } else if has("authentication failed") {
                         return Err(Stop::denied(text));
                     } else if code == PERMISSION_DENIED {
-                        return Err(Stop::denied(format!("{text}; --prefix limits the copy to keys that the user may read")));
+                        return Err(Stop::denied(format!(
+                            "{text}; --prefix limits the copy to keys that the user may read"
+                        )));
                     } else {
                         return Err(Stop::failed(text));
                     }
@@ -89,7 +102,12 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    fn attempt<R: Message + Default>(&mut self, path: &str, request: &impl Message, bytes_max: usize) -> Result<R, CallError> {
+    fn attempt<R: Message + Default>(
+        &mut self,
+        path: &str,
+        request: &impl Message,
+        bytes_max: usize,
+    ) -> Result<R, CallError> {
         let mut channel = match self.channel.take() {
             Some(channel) => channel,
             None => Channel::new(self.source.connect()?, &self.source.address, self.source.tls.is_some()),

@@ -1,5 +1,5 @@
-//! Copies the keys of a running Redis or Valkey, from version 5 on, with SCAN and the usual reading commands. Small keys are read many at
-//! a time, each with one command; `pieces` reads the others.
+//! Copies the keys of a running Redis or Valkey, from version 5 on, with SCAN and the usual reading commands. Small
+//! keys are read many at a time, each with one command; `pieces` reads the others.
 
 mod pieces;
 mod server;
@@ -32,19 +32,27 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
         loader.warn("the source is a replica without a link to its master, so its keys may be old or incomplete");
     }
     if before.has_field_ttls() {
-        loader.warn("fields of hashes have TTLs in the source, which ApexKV does not support: these fields will not expire");
+        loader.warn(
+            "fields of hashes have TTLs in the source, which ApexKV does not support: these fields will not expire",
+        );
     }
     let databases = server.databases()?;
     let mut targets = Vec::new();
     for (number, _) in &databases {
         let Some(target) = arguments.into_db.or(u8::try_from(*number).ok()).filter(|target| *target < DATABASES) else {
-            let remedy = format!("copy one database at a time, and this one with --from redis://HOST:PORT/{number} --into-db DB");
-            return Err(Stop::failed(format!("the source has keys in database {number}, but ApexKV has only 0 to 15: {remedy}")));
+            let remedy = format!(
+                "copy one database at a time, and this one with --from redis://HOST:PORT/{number} --into-db DB"
+            );
+            return Err(Stop::failed(format!(
+                "the source has keys in database {number}, but ApexKV has only 0 to 15: {remedy}"
+            )));
         };
         targets.push(target);
     }
     if arguments.prefix.is_empty() {
-        loader.bar.set_message(format!(", of about {}", indicatif::HumanCount(databases.iter().map(|(_, keys)| keys).sum())));
+        loader
+            .bar
+            .set_message(format!(", of about {}", indicatif::HumanCount(databases.iter().map(|(_, keys)| keys).sum())));
     }
     let pattern = prefix_pattern(arguments.prefix.as_bytes());
     for ((number, _), target) in databases.into_iter().zip(targets) {
@@ -55,7 +63,10 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
     // A save resets this count.
     let changes = "rdb_changes_since_last_save";
     if after.field(changes).is_some_and(|count| count != "0" && Some(count) != before.field(changes)) {
-        loader.warn("the source was written to during the copy, which may lack these writes: stop the writers, and repeat the import");
+        loader.warn(
+            "the source was written to during the copy, which may lack these writes: stop the writers, and repeat the \
+             import",
+        );
     }
     Ok(())
 }
@@ -111,7 +122,9 @@ impl Copier<'_, '_, '_> {
             let kind = type_name.text().and_then(Kind::named).filter(|kind| *kind != Kind::Stream);
             match (type_name.text(), bytes) {
                 (Some("none"), _) => {}
-                (Some("string"), None | Some(..=PIPELINE_BYTES)) => small.push((key, None, bytes.unwrap_or(UNKNOWN_STRING_BYTES))),
+                (Some("string"), None | Some(..=PIPELINE_BYTES)) => {
+                    small.push((key, None, bytes.unwrap_or(UNKNOWN_STRING_BYTES)))
+                }
                 (_, Some(bytes @ ..=SMALL_KEY_BYTES)) if kind.is_some() => small.push((key, kind, bytes)),
                 _ => others.push((key, bytes)),
             }
@@ -135,7 +148,11 @@ impl Copier<'_, '_, '_> {
     }
 
     /// Adds the keys whose reads fail to `others`.
-    fn copy_small(&mut self, keys: Vec<(Bytes, Option<Kind>)>, others: &mut Vec<(Bytes, Option<i64>)>) -> Result<(), Stop> {
+    fn copy_small(
+        &mut self,
+        keys: Vec<(Bytes, Option<Kind>)>,
+        others: &mut Vec<(Bytes, Option<i64>)>,
+    ) -> Result<(), Stop> {
         let mut commands = Vec::new();
         for (key, kind) in &keys {
             match kind {
@@ -157,7 +174,10 @@ impl Copier<'_, '_, '_> {
             }
             let contents = match kind {
                 None => value.bytes().map(Contents::String),
-                Some(kind) => value.strings().filter(|all| !all.is_empty()).map(|all| Contents::Collection(kind, elements(kind, all))),
+                Some(kind) => value
+                    .strings()
+                    .filter(|all| !all.is_empty())
+                    .map(|all| Contents::Collection(kind, elements(kind, all))),
             };
             // Otherwise the key has vanished meanwhile.
             if let Some(contents) = contents
@@ -170,7 +190,8 @@ impl Copier<'_, '_, '_> {
         Ok(())
     }
 
-    /// Copies a key that may be large, or may not be readable. `bytes` is its memory use in the source, if that is known.
+    /// Copies a key that may be large, or may not be readable. `bytes` is its memory use in the source, if that is
+    /// known.
     fn copy_key(&mut self, key: &[u8], bytes: Option<i64>) -> Result<(), Stop> {
         for _ in 0..ATTEMPTS_MAX {
             let mut is_partial = false;
@@ -195,7 +216,14 @@ impl Copier<'_, '_, '_> {
     /// `is_partial` tells whether some parts of the key are stored, but not the last.
     fn try_copy_key(&mut self, key: &[u8], bytes: Option<i64>, is_partial: &mut bool) -> Result<(), ReadError> {
         let database = self.target;
-        let record = |contents, is_first, is_last, ttl_ms| Record { database, key: key.to_vec(), ttl_ms, is_first, is_last, contents };
+        let record = |contents, is_first, is_last, ttl_ms| Record {
+            database,
+            key: key.to_vec(),
+            ttl_ms,
+            is_first,
+            is_last,
+            contents,
+        };
         let type_name = self.server.read(&[b"TYPE", key], |name| name.text().map(str::to_owned))?;
         if type_name == "none" {
             return Ok(());
@@ -203,7 +231,9 @@ impl Copier<'_, '_, '_> {
         if type_name == "string" {
             let length = self.server.read(&[b"STRLEN", key], |length| length.int())?;
             if length > LARGEST_VALUE as i64 {
-                return Err(ReadError::Unreadable(format!("no cluster takes a value of more than {LARGEST_VALUE} bytes")));
+                return Err(ReadError::Unreadable(format!(
+                    "no cluster takes a value of more than {LARGEST_VALUE} bytes"
+                )));
             }
             let value = self.server.read(&[b"GET", key], Some)?.bytes().ok_or(ReadError::Changed)?;
             let ttl_ms = self.server.ttl(key)?;
@@ -216,7 +246,8 @@ impl Copier<'_, '_, '_> {
         let mut pieces = Pieces::new(self.server, key, kind, bytes)?;
         while let Some(elements) = pieces.next(self.server)? {
             if !elements.is_empty() {
-                self.loader.add(record(Contents::Collection(kind, elements), !*is_partial, false, None), Origin::Server)?;
+                self.loader
+                    .add(record(Contents::Collection(kind, elements), !*is_partial, false, None), Origin::Server)?;
                 *is_partial = true;
             }
         }

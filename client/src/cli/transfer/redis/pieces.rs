@@ -25,7 +25,8 @@ pub(super) fn elements(kind: Kind, strings: Vec<Bytes>) -> Vec<Element> {
 enum Position {
     Cursor(Bytes),
     Index(usize),
-    /// The entries from the first id to the second, and the counters that follow them. They are read first, so that they fit the entries.
+    /// The entries from the first id to the second, and the counters that follow them. They are read first, so that
+    /// they fit the entries.
     Entries(StreamId, StreamId, Element),
     Groups,
     /// The pending entries of these groups; those of the last from this id on.
@@ -46,13 +47,19 @@ fn id(reply: &Reply) -> Option<StreamId> {
 
 impl<'a> Pieces<'a> {
     /// `bytes` is the key's memory use in the source, if that is known.
-    pub(super) fn new(server: &mut Server<'_>, key: &'a [u8], kind: Kind, bytes: Option<i64>) -> Result<Pieces<'a>, ReadError> {
+    pub(super) fn new(
+        server: &mut Server<'_>,
+        key: &'a [u8],
+        kind: Kind,
+        bytes: Option<i64>,
+    ) -> Result<Pieces<'a>, ReadError> {
         let position = match kind {
             Kind::List => Position::Index(0),
             Kind::Stream => server.read(&[b"XINFO", b"STREAM", key], |mut info| {
                 let last_id = id(&info.take("last-generated-id"))?;
                 let max_deleted_id = id(&info.take("max-deleted-entry-id"));
-                let counters = Element::Counters { last_id, max_deleted_id, entries_added: info.take("entries-added").int() };
+                let counters =
+                    Element::Counters { last_id, max_deleted_id, entries_added: info.take("entries-added").int() };
                 Some(Position::Entries(StreamId::default(), last_id, counters))
             })?,
             _ => Position::Cursor(b"0".to_vec()),
@@ -78,17 +85,22 @@ impl<'a> Pieces<'a> {
             }
             Position::Index(start) => {
                 let end = start + self.count;
-                let items =
-                    server.read(&[b"LRANGE", key, start.to_string().as_bytes(), (end - 1).to_string().as_bytes()], Reply::strings)?;
+                let items = server.read(
+                    &[b"LRANGE", key, start.to_string().as_bytes(), (end - 1).to_string().as_bytes()],
+                    Reply::strings,
+                )?;
                 let next = (items.len() == self.count).then_some(Position::Index(end));
                 (elements(self.kind, items), next)
             }
             Position::Entries(start, end, counters) => {
                 let from = start.to_string();
                 let to = end.to_string();
-                let mut entries = server.read(&[b"XRANGE", key, from.as_bytes(), to.as_bytes(), b"COUNT", count.as_bytes()], entries)?;
+                let mut entries = server
+                    .read(&[b"XRANGE", key, from.as_bytes(), to.as_bytes(), b"COUNT", count.as_bytes()], entries)?;
                 match entries.last() {
-                    Some(&Element::Entry { id, .. }) if id < end => (entries, Some(Position::Entries(StreamId(id.0 + 1), end, counters))),
+                    Some(&Element::Entry { id, .. }) if id < end => {
+                        (entries, Some(Position::Entries(StreamId(id.0 + 1), end, counters)))
+                    }
                     _ => {
                         entries.push(counters);
                         (entries, Some(Position::Groups))
@@ -99,8 +111,10 @@ impl<'a> Pieces<'a> {
             Position::Pending(mut groups, start) => {
                 let Some(group) = groups.pop() else { return Ok(None) };
                 let from = start.to_string();
-                let found =
-                    server.read(&[b"XPENDING", key, &group, from.as_bytes(), b"+", count.as_bytes()], |all| pending(&group, all))?;
+                let found = server
+                    .read(&[b"XPENDING", key, &group, from.as_bytes(), b"+", count.as_bytes()], |all| {
+                        pending(&group, all)
+                    })?;
                 let next = match found.last() {
                     Some(Element::Pending { id, .. }) if found.len() == self.count => id.0.checked_add(1).map(StreamId),
                     _ => None,
@@ -133,10 +147,15 @@ fn groups(server: &mut Server<'_>, key: &[u8]) -> Result<(Vec<Element>, Option<P
     for mut group in server.read(&[b"XINFO", b"GROUPS", key], Reply::array)? {
         let name = group.take("name").bytes().ok_or_else(|| server.malformed())?;
         let last_delivered_id = id(&group.take("last-delivered-id")).ok_or_else(|| server.malformed())?;
-        elements.push(Element::Group { name: name.clone(), last_delivered_id, entries_read: group.take("entries-read").int() });
-        let consumer = |mut consumer: Reply| Some(Element::Consumer { group: name.clone(), name: consumer.take("name").bytes()? });
-        let consumers: Vec<Element> =
-            server.read(&[b"XINFO", b"CONSUMERS", key, &name], |all| all.array()?.into_iter().map(consumer).collect())?;
+        elements.push(Element::Group {
+            name: name.clone(),
+            last_delivered_id,
+            entries_read: group.take("entries-read").int(),
+        });
+        let consumer =
+            |mut consumer: Reply| Some(Element::Consumer { group: name.clone(), name: consumer.take("name").bytes()? });
+        let consumers: Vec<Element> = server
+            .read(&[b"XINFO", b"CONSUMERS", key, &name], |all| all.array()?.into_iter().map(consumer).collect())?;
         elements.extend(consumers);
         names.push(name);
     }

@@ -64,9 +64,9 @@ impl<'a> Server<'a> {
         let mut server = Server { source, connection, selected: 0 };
         let Some(password) = &source.password else {
             return match greeting {
-                Reply::Error(error) if error.starts_with("NOAUTH") => {
-                    Err(Stop::denied("the source needs a password: give it in --from-password-file or in APEXKV_FROM_PASSWORD"))
-                }
+                Reply::Error(error) if error.starts_with("NOAUTH") => Err(Stop::denied(
+                    "the source needs a password: give it in --from-password-file or in APEXKV_FROM_PASSWORD",
+                )),
                 _ => Ok(server),
             };
         };
@@ -75,7 +75,9 @@ impl<'a> Server<'a> {
         login.push(password);
         match server.call(&login)? {
             // Some errors quote the arguments.
-            Reply::Error(error) if error.contains(&*String::from_utf8_lossy(password)) || error.contains("args beginning") => {
+            Reply::Error(error)
+                if error.contains(&*String::from_utf8_lossy(password)) || error.contains("args beginning") =>
+            {
                 Err(Stop::denied("the source refused the login"))
             }
             Reply::Error(error) => Err(Stop::denied(format!("the source refused the login: {error}"))),
@@ -110,11 +112,15 @@ impl<'a> Server<'a> {
     /// Runs a command that reads a key, and converts its reply.
     pub(super) fn read<T>(&mut self, args: &[&[u8]], convert: impl FnOnce(Reply) -> Option<T>) -> Result<T, ReadError> {
         match self.call(args)? {
-            Reply::Error(error) if ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|start| error.starts_with(start)) => {
+            Reply::Error(error)
+                if ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|start| error.starts_with(start)) =>
+            {
                 Err(ReadError::Changed)
             }
             // The user may not read this key, as opposed to running this command.
-            Reply::Error(error) if error.starts_with("NOPERM") && error.contains("access") => Err(ReadError::Unreadable(error)),
+            Reply::Error(error) if error.starts_with("NOPERM") && error.contains("access") => {
+                Err(ReadError::Unreadable(error))
+            }
             Reply::Error(error) => Err(refused(args[0], &error).into()),
             reply => convert(reply).ok_or_else(|| self.malformed().into()),
         }
@@ -135,12 +141,17 @@ impl<'a> Server<'a> {
         let mode = self.call(&[b"HELLO", b"2"])?.take("mode");
         // Copying a cluster onto itself would destroy its large collections.
         if info.field("apexkv_version").is_some() {
-            return Err(Stop::usage("the source is an ApexKV node: pipe `apexkv-client export` to `apexkv-client import -`"));
+            return Err(Stop::usage(
+                "the source is an ApexKV node: pipe `apexkv-client export` to `apexkv-client import -`",
+            ));
         }
         let reason = match mode.text().or(info.field("redis_mode")).or(info.field("server_mode")) {
-            Some("sentinel") => "the source is a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows",
+            Some("sentinel") => {
+                "the source is a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows"
+            }
             Some("cluster") if !accepts_shard => {
-                "the source is a node of a Redis Cluster, and has only some of its keys: import from each master, with --one-shard"
+                "the source is a node of a Redis Cluster, and has only some of its keys: import from each master, with \
+                 --one-shard"
             }
             _ => return Ok(()),
         };
@@ -163,17 +174,25 @@ impl<'a> Server<'a> {
                 Ok(()) => {}
                 Err(stop) if self.source.database.is_some() => return Err(stop),
                 // There are no further databases. Redis says so only in the text of its error.
-                Err(stop) if ["out of range", "not allowed in cluster", "unknown command"].iter().any(|end| stop.message.contains(end)) => {
+                Err(stop)
+                    if ["out of range", "not allowed in cluster", "unknown command"]
+                        .iter()
+                        .any(|end| stop.message.contains(end)) =>
+                {
                     break;
                 }
                 Err(stop) => {
-                    return Err(Stop { message: format!("{}; to copy only one database, name it in the URL", stop.message), ..stop });
+                    return Err(Stop {
+                        message: format!("{}; to copy only one database, name it in the URL", stop.message),
+                        ..stop
+                    });
                 }
             }
             let keys = self.call(&[b"DBSIZE"])?.int();
             let is_empty = match keys {
                 Some(keys) => keys == 0,
-                None => scan_page(self.require(&[b"SCAN", b"0"])?).is_some_and(|(cursor, keys)| cursor == b"0" && keys.is_empty()),
+                None => scan_page(self.require(&[b"SCAN", b"0"])?)
+                    .is_some_and(|(cursor, keys)| cursor == b"0" && keys.is_empty()),
             };
             if !is_empty {
                 databases.push((number, keys.unwrap_or(0).unsigned_abs()));

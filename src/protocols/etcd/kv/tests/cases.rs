@@ -74,13 +74,20 @@ impl Node {
 }
 
 fn user(grants: &[(&str, &str)]) -> User {
-    User { grants: grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix.as_bytes())).collect(), ..User::default() }
+    User {
+        grants: grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix.as_bytes())).collect(),
+        ..User::default()
+    }
 }
 
 #[test]
 fn two_clients_that_join_an_empty_lock_queue_together_see_the_same_holder() {
-    let first =
-        RangeRequest { sort_target: SortTarget::Create as i32, sort_order: SortOrder::Ascend as i32, limit: 1, ..range("l/", "l0") };
+    let first = RangeRequest {
+        sort_target: SortTarget::Create as i32,
+        sort_order: SortOrder::Ascend as i32,
+        limit: 1,
+        ..range("l/", "l0")
+    };
     let join = |key| txn(is_absent(key, ""), vec![put(key), Request::RequestRange(first.clone())], Vec::new());
     let mut node = Node::new();
     let requests = [join("l/b"), join("l/a")];
@@ -90,7 +97,8 @@ fn two_clients_that_join_an_empty_lock_queue_together_see_the_same_holder() {
     node.settle();
     node.call(&delete("l/b", "")).expect("the holder leaves");
     for (request, pending) in requests.iter().zip(&pending) {
-        let Some(Response::ResponseRange(holder)) = node.txn_response(request, pending).responses.remove(1).response else {
+        let Some(Response::ResponseRange(holder)) = node.txn_response(request, pending).responses.remove(1).response
+        else {
             unreachable!()
         };
         assert_eq!(holder.kvs[0].key, b"l/b");
@@ -124,7 +132,10 @@ fn a_key_that_enters_a_range_before_the_entry_counts_for_deletes_and_compares() 
     node.batch();
     node.set("k2", "");
     node.settle();
-    assert!(matches!(node.response(&request, &pending), Ok(Response::ResponseDeleteRange(DeleteRangeResponse { deleted: 2, .. }))));
+    assert!(matches!(
+        node.response(&request, &pending),
+        Ok(Response::ResponseDeleteRange(DeleteRangeResponse { deleted: 2, .. }))
+    ));
 
     let request = txn(is_absent("k", "l"), vec![put("other")], Vec::new());
     let pending = node.start(&request);
@@ -189,7 +200,8 @@ fn revisions_below_a_compaction_or_the_history_are_compacted_and_later_ones_are_
     let mut node = Node::new();
     let [first, second, third] = ["1", "2", "3"].map(|value| node.set("a", value));
     let at = |revision: u64| RangeRequest { revision: revision as i64, ..range("a", "") };
-    let value_at = |node: &mut Node, revision| node.range(at(revision)).map(|mut response| response.kvs.remove(0).value);
+    let value_at =
+        |node: &mut Node, revision| node.range(at(revision)).map(|mut response| response.kvs.remove(0).value);
     assert_eq!(value_at(&mut node, third + 1), Err(Status::FUTURE_REVISION));
     assert_eq!(node.compact(third + 1), Err(Status::FUTURE_REVISION));
 
@@ -221,7 +233,8 @@ fn a_page_and_a_count_cost_their_own_size_and_replies_are_reserved() {
         read.answer(&node.principal, &node.context(is_brief))
     };
     for (limit, count_only) in [(10, false), (0, true)] {
-        let message = answer(&node, RangeRequest { limit, count_only, revision, ..range("k", "l") }, true).expect("it is brief");
+        let message =
+            answer(&node, RangeRequest { limit, count_only, revision, ..range("k", "l") }, true).expect("it is brief");
         let page = RangeResponse::decode(&*message.bytes).expect("it is valid");
         assert_eq!((page.kvs.len() as i64, page.count, page.more), (limit, 5_000, !count_only));
     }
@@ -246,7 +259,9 @@ fn few_revisions_with_many_changes_are_not_brief() {
     node.direct(&keys.iter().map(|key| Operation::Set { key, value: b"" }).collect::<Vec<_>>());
     let count = Request::RequestRange(RangeRequest { count_only: true, revision, ..range("k", "l") });
     for (counts, failure) in [(1, None), (ETCD_TXN_ITEMS_MAX, Some(Failure::TooLong))] {
-        let Ok(Plan::Read(read)) = plan_of(&txn(Vec::new(), vec![count.clone(); counts], Vec::new())) else { unreachable!() };
+        let Ok(Plan::Read(read)) = plan_of(&txn(Vec::new(), vec![count.clone(); counts], Vec::new())) else {
+            unreachable!()
+        };
         assert_eq!(read.answer(&node.principal, &node.context(true)).err(), failure);
     }
 }
@@ -267,8 +282,9 @@ fn every_kind_of_long_read_ends_at_its_deadline() {
     let mut node = Node::new();
     let revision = node.set("a", &"v".repeat(300_000)) as i64;
     node.call(&put_with("a", PutRequest { ignore_value: true, ..Default::default() })).expect("it exists");
-    let compare =
-        |target: CompareTarget| txn(vec![Compare { key: "a".into(), target: target as i32, ..Default::default() }], Vec::new(), Vec::new());
+    let compare = |target: CompareTarget| {
+        txn(vec![Compare { key: "a".into(), target: target as i32, ..Default::default() }], Vec::new(), Vec::new())
+    };
     for request in [
         Request::RequestRange(RangeRequest { keys_only: true, ..range("a", "") }),
         Request::RequestRange(RangeRequest { count_only: true, revision, ..range("a", "b") }),
@@ -318,9 +334,18 @@ fn invalid_shapes_get_the_errors_of_etcd() {
         (get("", "b"), Some(Status::EMPTY_KEY)),
         (txn(is_absent("", ""), Vec::new(), Vec::new()), Some(Status::EMPTY_KEY)),
         (txn(Vec::new(), Vec::new(), vec![delete("", "")]), Some(Status::EMPTY_KEY)),
-        (Request::RequestTxn(TxnRequest { success: vec![RequestOp::default()], ..Default::default() }), Some(Status::KEY_NOT_FOUND)),
-        (put_with("a", PutRequest { ignore_value: true, value: vec![1], ..Default::default() }), Some(Status::VALUE_PROVIDED)),
-        (put_with("a", PutRequest { ignore_lease: true, lease: 1, ..Default::default() }), Some(Status::LEASE_PROVIDED)),
+        (
+            Request::RequestTxn(TxnRequest { success: vec![RequestOp::default()], ..Default::default() }),
+            Some(Status::KEY_NOT_FOUND),
+        ),
+        (
+            put_with("a", PutRequest { ignore_value: true, value: vec![1], ..Default::default() }),
+            Some(Status::VALUE_PROVIDED),
+        ),
+        (
+            put_with("a", PutRequest { ignore_lease: true, lease: 1, ..Default::default() }),
+            Some(Status::LEASE_PROVIDED),
+        ),
         (put(&"k".repeat(Limits::default().key_bytes_max as usize + 1)), Some(Status::TOO_LARGE)),
         (Request::RequestRange(RangeRequest { sort_target: 5, ..range("a", "") }), Some(Status::INVALID_SORT)),
         (all(vec![put("a"), put("a")]), Some(Status::DUPLICATE_KEY)),
@@ -328,7 +353,10 @@ fn invalid_shapes_get_the_errors_of_etcd() {
         (all(vec![delete("a", "c"), put("b")]), Some(Status::DUPLICATE_KEY)),
         (all(vec![delete("a", "c"), delete("b", ""), put("c")]), None),
         (all(vec![put("a"), put("c"), delete("b", ""), delete("c", "a"), delete("d", "\0")]), None),
-        (txn(Vec::new(), vec![put("a"), put("b")], vec![put("c"), put("b"), delete("b", "")]), Some(Status::DUPLICATE_KEY)),
+        (
+            txn(Vec::new(), vec![put("a"), put("b")], vec![put("c"), put("b"), delete("b", "")]),
+            Some(Status::DUPLICATE_KEY),
+        ),
         (all(vec![txn(Vec::new(), vec![put("a")], vec![put("a")])]), None),
         (txn(Vec::new(), gets(ETCD_TXN_ITEMS_MAX), gets(ETCD_TXN_ITEMS_MAX)), None),
         (all(vec![all(gets(ETCD_TXN_ITEMS_MAX))]), Some(Status::TOO_MANY_OPERATIONS)),
@@ -369,13 +397,27 @@ fn the_prefix_of_a_span_is_the_longest_that_all_its_keys_share() {
 fn each_part_of_both_branches_needs_its_permission() {
     let user = Some(user(&[("read-write", "a/"), ("read", "r/"), ("write", "w/")]));
     let permissions = Permissions::User(Arc::new(UserRecord { key: user_key(b"app"), version: 1, users: 1, user }));
-    let with_previous = Request::RequestDeleteRange(DeleteRangeRequest { key: "w/1".into(), prev_kv: true, ..Default::default() });
+    let with_previous =
+        Request::RequestDeleteRange(DeleteRangeRequest { key: "w/1".into(), prev_kv: true, ..Default::default() });
     let allowed = [get("r/1", ""), get("r/", "r0"), put("w/1"), swap("a/1"), delete("w/1", ""), delete("a/", "a0")];
-    let denied = [get("w/1", ""), get("r/", "r1"), get("r/", "\0"), put("r/1"), swap("w/1"), delete("r/1", ""), delete("w/", "w0")];
+    let denied = [
+        get("w/1", ""),
+        get("r/", "r1"),
+        get("r/", "\0"),
+        put("r/1"),
+        swap("w/1"),
+        delete("r/1", ""),
+        delete("w/", "w0"),
+    ];
     assert!(access::allows(&permissions, &txn(is_absent("r/", "r0"), allowed.into(), Vec::new())));
-    for request in denied.into_iter().chain([with_previous, delete("r/", "r0"), txn(is_absent("w/1", ""), Vec::new(), Vec::new())]) {
+    for request in
+        denied.into_iter().chain([with_previous, delete("r/", "r0"), txn(is_absent("w/1", ""), Vec::new(), Vec::new())])
+    {
         assert!(!access::allows(&permissions, &request), "{request:?}");
-        assert!(!access::allows(&permissions, &txn(Vec::new(), Vec::new(), vec![request.clone()])), "{request:?} in the other branch");
+        assert!(
+            !access::allows(&permissions, &txn(Vec::new(), Vec::new(), vec![request.clone()])),
+            "{request:?} in the other branch"
+        );
     }
 }
 

@@ -1,5 +1,5 @@
-//! The KV service on a real store and the real scheduler. The tests choose when a batch runs, when an entry is applied, and when a reply is
-//! built.
+//! The KV service on a real store and the real scheduler. The tests choose when a batch runs, when an entry is applied,
+//! and when a reply is built.
 
 mod cases;
 mod model;
@@ -67,6 +67,7 @@ fn response_to(request: &Request, bytes: &[u8]) -> Response {
 }
 
 fn txn(compare: Vec<Compare>, success: Vec<Request>, failure: Vec<Request>) -> Request {
-    let operations = |branch: Vec<Request>| branch.into_iter().map(|request| RequestOp { request: Some(request) }).collect();
+    let operations =
+        |branch: Vec<Request>| branch.into_iter().map(|request| RequestOp { request: Some(request) }).collect();
     Request::RequestTxn(TxnRequest { compare, success: operations(success), failure: operations(failure) })
 }

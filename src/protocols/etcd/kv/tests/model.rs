@@ -12,9 +12,15 @@ pub(super) type State = BTreeMap<Vec<u8>, KeyValue>;
 pub(super) struct Model(pub(super) Vec<State>);
 
 impl Model {
-    /// Runs a request on the state at `revision`. Returns the response, and the next state if it differs. Only leases 1 and 2 exist.
+    /// Runs a request on the state at `revision`. Returns the response, and the next state if it differs. Only leases 1
+    /// and 2 exist.
     pub(super) fn run(&self, request: &Request, revision: u64) -> Result<(Response, Option<State>), Status> {
-        let mut run = Run { model: self, revision: revision as i64, state: self.0[revision as usize].clone(), has_changed: false };
+        let mut run = Run {
+            model: self,
+            revision: revision as i64,
+            state: self.0[revision as usize].clone(),
+            has_changed: false,
+        };
         let mut response = run.request(request)?;
         let (Response::ResponseRange(RangeResponse { header, .. })
         | Response::ResponsePut(PutResponse { header, .. })
@@ -62,7 +68,9 @@ impl Run<'_> {
                 let succeeded = txn.compare.iter().all(|compare| self.holds(compare));
                 let mut responses = Vec::new();
                 for op in if succeeded { &txn.success } else { &txn.failure } {
-                    responses.push(ResponseOp { response: Some(self.request(op.request.as_ref().expect("no operation is empty"))?) });
+                    responses.push(ResponseOp {
+                        response: Some(self.request(op.request.as_ref().expect("no operation is empty"))?),
+                    });
                 }
                 Response::ResponseTxn(TxnResponse { header: Some(Default::default()), succeeded, responses })
             }
@@ -103,7 +111,11 @@ impl Run<'_> {
         if before.is_none() && (put.ignore_value || put.ignore_lease) {
             return Err(Status::KEY_NOT_FOUND);
         }
-        let mut kv = before.clone().unwrap_or(KeyValue { key: put.key.clone(), create_revision: revision, ..Default::default() });
+        let mut kv = before.clone().unwrap_or(KeyValue {
+            key: put.key.clone(),
+            create_revision: revision,
+            ..Default::default()
+        });
         kv.mod_revision = revision;
         kv.version += 1;
         if !put.ignore_value {
@@ -126,7 +138,9 @@ impl Run<'_> {
         let mut kvs = within(state, &range.key, &range.range_end);
         let count = kvs.len() as i64;
         let is_within = |revision, min, max| (min == 0 || revision >= min) && (max == 0 || revision <= max);
-        kvs.retain(|kv| !range.count_only && is_within(kv.mod_revision, range.min_mod_revision, range.max_mod_revision));
+        kvs.retain(|kv| {
+            !range.count_only && is_within(kv.mod_revision, range.min_mod_revision, range.max_mod_revision)
+        });
         kvs.retain(|kv| is_within(kv.create_revision, range.min_create_revision, range.max_create_revision));
         kvs.sort_by(|one, other| {
             let order = match range.sort_target() {

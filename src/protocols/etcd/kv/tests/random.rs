@@ -38,7 +38,11 @@ impl Generator {
 
     /// Returns a recent revision with this probability, else 0.
     fn revision(&mut self, probability: f64) -> i64 {
-        if self.random.random_bool(probability) { self.random.random_range((self.applied - 30).max(1)..=self.applied) } else { 0 }
+        if self.random.random_bool(probability) {
+            self.random.random_range((self.applied - 30).max(1)..=self.applied)
+        } else {
+            0
+        }
     }
 
     fn range(&mut self) -> RangeRequest {
@@ -84,10 +88,21 @@ impl Generator {
             3..7 => {
                 let ignore_value = self.random.random_bool(0.1);
                 let ignore_lease = self.random.random_bool(0.1);
-                let lease = if ignore_lease { 0 } else { [0, 0, 0, 0, 1, 1, 1, 2, 2, 2, 3, -1][self.random.random_range(0..12)] };
+                let lease = if ignore_lease {
+                    0
+                } else {
+                    [0, 0, 0, 0, 1, 1, 1, 2, 2, 2, 3, -1][self.random.random_range(0..12)]
+                };
                 let key = self.key();
                 let value = if ignore_value { Vec::new() } else { self.value() };
-                Request::RequestPut(PutRequest { key, value, lease, prev_kv: self.random.random(), ignore_value, ignore_lease })
+                Request::RequestPut(PutRequest {
+                    key,
+                    value,
+                    lease,
+                    prev_kv: self.random.random(),
+                    ignore_value,
+                    ignore_lease,
+                })
             }
             _ => {
                 let compares = (0..self.random.random_range(0..3)).map(|_| self.compare()).collect();
@@ -133,14 +148,22 @@ impl Pair {
             let value = if self.generator.random.random_bool(0.7) { Some(self.generator.value()) } else { None };
             changes.insert(key, value);
         }
-        let operations =
-            changes.iter().map(|(key, value)| value.as_ref().map_or(Operation::Remove { key }, |value| Operation::Set { key, value }));
+        let operations = changes.iter().map(|(key, value)| {
+            value.as_ref().map_or(Operation::Remove { key }, |value| Operation::Set { key, value })
+        });
         let revision = self.node.direct(&operations.collect::<Vec<_>>()) as i64;
         let mut state = self.model.0[self.model.0.len() - 1].clone();
         for (key, value) in changes {
             state.remove(&key);
             if let Some(value) = value {
-                let kv = KeyValue { key: key.clone(), create_revision: revision, mod_revision: revision, version: 1, value, lease: 0 };
+                let kv = KeyValue {
+                    key: key.clone(),
+                    create_revision: revision,
+                    mod_revision: revision,
+                    version: 1,
+                    value,
+                    lease: 0,
+                };
                 state.insert(key, kv);
             }
         }
@@ -148,7 +171,11 @@ impl Pair {
     }
 
     fn check_read(&mut self, request: &Request) {
-        assert_eq!(self.node.call(request), self.model.run(request, self.node.applied()).map(|(response, _)| response), "{request:?}");
+        assert_eq!(
+            self.node.call(request),
+            self.model.run(request, self.node.applied()).map(|(response, _)| response),
+            "{request:?}"
+        );
     }
 }
 
@@ -161,8 +188,8 @@ struct OpenCall {
     allowed: Option<Vec<Result<Response, Status>>>,
 }
 
-/// Applies or confirms one group. An entry that takes effect must equal its request at exactly that revision. A call without one must
-/// change nothing at some revision during the call.
+/// Applies or confirms one group. An entry that takes effect must equal its request at exactly that revision. A call
+/// without one must change nothing at some revision during the call.
 fn commit(pair: &mut Pair, open: &mut [OpenCall]) -> Option<Outcome> {
     let before = pair.node.applied();
     let outcome = pair.node.commit()?;
@@ -170,14 +197,19 @@ fn commit(pair: &mut Pair, open: &mut [OpenCall]) -> Option<Outcome> {
     match (&outcome, finished) {
         (Outcome::Refused { .. }, None) => pair.advance(None),
         (Outcome::Written { .. }, Some(call)) => {
-            let (response, state) = pair.model.run(&call.request, before).unwrap_or_else(|status| panic!("{status:?}: {:?}", call.request));
+            let (response, state) =
+                pair.model.run(&call.request, before).unwrap_or_else(|status| panic!("{status:?}: {:?}", call.request));
             assert!(state.is_some(), "an entry changes nothing: {:?}", call.request);
             pair.advance(state);
             call.allowed = Some(vec![Ok(response)]);
         }
         (Outcome::Proceed, Some(call)) => {
             let runs = (call.sent..=before).map(|revision| pair.model.run(&call.request, revision));
-            call.allowed = Some(runs.filter(|run| !matches!(run, Ok((_, Some(_))))).map(|run| run.map(|(response, _)| response)).collect());
+            call.allowed = Some(
+                runs.filter(|run| !matches!(run, Ok((_, Some(_)))))
+                    .map(|run| run.map(|(response, _)| response))
+                    .collect(),
+            );
         }
         _ => panic!("{outcome:?} finishes the wrong calls"),
     }
@@ -198,9 +230,12 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
                     let request = pair.generator.request(0);
                     match plan_of(&request) {
                         Ok(Plan::Read(_)) => pair.check_read(&request),
-                        Ok(write) => {
-                            open.push(OpenCall { request, pending: pair.node.submit(write), sent: pair.node.applied(), allowed: None })
-                        }
+                        Ok(write) => open.push(OpenCall {
+                            request,
+                            pending: pair.node.submit(write),
+                            sent: pair.node.applied(),
+                            allowed: None,
+                        }),
                         Err(status) => assert_eq!(status, Status::DUPLICATE_KEY),
                     }
                 }
@@ -215,7 +250,8 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
                 }
                 _ if step >= 3_000 && open.is_empty() => break,
                 _ => {
-                    for OpenCall { request, pending, allowed, .. } in open.extract_if(.., |call| call.allowed.is_some()) {
+                    for OpenCall { request, pending, allowed, .. } in open.extract_if(.., |call| call.allowed.is_some())
+                    {
                         let response = pair.node.response(&request, &pending);
                         let allowed = allowed.unwrap_or_default();
                         assert!(allowed.contains(&response), "{request:?}\ngot {response:?}\nnot one of {allowed:?}");

@@ -18,7 +18,10 @@ impl Node {
     /// Queues a command of a client of its own.
     fn start_redis(&mut self, line: &str) {
         let parts: Vec<&str> = line.split(' ').collect();
-        let call = Call { command: commands::find(parts[0].as_bytes()).expect("the command exists"), args: Args::from_parts(&parts) };
+        let call = Call {
+            command: commands::find(parts[0].as_bytes()).expect("the command exists"),
+            args: Args::from_parts(&parts),
+        };
         let origin = Arc::new(JobOrigin { replies: queue(1).0, principal: Arc::clone(&self.principal), term: TERM });
         let job = ExecutorJob::Client(ClientJob { origin, slot: 0, work: ClientWork::Call(call) });
         self.scheduler.add(job.client(), ScheduledJob::new(job, u64::MAX, 0));
@@ -45,7 +48,13 @@ impl Node {
 
 #[test]
 fn redis_sees_an_etcd_string_as_a_plain_one_and_its_writes_reset_the_counters() {
-    let reads = [("TYPE k", "string"), ("GET k", "123"), ("STRLEN k", "3"), ("GETRANGE k 1 1", "2"), ("OBJECT ENCODING k", "int")];
+    let reads = [
+        ("TYPE k", "string"),
+        ("GET k", "123"),
+        ("STRLEN k", "3"),
+        ("GETRANGE k 1 1", "2"),
+        ("OBJECT ENCODING k", "int"),
+    ];
     let writes = [
         ("APPEND k 4", "k", "1234"),
         ("INCR k", "k", "124"),
@@ -95,7 +104,10 @@ fn a_put_shares_its_entry_with_no_command_on_its_key_whichever_comes_first() {
             assert_eq!(node.in_flight.len(), 1, "the second waits");
             node.settle();
             let value = node.etcd_view("k").0;
-            assert!(node.applied() == start + 2 && value.ends_with(if is_put_first { '2' } else { '1' }), "{line}: {value}");
+            assert!(
+                node.applied() == start + 2 && value.ends_with(if is_put_first { '2' } else { '1' }),
+                "{line}: {value}"
+            );
         }
     }
 }

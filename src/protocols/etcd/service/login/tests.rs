@@ -16,16 +16,23 @@ fn request() -> Vec<u8> {
 fn token() -> Vec<u8> {
     let logins = logins("127.0.0.1");
     let principal = logins.requested(&request()).expect("a local client may send a secret");
-    let reply = logins.finish(&principal, Ok(message(&AuthenticateResponse::default()))).expect("the leader has accepted it");
+    let reply =
+        logins.finish(&principal, Ok(message(&AuthenticateResponse::default()))).expect("the leader has accepted it");
     AuthenticateResponse::decode(&reply.bytes[..]).expect("a valid reply").token.into_bytes()
 }
 
 #[test]
 fn a_secret_or_token_that_crossed_the_network_unencrypted_is_refused() {
-    assert!(logins("127.0.0.1").principal(Some(token())).is_ok_and(|principal| principal.permissions().include(Need::Admin)));
+    assert!(
+        logins("127.0.0.1")
+            .principal(Some(token()))
+            .is_ok_and(|principal| principal.permissions().include(Need::Admin))
+    );
     let remote = logins("192.0.2.1");
     for refused in [remote.requested(&request()), remote.principal(Some(token()))] {
-        assert!(refused.is_err_and(|status| status.message.contains("unencrypted") && !status.message.contains(SECRET)));
+        assert!(
+            refused.is_err_and(|status| status.message.contains("unencrypted") && !status.message.contains(SECRET))
+        );
     }
     assert!(remote.principal(None).is_ok_and(|principal| principal.identity.name().is_none()));
 }
@@ -35,7 +42,9 @@ fn each_wrong_token_counts_once_and_after_three_no_other_is_tried() {
     let logins = logins("127.0.0.1");
     for wrong in ["first", "first", "first", "second", "third"] {
         assert!(!logins.has_failed_too_often());
-        assert!(logins.principal(Some(wrong.into())).is_ok_and(|principal| !principal.permissions().include(Need::User)));
+        assert!(
+            logins.principal(Some(wrong.into())).is_ok_and(|principal| !principal.permissions().include(Need::User))
+        );
     }
     assert!(logins.has_failed_too_often() && logins.principal(Some(token())).is_err());
 }
@@ -45,7 +54,13 @@ fn wrong_secrets_count_before_the_leader_has_answered() {
     let logins = logins("127.0.0.1");
     for password in [SECRET, SECRET, SECRET, "first", "first", "first", "second", "third"] {
         assert!(!logins.has_failed_too_often());
-        assert!(logins.requested(&AuthenticateRequest { name: "root".to_owned(), password: password.to_owned() }.encode_to_vec()).is_ok());
+        assert!(
+            logins
+                .requested(
+                    &AuthenticateRequest { name: "root".to_owned(), password: password.to_owned() }.encode_to_vec()
+                )
+                .is_ok()
+        );
     }
     assert!(logins.has_failed_too_often() && logins.requested(&request()).is_err());
 }

@@ -95,7 +95,8 @@ impl Http2Client {
     pub(super) fn upload(&mut self, id: u32, body: &[u8]) -> bool {
         loop {
             self.listen();
-            let window = [0, id].map(|id| self.streams.get(&id).map_or(WINDOW, |seen| WINDOW + seen.granted - seen.uploaded));
+            let window =
+                [0, id].map(|id| self.streams.get(&id).map_or(WINDOW, |seen| WINDOW + seen.granted - seen.uploaded));
             let rest = &body[self.streams.entry(id).or_default().uploaded..];
             let part = &rest[..rest.len().min(window[0]).min(window[1]).min(16 << 10)];
             if part.is_empty() {
@@ -146,7 +147,10 @@ impl Http2Client {
             return None;
         }
         assert_eq!([&seen.fields[":status"], &seen.fields["content-type"]], ["200", "application/grpc"]);
-        Some((seen.fields["grpc-status"].parse().expect("a number"), seen.fields.get("grpc-message").cloned().unwrap_or_default()))
+        Some((
+            seen.fields["grpc-status"].parse().expect("a number"),
+            seen.fields.get("grpc-message").cloned().unwrap_or_default(),
+        ))
     }
 
     pub(super) fn code(&mut self, id: u32) -> Option<u8> {
@@ -182,7 +186,9 @@ mod hpack {
                     let mut flags = 0;
                     let used = nghttp2_hd_inflate_hd3(self.0, &mut field, &mut flags, block.as_ptr(), block.len(), 1);
                     block = &block[usize::try_from(used).expect("valid HPACK")..];
-                    let text = |start: *mut u8, length| String::from_utf8_lossy(std::slice::from_raw_parts(start, length)).into_owned();
+                    let text = |start: *mut u8, length| {
+                        String::from_utf8_lossy(std::slice::from_raw_parts(start, length)).into_owned()
+                    };
                     if flags as u32 & NGHTTP2_HD_INFLATE_EMIT != 0 {
                         fields.push((text(field.name, field.namelen), text(field.value, field.valuelen)));
                     }

@@ -37,7 +37,8 @@ fn chunk(text: &str) -> String {
 fn pipelined_requests_are_answered_in_order_however_their_bytes_arrive() {
     let chunked = "POST /v3beta/kv/put?x HTTP/1.1\r\ntransfer-encoding: Chunked\r\n\r\n\
         5;x=y\r\n{\"key\r\n11\r\n\":\"Yg==\",\"}\\\"\":1}\r\n0\r\nA: b\r\n\r\n";
-    let requests = [&post("/v3/kv/put", "", "{\"key\":\"YQ==\"} ignored"), chunked, "POST /v3/kv/put HTTP/1.1\r\n\r\n"].concat();
+    let requests =
+        [&post("/v3/kv/put", "", "{\"key\":\"YQ==\"} ignored"), chunked, "POST /v3/kv/put HTTP/1.1\r\n\r\n"].concat();
     for piece in [1, 5, usize::MAX] {
         let mut connection = connect();
         for part in requests.as_bytes().chunks(piece) {
@@ -87,12 +88,18 @@ fn requests_that_reach_no_call_leave_the_connection_open() {
         (&post(PUT, "Content-Type: application/grpc\r\n", ""), 415, "HTTP/2"),
     ] {
         let response = exchange(&mut connection, request);
-        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")) && response.contains(text), "{request}: {response}");
+        assert!(
+            response.starts_with(&format!("HTTP/1.1 {status} ")) && response.contains(text),
+            "{request}: {response}"
+        );
     }
     connection.script().sickness = Some("no leader".to_owned());
     let sick = whole("503 Service Unavailable", r#"{"health":"false","reason":"no leader"}"#);
     assert_eq!(exchange(&mut connection, "GET /health HTTP/1.1\r\n\r\n"), sick);
-    assert!(exchange(&mut connection, "GET /livez HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 200 ") && connection.requests().is_empty());
+    assert!(
+        exchange(&mut connection, "GET /livez HTTP/1.1\r\n\r\n").starts_with("HTTP/1.1 200 ")
+            && connection.requests().is_empty()
+    );
 }
 
 #[test]
@@ -111,7 +118,10 @@ fn malformed_http_closes_the_connection() {
     ] {
         let mut connection = connect();
         let response = exchange(&mut connection, request);
-        assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Connection: close\r\n"), "{request:.80}: {response}");
+        assert!(
+            response.starts_with("HTTP/1.1 400 ") && response.contains("Connection: close\r\n"),
+            "{request:.80}: {response}"
+        );
         assert!(connection.is_closed() && connection.requests().is_empty());
     }
 }
@@ -119,7 +129,8 @@ fn malformed_http_closes_the_connection() {
 #[test]
 fn a_stream_has_one_line_per_chunk_and_takes_requests_while_it_replies() {
     let mut connection = connect();
-    let head = "POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\nAuthorization: t\r\nGrpc-Metadata-hasleader: true\r\n\r\n";
+    let head = "POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\nAuthorization: t\r\nGrpc-Metadata-hasleader: \
+                true\r\n\r\n";
     connection.send(format!("{head}{}", chunk("{} {\"progress_request\":{}}\n{")).as_bytes());
     assert!(connection.requests().len() == 2 && connection.call(0).head.requires_leader);
     assert_eq!(connection.call(0).head.token.as_deref(), Some(&b"t"[..]));
@@ -133,13 +144,18 @@ fn a_stream_has_one_line_per_chunk_and_takes_requests_while_it_replies() {
     );
     connection.send(format!("{}0\r\n\r\n", chunk("}")).as_bytes());
     connection.pass(Duration::from_secs(3600));
-    assert!(connection.requests().len() == 3 && connection.call(0).has_all_requests && output(&mut connection).is_empty());
+    assert!(
+        connection.requests().len() == 3 && connection.call(0).has_all_requests && output(&mut connection).is_empty()
+    );
     connection.call(0).steps.push_back(Step::End(Status::NO_LEADER));
     connection.wake();
     let error = r#"{"grpc_code":14,"http_code":503,"message":"etcdserver: no leader","http_status":"Service Unavailable","code":14}"#;
     assert_eq!(output(&mut connection), chunk(&format!("{{\"error\":{error}}}\n")) + "0\r\n\r\n");
     connection.script().echoes = true;
-    assert!(exchange(&mut connection, &post("/v3/lease/keepalive", "", "{}")).ends_with("\r\n\r\ne\r\n{\"result\":{}}\n\r\n0\r\n\r\n"));
+    assert!(
+        exchange(&mut connection, &post("/v3/lease/keepalive", "", "{}"))
+            .ends_with("\r\n\r\ne\r\n{\"result\":{}}\n\r\n0\r\n\r\n")
+    );
 }
 
 #[test]
@@ -152,13 +168,17 @@ fn a_client_of_http_1_0_gets_no_chunks_and_no_second_request() {
 
 #[test]
 fn a_client_that_expects_100_continue_sends_only_a_body_that_is_wanted() {
-    let head = |length: usize| format!("POST /v3/kv/put HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: {length}\r\n\r\n");
+    let head =
+        |length: usize| format!("POST /v3/kv/put HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: {length}\r\n\r\n");
     let mut connection = connect();
     connection.script().echoes = true;
     assert_eq!(exchange(&mut connection, &head(2)), "HTTP/1.1 100 Continue\r\n\r\n");
     assert_eq!(exchange(&mut connection, "{}"), whole("200 OK", "{}"));
     let response = exchange(&mut connection, &head(1 << 30));
-    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("request is too large") && connection.is_closed(), "{response}");
+    assert!(
+        response.starts_with("HTTP/1.1 400 ") && response.contains("request is too large") && connection.is_closed(),
+        "{response}"
+    );
 }
 
 #[test]
@@ -176,7 +196,10 @@ fn a_large_body_is_read_only_once_it_has_its_memory() {
     connection.call(0).reply([&b"\x12\xe4\xa7\x12\x2a\xe0\xa7\x12"[..], &[0; 300_000]].concat());
     connection.wake();
     assert!(connection.unread.len() < 100_000 && memory.output.is_above(4), "the reply is charged while it is sent");
-    assert!(output(&mut connection) == whole("200 OK", &format!("{{\"prev_kv\":{{\"value\":\"{}\"}}}}", "AAAA".repeat(100_000))));
+    assert!(
+        output(&mut connection)
+            == whole("200 OK", &format!("{{\"prev_kv\":{{\"value\":\"{}\"}}}}", "AAAA".repeat(100_000)))
+    );
     assert!(is_released(&memory));
 }
 
@@ -205,6 +228,9 @@ fn a_client_that_has_closed_its_side_gets_its_replies_but_no_watch() {
     connection.call(0).reply(REPLY);
     connection.wake();
     let response = output(&mut connection);
-    assert!(response.starts_with(&whole("200 OK", JSON)) && response.contains("etcdserver: server stopped"), "{response}");
+    assert!(
+        response.starts_with(&whole("200 OK", JSON)) && response.contains("etcdserver: server stopped"),
+        "{response}"
+    );
     assert!(connection.is_closed() && connection.call(1).is_dropped);
 }

@@ -8,11 +8,15 @@ use crate::runtime::metrics::MetricValue;
 fn calls_are_answered_in_any_order_however_their_bytes_arrive() {
     for piece in [1, 7, usize::MAX] {
         let mut client = Http2Client::new();
-        let bytes = [unary(1, PUT, b"first"), unary(3, "/etcdserverpb.KV/Range", b""), unary(5, PUT, b"third")].concat();
+        let bytes =
+            [unary(1, PUT, b"first"), unary(3, "/etcdserverpb.KV/Range", b""), unary(5, PUT, b"third")].concat();
         for part in bytes.chunks(piece) {
             client.send(part);
         }
-        assert_eq!(client.requests(), [(Method::Put, b"first".to_vec()), (Method::Range, Vec::new()), (Method::Put, b"third".to_vec())]);
+        assert_eq!(
+            client.requests(),
+            [(Method::Put, b"first".to_vec()), (Method::Range, Vec::new()), (Method::Put, b"third".to_vec())]
+        );
         client.call(2).steps.push_back(Step::End(Status::new(Code::NotFound, "100 % größer\n")));
         client.call(1).reply("");
         client.wake();
@@ -49,7 +53,11 @@ fn other_methods_name_what_to_use_instead() {
         ("/grpc.health.v1.Health/Watch", "unknown method"),
     ] {
         let id = client.unary(path, b"");
-        assert!(client.status(id).is_some_and(|(code, text)| code == 12 && text.contains(remedy)), "{path}: {:?}", client.status(id));
+        assert!(
+            client.status(id).is_some_and(|(code, text)| code == 12 && text.contains(remedy)),
+            "{path}: {:?}",
+            client.status(id)
+        );
     }
     assert!(client.script().calls.is_empty());
 }
@@ -79,8 +87,11 @@ fn metadata_reaches_the_service() {
     client.open(PUT, &[("authorization", "Bearer a"), ("grpc-timeout", "99999999H")]);
     client.open(PUT, &[]);
     let script = client.script();
-    let heads: Vec<_> =
-        script.calls.iter().map(|call| (call.head.token.as_deref(), call.head.requires_leader, call.head.deadline)).collect();
+    let heads: Vec<_> = script
+        .calls
+        .iter()
+        .map(|call| (call.head.token.as_deref(), call.head.requires_leader, call.head.deadline))
+        .collect();
     let [soon, late] = [Duration::from_millis(1500), Duration::from_secs(1 << 30)].map(|time| Some(client.now + time));
     assert_eq!(heads, [(Some(&b"t"[..]), true, soon), (Some(b"a"), false, late), (None, false, None)]);
 }
@@ -88,12 +99,20 @@ fn metadata_reaches_the_service() {
 #[test]
 fn malformed_requests_end_only_their_stream() {
     let mut client = Http2Client::echoed();
-    for (body, code) in [(&b""[..], 13), (b"\0\0\0", 13), (b"\0\0\0\0\x05abc", 13), (b"\x01\0\0\0\x01a", 12), (b"\0\xff\xff\xff\xff", 3)] {
+    for (body, code) in [
+        (&b""[..], 13),
+        (b"\0\0\0", 13),
+        (b"\0\0\0\0\x05abc", 13),
+        (b"\x01\0\0\0\x01a", 12),
+        (b"\0\xff\xff\xff\xff", 3),
+    ] {
         let id = client.open(PUT, &[]);
         client.send(&frame(DATA, if code == 13 { END_STREAM } else { 0 }, id, body));
         assert_eq!(client.code(id), Some(code), "{body:?}");
     }
-    for (header, code) in [(("grpc-timeout", "5"), 3), (("origin", "https://a.example"), 7), (("token", &"t".repeat(5000)), 16)] {
+    for (header, code) in
+        [(("grpc-timeout", "5"), 3), (("origin", "https://a.example"), 7), (("token", &"t".repeat(5000)), 16)]
+    {
         let id = client.open(PUT, &[header]);
         assert_eq!(client.code(id), Some(code));
     }
@@ -220,7 +239,10 @@ fn a_client_that_is_refused_before_its_messages_arrive_keeps_its_connection() {
     }
     let never_ended = client.open(WATCH, &[]);
     client.pass(Limits::default().linger_time);
-    assert_eq!((client.seen(never_ended).reset, client.goaway, client.server.idle_since().is_some()), (Some(0), None, true));
+    assert_eq!(
+        (client.seen(never_ended).reset, client.goaway, client.server.idle_since().is_some()),
+        (Some(0), None, true)
+    );
 }
 
 #[test]
@@ -269,7 +291,10 @@ fn the_gateway_is_also_served_over_http2() {
     client.call(0).reply(*b"\x0a\x02\x18\x07");
     client.wake();
     let seen = client.seen(id);
-    assert!(seen.has_ended && seen.fields[":status"] == "200" && seen.body == br#"{"header":{"revision":"7"}}"#, "{seen:?}");
+    assert!(
+        seen.has_ended && seen.fields[":status"] == "200" && seen.body == br#"{"header":{"revision":"7"}}"#,
+        "{seen:?}"
+    );
     assert_eq!(seen.fields["content-length"], seen.body.len().to_string());
 }
 
@@ -290,7 +315,8 @@ fn each_call_is_counted_once_with_its_code() {
     });
     let calls = ["Put,code=OK", "Put,code=InvalidArgument", "Watch,code=Canceled", "other,code=Unimplemented"];
     assert!(
-        counted[0] == "etcd_streams" && counted[1..] == calls.map(|labels| format!("etcd_calls_total{{method={labels}}}")),
+        counted[0] == "etcd_streams"
+            && counted[1..] == calls.map(|labels| format!("etcd_calls_total{{method={labels}}}")),
         "{counted:?}"
     );
 }

@@ -19,7 +19,10 @@ fn a_client_cannot_open_more_streams_than_the_limit() {
     let last = (0..ETCD_CALLS_MAX).map(|_| client.unary(PUT, b"")).max().expect("some");
     client.unary(PUT, b"");
     client.listen();
-    assert_eq!((client.requests().len(), client.goaway.map(|(last, _)| last), client.is_closed()), (ETCD_CALLS_MAX, Some(last), true));
+    assert_eq!(
+        (client.requests().len(), client.goaway.map(|(last, _)| last), client.is_closed()),
+        (ETCD_CALLS_MAX, Some(last), true)
+    );
 }
 
 #[test]
@@ -58,7 +61,8 @@ fn rapid_resets_end_the_connection_with_a_goaway_above_all_submitted_calls() {
         assert!(resets < 50 * HTTP2_RESETS_BURST, "resets are not limited");
     }
     let (last, _) = client.goaway.expect("the loop has ended");
-    let submitted = |(_, request): &(Method, Vec<u8>)| String::from_utf8_lossy(request).parse::<u32>().is_ok_and(|id| id <= last);
+    let submitted =
+        |(_, request): &(Method, Vec<u8>)| String::from_utf8_lossy(request).parse::<u32>().is_ok_and(|id| id <= last);
     assert!(resets > HTTP2_RESETS_BURST && client.is_closed(), "after {resets} resets");
     assert!(client.requests().iter().all(submitted), "a call that was reset or is above stream {last} was submitted");
 }
@@ -68,7 +72,9 @@ fn a_flood_of_continuations_ends_the_connection() {
     for (count, is_closed) in [(HTTP2_CONTINUATIONS_MAX, false), (HTTP2_CONTINUATIONS_MAX + 1, true)] {
         let mut client = Http2Client::new();
         let empty = frame(CONTINUATION, 0, 1, &[]).repeat(count - 1);
-        client.send(&[frame(HEADERS, 0, 1, &header_block(PUT, &[])), empty, frame(CONTINUATION, END_HEADERS, 1, &[])].concat());
+        client.send(
+            &[frame(HEADERS, 0, 1, &header_block(PUT, &[])), empty, frame(CONTINUATION, END_HEADERS, 1, &[])].concat(),
+        );
         assert_eq!((client.is_closed(), client.script().calls.len()), (is_closed, usize::from(!is_closed)));
     }
 }
@@ -78,7 +84,8 @@ fn headers_are_limited_by_their_decoded_size() {
     const NEWEST_ENTRY: u8 = 0x80 | 62;
     let mut client = Http2Client::new();
     for (id, repeats, code) in [(1, 3, None), (3, 4, Some(3)), (5, 10_000, Some(3))] {
-        let bomb = [header_block(PUT, &[]), literal("x", &"y".repeat(4_000), true), vec![NEWEST_ENTRY; repeats]].concat();
+        let bomb =
+            [header_block(PUT, &[]), literal("x", &"y".repeat(4_000), true), vec![NEWEST_ENTRY; repeats]].concat();
         client.send(&frame(HEADERS, END_HEADERS, id, &bomb));
         assert_eq!(client.code(id), code, "{repeats} repeats");
     }
@@ -103,7 +110,11 @@ fn pings_and_settings_of_a_client_that_does_not_read_end_the_connection() {
         while !client.is_closed() {
             client.send(&flood.repeat(100));
             sent += 100;
-            assert!(sent < 10_000 && client.unread.len() < 70_000, "{sent} frames have caused {} bytes", client.unread.len());
+            assert!(
+                sent < 10_000 && client.unread.len() < 70_000,
+                "{sent} frames have caused {} bytes",
+                client.unread.len()
+            );
         }
     }
 }
@@ -250,7 +261,10 @@ fn a_closed_window_resets_its_stream_unless_the_client_takes_something() {
     others.resize(memory.output.limit());
     client.pass(stall_time / 2);
     drop(others);
-    assert!(client.seen(slow).reset == Some(INTERNAL_ERROR) && is_released(&memory), "a slow client gives way when memory is short");
+    assert!(
+        client.seen(slow).reset == Some(INTERNAL_ERROR) && is_released(&memory),
+        "a slow client gives way when memory is short"
+    );
 }
 
 #[test]

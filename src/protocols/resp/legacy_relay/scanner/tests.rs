@@ -3,7 +3,8 @@ use super::*;
 #[test]
 fn each_reply_counts_once_however_it_is_split() {
     let bytes =
-        b"+OK\r\n$-1\r\n*2\r\n$3\r\n-a\r\r\n%1\r\n:1\r\n_\r\n:7\r\n_\r\n-ERR no\r\n-OVERLOAD later\r\n$0\r\n\r\n*0\r\n-WRONGPASS no\r\n";
+        b"+OK\r\n$-1\r\n*2\r\n$3\r\n-a\r\r\n%1\r\n:1\r\n_\r\n:7\r\n_\r\n-ERR no\r\n-OVERLOAD later\r\n$0\r\n\r\n*0\r\n\
+          -WRONGPASS no\r\n";
     let ok = Status::Ok;
     let absent = Status::NotFound;
     for size in 1..=bytes.len() {

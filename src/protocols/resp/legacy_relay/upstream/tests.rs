@@ -31,7 +31,8 @@ fn the_leader_learns_which_clients_are_exposed() {
             socket.write_all(b"+OK\r\n").expect("it is read");
             hello
         });
-        let wait = LeaderWait { until: Instant::now() + Duration::from_secs(10), view: &NoLeader, outlasts_leader: false };
+        let wait =
+            LeaderWait { until: Instant::now() + Duration::from_secs(10), view: &NoLeader, outlasts_leader: false };
         assert!(Upstream::open(&leader, None, false, &client, is_exposed, wait).is_ok());
         assert_eq!(leading.join().expect("no panic"), expected);
     }

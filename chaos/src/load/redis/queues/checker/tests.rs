@@ -32,7 +32,10 @@ fn assert_fails(checked: Result<(), String>, expected: &str) {
 #[test]
 fn a_job_with_an_unknown_push_may_be_missing_or_late_and_concurrent_pops_have_no_order() {
     for pop in BOTH {
-        let mut checker = pushed(pop, &[Pushed::Unknown, Pushed::Unknown, Pushed::Refused, Pushed::Acknowledged, Pushed::Acknowledged]);
+        let mut checker = pushed(
+            pop,
+            &[Pushed::Unknown, Pushed::Unknown, Pushed::Refused, Pushed::Acknowledged, Pushed::Acknowledged],
+        );
         consume(&mut checker, 4, 10..20);
         assert!(!checker.is_complete());
         consume(&mut checker, 3, 15..25);
@@ -67,7 +70,13 @@ fn a_brpop_that_the_consumer_gave_up_excuses_one_loss() {
 fn a_job_that_was_never_pushed_altered_or_refused_is_a_violation() {
     for pop in BOTH {
         let mut checker = pushed(pop, &[Pushed::Refused, Pushed::Unknown]);
-        for payload in [job(2), JobId { producer: 1, number: 0 }.payload(), job(1).replacen('b', "c", 1), "0".to_owned(), String::new()] {
+        for payload in [
+            job(2),
+            JobId { producer: 1, number: 0 }.payload(),
+            job(1).replacen('b', "c", 1),
+            "0".to_owned(),
+            String::new(),
+        ] {
             assert_fails(checker.popped(0, &payload, 2..3), "never pushed");
             assert_fails(checker.found(0, &payload), "never pushed");
         }
@@ -99,14 +108,22 @@ fn an_overtaken_job_is_a_violation_for_blmove_and_needs_a_fault_while_it_was_que
     });
     assert_eq!(moved.1, ["job 0 of producer 1 was overtaken by its job 2"]);
     assert_eq!((popped.1.len(), popped.2.len()), (0, 1));
-    assert_eq!((&popped.2[0].text, &popped.2[0].during), (&moved.1[0], &(Duration::from_micros(1)..Duration::from_micros(20))));
+    assert_eq!(
+        (&popped.2[0].text, &popped.2[0].during),
+        (&moved.1[0], &(Duration::from_micros(1)..Duration::from_micros(20)))
+    );
 }
 
 #[test]
 fn a_consumer_recovers_jobs_after_an_unanswered_blmove_or_lrem() {
     let mut checker = pushed(Pop::Blmove, &[Pushed::Acknowledged]);
     checker.pop_unanswered(0);
-    let steps = [checker.found(0, &job(0)), checker.removed(&job(0), None), checker.found(0, &job(0)), checker.removed(&job(0), Some(0))];
+    let steps = [
+        checker.found(0, &job(0)),
+        checker.removed(&job(0), None),
+        checker.found(0, &job(0)),
+        checker.removed(&job(0), Some(0)),
+    ];
     assert_eq!(steps, [Ok(()), Ok(()), Ok(()), Ok(())]);
     let (counts, violations, _) = checker.finish(true);
     assert_eq!((counts.delivered, counts.repeated, violations.len()), (1, 1, 0));

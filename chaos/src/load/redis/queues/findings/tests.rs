@@ -14,7 +14,8 @@ fn an_anomaly_is_a_violation_unless_a_fault_or_its_aftermath_overlaps_it() {
             let faults = if is_injected { &mut injected } else { &mut findings.disruptions };
             faults.push(seconds(fault.clone()));
             findings.explain_anomalies(injected.into_iter());
-            let expected: &[&str] = if is_explained { &[] } else { &["repeated, although there was no fault at 10.0 s"] };
+            let expected: &[&str] =
+                if is_explained { &[] } else { &["repeated, although there was no fault at 10.0 s"] };
             assert_eq!(findings.violations.list(), expected, "{fault:?}");
         }
     }

@@ -1,7 +1,9 @@
 use super::*;
 
 fn page(orphans: u64, receipts: u64) -> String {
-    format!("# TYPE apexkv_orphaned_elements gauge\napexkv_orphaned_elements {orphans}\napexkv_pop_receipts {receipts}\n")
+    format!(
+        "# TYPE apexkv_orphaned_elements gauge\napexkv_orphaned_elements {orphans}\napexkv_pop_receipts {receipts}\n"
+    )
 }
 
 #[test]
