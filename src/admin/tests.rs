@@ -22,7 +22,7 @@ fn started_with(users: &Arc<Users>) -> (SocketAddr, Arc<StatusView>) {
     let status = Arc::new(StatusView::new("n1.example:1", std::path::Path::new("/"), Arc::new(Metrics::default())));
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("bound");
-    start(&[listener], &["n1.example:1", "front:2"], (None, users), &status).expect("the port starts");
+    start(&[listener], &["n1.example:1", "front:2"], None, users, &status).expect("the port starts");
     (address, status)
 }
 

@@ -34,6 +34,18 @@ fn status_all_asks_every_endpoint_in_order() {
     assert_eq!(second.1.as_ref().ok(), client.status(&node.endpoint()).as_ref().ok());
 }
 
+/// Puts each `pub use` of a list on one line.
+fn unwrap_lists(text: &str) -> String {
+    let mut unwrapped = text.to_owned();
+    for (start, _) in text.match_indices("pub use self::{\n") {
+        let statement = text[start..].split(';').next().unwrap_or_default();
+        let words: Vec<&str> = statement.split_whitespace().collect();
+        let line = words.join(" ").replace("{ ", "{").replace(", }", "}");
+        unwrapped = unwrapped.replace(statement, &line);
+    }
+    unwrapped
+}
+
 /// The `pub` declarations in the files below `folder`, as in `fn open`, without the name of the file: moving code
 /// changes nothing.
 fn declarations(folder: &Path) -> Vec<String> {
@@ -46,7 +58,7 @@ fn declarations(folder: &Path) -> Vec<String> {
             let text = std::fs::read_to_string(&path).expect("sources are UTF-8");
             // No release has these.
             let text = text.replace("#[cfg(fuzzing)]\npub ", "");
-            for rest in text.lines().filter_map(|line| line.trim_start().strip_prefix("pub ")) {
+            for rest in unwrap_lists(&text).lines().filter_map(|line| line.trim_start().strip_prefix("pub ")) {
                 let name = match rest.strip_prefix("use ") {
                     Some(path) => format!("use {}", path.rsplit("::").next().unwrap_or(path).trim_end_matches(';')),
                     None => rest.split(['(', '<', ':', ';', '=', '{']).next().unwrap_or(rest).trim().to_owned(),

@@ -5,7 +5,7 @@
 //! restart, every node leads once, the leader is killed once, and the clients of every node must be served. While the
 //! versions are mixed, each also sends a snapshot to the other, and admits a replacement node that runs the other.
 
-#[allow(dead_code, reason = "the tests in `cluster` use the rest")]
+#[allow(dead_code, unused_imports, reason = "the tests in `cluster` use the rest")]
 #[path = "../cluster/harness/mod.rs"]
 mod harness;
 mod level;

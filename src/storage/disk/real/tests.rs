@@ -145,8 +145,9 @@ fn a_stalled_sync_waits_until_the_file_is_gone() {
     disk.stall = Some(Arc::from(stall.as_path()));
     disk.create("other").expect("created").sync().expect("only segments and the hard state stall");
     let segment = disk.create("1.log").expect("created");
-    let waiting = std::thread::spawn(move || segment.sync());
-    assert!(!waiting.is_finished());
+    let (sender, synced) = crossbeam_channel::bounded(1);
+    std::thread::spawn(move || sender.send(segment.sync()));
+    assert!(synced.recv_timeout(std::time::Duration::from_millis(200)).is_err(), "the sync does not stall");
     std::fs::remove_file(&stall).expect("removed");
-    waiting.join().expect("no panic").expect("synced");
+    synced.recv().expect("no panic").expect("synced");
 }
