@@ -11,6 +11,7 @@ use crate::raft::{NodeId, RoleName};
 use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
+use crate::service::topology::DOWN_AFTER;
 use crate::storage::files::membership::{Member, Role};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -19,8 +20,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A node whose latest stats are older than this is shown as down.
-const DOWN_AFTER: Duration = Duration::from_secs(3);
 /// Older rates are ignored, because the same clients may have moved to another node since.
 const RATES_STALE_AFTER: Duration = Duration::from_millis(1500);
 /// Length of the history, at one row per second.

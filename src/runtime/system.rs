@@ -31,12 +31,8 @@ const CLIENT_BYTES_MAX: u64 = 1 << 30;
 /// limit that lowers it. `files` is the number of files in the data directory.
 pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec<String>) {
     let root = Path::new("/");
-    let limits = [
-        files_for_clients(OWN_FILES),
-        threads_for_clients(peers),
-        maps_for_clients(root, files),
-        memory_for_clients(root),
-    ];
+    let limits =
+        [files_for_clients(), threads_for_clients(peers), maps_for_clients(root, files), memory_for_clients(root)];
     let mut lowest = wanted;
     let mut messages = Vec::new();
     for (allowed, reason) in limits {
@@ -82,10 +78,10 @@ pub fn raise_open_files() {
 
 /// Raises the limit on open files. Returns how many are left for clients, and a description of the limit with its
 /// remedy.
-fn files_for_clients(reserved: usize) -> (usize, String) {
+fn files_for_clients() -> (usize, String) {
     raise_open_files();
     let files = open_files_max();
-    (files - reserved.min(files / 2), format!("the system allows {files} open files; raise ulimit -n for more"))
+    (client_files(), format!("the system allows {files} open files; raise ulimit -n for more"))
 }
 
 /// Returns how many file descriptors the current limit leaves for clients.

@@ -1,6 +1,7 @@
 //! Lua scripts, and the cache from which EVALSHA takes them.
 
 use crate::service::limits::{CACHED_SCRIPTS_BYTES_MAX, CACHED_SCRIPTS_MAX};
+use apexkv_client::text::hex;
 use parking_lot::Mutex;
 use sha1::{Digest, Sha1};
 use std::collections::HashMap;
@@ -53,7 +54,7 @@ impl Script {
 
 /// Returns the SHA-1 of `bytes` in hexadecimal digits.
 pub fn sha1hex(bytes: &[u8]) -> String {
-    Sha1::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&Sha1::digest(bytes))
 }
 
 /// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a

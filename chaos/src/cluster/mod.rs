@@ -21,4 +21,4 @@ pub(crate) mod status;
 
 pub(crate) use members::{BROWSE_VARIABLE, generate_certificates, members, quote, server_binary};
 pub(crate) use ports::check_free;
-pub(crate) use process::{LocalCluster, NodeExit, describe, leash};
+pub(crate) use process::{LocalCluster, NodeExit, SHUTDOWN_TIMEOUT, describe, leash};

@@ -17,6 +17,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// Timeout for a graceful shutdown, after which the remaining nodes are killed.
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 /// Environment variables that configure a single node, so the nodes must not inherit them.
 const PER_NODE_VARIABLES: [&str; 9] = [
     "APEXKV_PEERS",
@@ -184,15 +186,15 @@ impl LocalCluster {
         self.children.iter().any(Option::is_some)
     }
 
-    /// Sends SIGTERM to all nodes and kills those still running after `timeout`. Returns the nodes that had to be
-    /// killed, and those that exited with an error.
-    pub(crate) fn shut_down(&mut self, timeout: Duration) -> (Vec<usize>, Vec<NodeExit>) {
+    /// Sends SIGTERM to all nodes and kills those still running after [`SHUTDOWN_TIMEOUT`]. Returns the nodes that
+    /// had to be killed, and those that exited with an error.
+    pub(crate) fn shut_down(&mut self) -> (Vec<usize>, Vec<NodeExit>) {
         for node in 0..self.children.len() {
             // A stopped process does not handle SIGTERM until it is continued.
             self.signal(node, Signal::CONT);
             self.signal(node, Signal::TERM);
         }
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         let mut failed = Vec::new();
         while self.any_running() && Instant::now() < deadline {
             failed.extend(self.reap_exited().into_iter().filter(|exit| !exit.status.success()));

@@ -4,7 +4,8 @@
 use super::members::NodeConfig;
 use super::network::{Direction, LinkFault, Network};
 use super::{
-    LocalCluster, NodeExit, describe, generate_certificates, members, ports, read_leases, server_binary, status,
+    LocalCluster, NodeExit, SHUTDOWN_TIMEOUT, describe, generate_certificates, members, ports, read_leases,
+    server_binary, status,
 };
 use crate::arguments::ScratchArguments;
 use crate::error::Error;
@@ -18,8 +19,6 @@ use std::time::{Duration, Instant};
 /// Timeout for all nodes to start, agree on a leader and catch up with it.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
-/// Timeout for a graceful shutdown.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 /// How many lines of a dead node's output an error message includes.
 const LAST_LINES: usize = 8;
 
@@ -285,7 +284,7 @@ impl ScratchCluster {
 
     /// Shuts all nodes down with SIGTERM. Fails unless every node exits successfully.
     pub(crate) fn shut_down(&mut self) -> Result<(), Error> {
-        let (killed, failed) = self.cluster.shut_down(SHUTDOWN_TIMEOUT);
+        let (killed, failed) = self.cluster.shut_down();
         if let Some(exit) = failed.first() {
             return Err(self.exit_error(exit));
         }

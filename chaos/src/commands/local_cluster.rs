@@ -4,7 +4,8 @@
 use crate::arguments::{ClusterArguments, ETCD_PORT_OFFSET};
 use crate::cluster::status::{self, NodeStatus};
 use crate::cluster::{
-    BROWSE_VARIABLE, LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary,
+    BROWSE_VARIABLE, LocalCluster, NodeExit, SHUTDOWN_TIMEOUT, check_free, describe, members, quote, read_leases,
+    server_binary,
 };
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
@@ -18,8 +19,6 @@ use std::time::Duration;
 
 /// How often the nodes are checked.
 const TICK: Duration = Duration::from_millis(100);
-/// Timeout for a graceful shutdown, after which the remaining nodes are killed.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 const NODE_COLOURS: [Colour; 5] = [Colour::Cyan, Colour::Yellow, Colour::Magenta, Colour::Blue, Colour::Green];
 
 /// Runs the command and returns the exit code.
@@ -212,7 +211,7 @@ impl Launcher {
         if self.cluster.any_running() {
             self.say("stopping all nodes");
         }
-        let (killed, failed) = self.cluster.shut_down(SHUTDOWN_TIMEOUT);
+        let (killed, failed) = self.cluster.shut_down();
         for exit in failed {
             self.say(format_args!("{} exited with an error: {}", self.id(exit.node), describe(exit.status)));
         }

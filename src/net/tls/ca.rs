@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::net::tls::names::{host_of, node_uri, user_uri};
+use apexkv_client::text::hex;
 use rcgen::PKCS_ECDSA_P256_SHA256;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
@@ -84,7 +85,7 @@ fn new_key() -> Result<KeyPair> {
 /// signing. It also differs between CAs, so that clients can report an unknown CA as such.
 fn ca_params(key: &KeyPair) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
-    let fingerprint: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let fingerprint = hex(&params.key_identifier(key)[..4]);
     params.distinguished_name.push(DnType::CommonName, format!("ApexKV authority {fingerprint}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
