@@ -11,7 +11,7 @@ enumerations! {
         Version as "VERSION" = 1,
         Create as "CREATE" = 2,
         Mod as "MOD" = 3,
-        Value as "VALUE" = 4,
+        Value as "VALUE" = 4
     }
     CompareResult { Equal as "EQUAL" = 0, Greater as "GREATER" = 1, Less as "LESS" = 2, NotEqual as "NOT_EQUAL" = 3 }
     CompareTarget {
@@ -19,7 +19,7 @@ enumerations! {
         Create as "CREATE" = 1,
         Mod as "MOD" = 2,
         Value as "VALUE" = 3,
-        Lease as "LEASE" = 4,
+        Lease as "LEASE" = 4
     }
     FilterType { Noput as "NOPUT" = 0, Nodelete as "NODELETE" = 1 }
     AlarmType { None as "NONE" = 0, Nospace as "NOSPACE" = 1, Corrupt as "CORRUPT" = 2 }
