@@ -93,7 +93,7 @@ python:
 	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
 
 test: cargo python
-	@CARGO='$(CARGO)' python3 -B tests/run.py $(IN) $(ONLY:%=--only %)
+	@CARGO='$(CARGO)' python3 -B tests/runner.py $(IN) $(ONLY:%=--only %)
 
 # Each release of Rust brings new lints, which must not fail a user's check. CI sets STRICT.
 ifdef STRICT
