@@ -3,7 +3,7 @@
 //! | file | covers |
 //! |---|---|
 //! | `sizes` | large values, lowered limits, pipelines |
-//! | `limits` | running out of file descriptors and threads |
+//! | `limits` | running out of file descriptors |
 //! | `hostile` | many kinds of hostile connections at the same time |
 //! | `outsiders` | a client in another language; processes that impersonate a member |
 //! | `tls` | certificates, and moving a running cluster to TLS |
