@@ -9,7 +9,8 @@ SEEDS ?= 100000
 FIRST ?= 0
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
-LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
+LINTED := --workspace --all-targets --test as_root --test upgrade --test differential \
+	SEED=$(or $(SEED),$$(date +%s))
 # The commit of the last release.
 RELEASED := 0bb8fa36
 # The last release that supports only feature level 1.
@@ -112,7 +113,8 @@ check: lint
 	@$(MAKE) --no-print-directory test
 
 proof: cargo
-	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential
+	@APEXKV_THOROUGH=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=true $(MAKE) --no-print-directory test differential \
+	SEED=$(or $(SEED),$$(date +%s))
 
 root-test: cargo
 	$(CARGO) test --workspace --test as_root
@@ -270,7 +272,8 @@ redis-tests: build
 # The imports need the client, which `cargo test --test` does not build.
 DIFFERENTIAL = $(CARGO) test --workspace --test differential --
 differential-build: cargo
-	$(CARGO) build --workspace --bins --test differential
+	$(CARGO) build --workspace --bins --test differential \
+	SEED=$(or $(SEED),$$(date +%s))
 
 differential: differential-build
 	APEXKV_SEED=$(or $(SEED),100) $(DIFFERENTIAL)
