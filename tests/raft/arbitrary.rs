@@ -4,6 +4,7 @@
 use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::inputs::{CoreInput, run};
 
@@ -95,7 +96,12 @@ fn an_append_with_lower_terms_than_the_snapshot_is_rejected() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: apexkv_kit::rounds(600, 2000),
+        rng_seed: RngSeed::Fixed(apexkv_kit::seed()),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn no_sequence_of_inputs_makes_a_member_panic(inputs in vec(input(), 1..120)) {

@@ -2,7 +2,7 @@
 
 use crate::fake::FakeCluster;
 use crate::program::{is_alive, run};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 
 /// A sleeping process with a chosen name.
 struct Sleeper {
@@ -14,8 +14,9 @@ impl Sleeper {
     fn start(name: &str) -> Sleeper {
         let folder = tempfile::tempdir().expect("a folder");
         let program = folder.path().join(name);
-        std::fs::copy("/bin/sleep", &program).expect("there is a sleep");
-        let child = Command::new(&program).arg("600").spawn().expect("it starts");
+        // Not copied by this process: a child of another test would inherit the open file, which then cannot be run.
+        assert!(Command::new("cp").arg("/bin/bash").arg(&program).status().expect("there is a cp").success());
+        let child = Command::new(&program).args(["-c", "read -r _"]).stdin(Stdio::piped()).spawn().expect("it starts");
         Sleeper { child, _folder: folder }
     }
 }

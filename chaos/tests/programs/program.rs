@@ -93,14 +93,16 @@ impl ChaosProcess {
     /// Waits for the process to exit.
     #[track_caller]
     pub(crate) fn wait(mut self) -> Exited {
-        let deadline = Instant::now() + DEADLINE;
-        let status = loop {
-            if let Some(status) = self.child.try_wait().expect("a child can be waited for") {
-                break status;
-            }
-            assert!(Instant::now() < deadline, "it does not exit; its output:\n{}", self.seen.join("\n"));
-            std::thread::sleep(Duration::from_millis(5));
-        };
+        let what = format!(
+            "it exits; its output:
+{}",
+            self.seen.join(
+                "
+"
+            )
+        );
+        let status =
+            apexkv_kit::wait_for(&what, DEADLINE, || self.child.try_wait().expect("a child can be waited for"));
         self.seen.extend(self.lines.iter());
         Exited { status, output: self.seen.join("\n") }
     }

@@ -1,4 +1,4 @@
-//! What Redis commands keep across a restart: the cursors of scans, and the last ids of streams.
+//! What Redis commands keep across a restart: the cursors of scans, random choices, and the last ids of streams.
 
 use crate::harness::Cluster;
 use apexkv_kit::redis::Reply;
@@ -69,4 +69,28 @@ fn generated_ids_follow_the_wall_clock_and_never_go_back() {
         cluster.nodes[0].redis().transact(&["XADD s * f v"; 2]),
         Reply::texts(&["9000000000000-6", "9000000000000-7"])
     );
+}
+
+#[test]
+fn the_members_that_spop_chose_are_gone_at_the_next_leader() {
+    let mut cluster = Cluster::for_redis(3, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let mut redis = cluster.nodes[(leader + 1) % 3].redis();
+    // The first set is stored inline, and the second as elements.
+    let sets = [("small", 20), ("large", 2_000)];
+    let mut popped = Vec::new();
+    for (key, count) in sets {
+        assert_eq!(redis.run(&format!("SADD {key} {}", words("m", 0..count))), Reply::Number(count as i64));
+        let replies = redis.pipeline(&[format!("SPOP {key}"), format!("SPOP {key} 7")]);
+        popped.push(texts(Reply::List(replies)));
+    }
+    cluster.nodes[leader].kill();
+    let (successor, _) = cluster.wait_leader();
+    let mut redis = cluster.nodes[successor].redis();
+    for ((key, count), mut members) in sets.into_iter().zip(popped) {
+        assert_eq!(members.len(), 8);
+        members.extend(texts(redis.run(&format!("SMEMBERS {key}"))));
+        members.sort_by_key(|member| (member.len(), member.clone()));
+        assert_eq!(members.join(" "), words("m", 0..count));
+    }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause between two polls doubles up to this, so that a short wait ends quickly and a long one costs little CPU.
-const PAUSE_MAX: Duration = Duration::from_millis(16);
+const PAUSE_MAX: Duration = Duration::from_millis(32);
 
 /// Polls until `poll` returns a value. Panics after `timeout`.
 #[track_caller]
