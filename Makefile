@@ -9,8 +9,7 @@ SEEDS ?= 100000
 FIRST ?= 0
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
-LINTED := --workspace --all-targets --test as_root --test upgrade --test differential \
-	SEED=$(or $(SEED),$$(date +%s))
+LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
 RELEASED := 0bb8fa36
 # The last release that supports only feature level 1.
@@ -272,8 +271,7 @@ redis-tests: build
 # The imports need the client, which `cargo test --test` does not build.
 DIFFERENTIAL = $(CARGO) test --workspace --test differential --
 differential-build: cargo
-	$(CARGO) build --workspace --bins --test differential \
-	SEED=$(or $(SEED),$$(date +%s))
+	$(CARGO) build --workspace --bins --test differential
 
 differential: differential-build
 	APEXKV_SEED=$(or $(SEED),100) $(DIFFERENTIAL)
