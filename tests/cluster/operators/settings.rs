@@ -252,14 +252,14 @@ fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
         all.iter().map(|(name, value)| (format!("APEXKV_{name}"), *value)).collect::<Vec<_>>()
     };
     let clean = [
-        ("ID", "localhost:1"),
+        ("ID", "localhost:2001"),
         ("PEERS", "localhost:2,localhost:3"),
         ("INSECURE", "false"),
         ("SLOW", "0"),
         ("DATA_DIR", "kv"),
     ];
     let typed = [
-        ("ID", "http://localhost:1\r"),
+        ("ID", "http://localhost:2001\r"),
         ("PEERS", "\"localhost:2, localhost:3,\"\r"),
         ("INSECURE", "false\r"),
         ("SLOW", "0 "),
