@@ -71,7 +71,10 @@ fn waiting(address: SocketAddr) -> (Vec<TcpStream>, String) {
     let fifth = wait_for("one of five requests does not wait", DEADLINE, || {
         clients.iter().position(|client| !is_pending(client))
     });
-    let answer = read(&clients.remove(fifth));
+    let mut fifth = clients.remove(fifth);
+    let answer = read(&fifth);
+    // The server discards only so much input. Once it has reset the connection, the fifth client has no slot.
+    wait_for("the server resets the fifth connection", DEADLINE, || fifth.write_all(&[0; 1 << 16]).err());
     (clients, answer)
 }
 
