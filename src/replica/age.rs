@@ -36,7 +36,8 @@ pub(crate) struct StateAge {
     stamps: BTreeMap<NodeId, u64>,
     /// On a follower: a commit index that is not applied yet, and the timestamp that the leader echoed with it.
     pending: Option<(u64, u64)>,
-    pub(super) fresh_at: u64,
+    /// The last time at which the state is known to have been up to date; 0 if there is none.
+    pub(crate) fresh_at: u64,
 }
 
 impl StateAge {

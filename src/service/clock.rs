@@ -14,6 +14,10 @@ pub struct PublishedTime {
     /// The latest leader time, and the instant at which it was current. Kept after leadership is lost.
     moment: Mutex<Option<(LeaderTimeSample, Instant)>>,
     fresh_at: AtomicU64,
+    /// Takes the place of a leader's `fresh_at` when that runs out because the Raft thread is late. 0 if it is unknown.
+    last_fresh_at: AtomicU64,
+    /// The milliseconds by which the election timeout is stretched.
+    stretch_ms: AtomicU64,
     /// See [`PublishedTime::known`]; 0 if there is none.
     known: AtomicU64,
     /// Wall clock minus leader time, in milliseconds. See [`PublishedTime::wall_offset`].
@@ -66,6 +70,19 @@ impl PublishedTime {
         self.fresh_at.store(at, Ordering::Release);
     }
 
+    pub(crate) fn publish_last_fresh(&self, at: u64) {
+        self.last_fresh_at.store(at, Ordering::Release);
+    }
+
+    pub(crate) fn publish_stretch(&self, ms: u64) {
+        self.stretch_ms.store(ms, Ordering::Relaxed);
+    }
+
+    /// Returns how much later than on a calm machine an election may begin. A wait for a leader must allow for that.
+    pub(crate) fn election_delay(&self) -> Duration {
+        Duration::from_millis(2 * self.stretch_ms.load(Ordering::Relaxed))
+    }
+
     pub(crate) fn publish_known(&self, time: u64) {
         self.known.store(time, Ordering::Relaxed);
     }
@@ -79,7 +96,11 @@ impl PublishedTime {
     /// Returns an upper bound for the staleness of the applied state, in milliseconds (see [`age_at`]). Call it before
     /// the lookup.
     pub fn age(&self) -> Option<u64> {
-        age_at(machine_time(), self.fresh_at.load(Ordering::Acquire))
+        let fresh_at = self.fresh_at.load(Ordering::Acquire);
+        let last_fresh_at = self.last_fresh_at.load(Ordering::Acquire);
+        let now = machine_time();
+        let age = age_at(now, fresh_at)?;
+        Some(age.min(age_at(now, last_fresh_at).unwrap_or(u64::MAX)))
     }
 }
 

@@ -20,11 +20,13 @@ impl<C: Clone> Replica<C> {
             return NO_STATE;
         }
         if self.serving() > 0 {
-            let timeout = self.node.patience();
-            // This value is used after the node steps down: another leader may have committed entries since this node
-            // last heard from a majority.
-            self.age.fresh_at = self.age.now.saturating_sub(timeout);
-            return LEADS | (self.age.now + timeout);
+            // This value is used once the node can no longer tell that it leads: another leader may have committed
+            // entries since.
+            let led_at = self.contact.led_at().min(self.age.now.saturating_sub(self.configured_timeout()));
+            self.age.fresh_at = self.age.fresh_at.max(led_at);
+            if self.age.now < self.unrivalled_until() {
+                return LEADS | self.unrivalled_until();
+            }
         }
         // An unapplied entry may create the first user. Until it is applied, unauthenticated clients could read
         // everything.
@@ -34,5 +36,11 @@ impl<C: Clone> Replica<C> {
             return NO_STATE;
         }
         self.age.fresh_at(applied).max(UNKNOWN_AGE)
+    }
+
+    /// On the leader: until when it takes its state to be up to date. The timeout is not stretched, because the other
+    /// nodes may be calm.
+    pub(crate) fn unrivalled_until(&self) -> u64 {
+        self.contact.led_at() + self.configured_timeout()
     }
 }

@@ -11,6 +11,7 @@
 //! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | the drain before a planned handover, and shutdown |
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
+//! | `lateness.rs` | timers and the election timeout on a busy machine |
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
 //! | `comparison.rs` | the nodes' state hashes |
@@ -24,6 +25,7 @@ mod controller;
 mod direct_rounds;
 mod disk;
 mod handover;
+mod lateness;
 mod maintenance;
 mod orphans;
 mod peers;

@@ -17,7 +17,11 @@ impl<C: Clone> Replica<C> {
         };
         let has_space =
             records.is_empty() || (!self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records));
+        let is_campaigning = matches!(envelope.message, Message::PreVote { .. } | Message::Vote { .. });
         let plan = self.node.step(envelope, has_space);
+        if term == self.node.term() && !is_campaigning {
+            self.contact.hear(from, self.age.now);
+        }
         if self.node.leader() == Some(from) {
             self.to_apply = self.to_apply.or(commit);
         }
@@ -66,7 +70,10 @@ impl<C: Clone> Replica<C> {
                 self.node.begin();
                 self.node.link_up(peer, fresh);
             }
-            LinkChange::Down => self.node.link_down(peer),
+            LinkChange::Down => {
+                self.contact.lose(peer);
+                self.node.link_down(peer);
+            }
             LinkChange::Dropped => self.node.dropped(peer),
             LinkChange::Arriving => self.node.arriving(peer),
         }

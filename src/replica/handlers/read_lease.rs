@@ -148,7 +148,7 @@ impl<C: Clone> Replica<C> {
         let longest = *PROMISE_MS.end();
         let wanted_ms = match command {
             ReadLeaseCommand::Off => 0,
-            ReadLeaseCommand::On(None) => self.node.patience().clamp(shortest.into(), longest.into()) as u32,
+            ReadLeaseCommand::On(None) => self.configured_timeout().clamp(shortest.into(), longest.into()) as u32,
             ReadLeaseCommand::On(Some(promise_ms)) if PROMISE_MS.contains(&promise_ms) => promise_ms,
             ReadLeaseCommand::On(Some(promise_ms)) => {
                 return Ok(CommandVerdict::Refused(format!(

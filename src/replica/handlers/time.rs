@@ -104,9 +104,11 @@ impl<C: Clone> Replica<C> {
 
     fn broadcast_time(&mut self, time: u64) {
         let config = self.node.config();
+        // A leader's commit index may not cover everything that was committed until its no-op is applied, nor once it
+        // may have been replaced.
+        let is_current = time > 0 && self.age.now < self.unrivalled_until();
         for &peer in config.voters.iter().chain(&config.learners).filter(|peer| **peer != self.node.id()) {
-            // Until its no-op is applied, a leader's commit index may not cover everything that was committed.
-            let stamp = if time > 0 { self.age.stamp_of(peer) } else { 0 };
+            let stamp = if is_current { self.age.stamp_of(peer) } else { 0 };
             let note = ReplicaMessage::LeaderTime { term: self.node.term(), time, commit: self.node.commit(), stamp };
             self.actions.notes.push((peer, note));
         }

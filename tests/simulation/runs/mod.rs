@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `swarm` | the tests that run many seeds |
 //! | `schedules` | hand-written schedules |
+//! | `busy` | schedules of busy machines and frozen leaders |
 //! | `counts`, `report` | statistics, and how they are printed |
 
+mod busy;
 pub(crate) mod counts;
 pub(crate) mod report;
 pub(crate) mod schedules;

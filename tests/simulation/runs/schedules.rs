@@ -10,7 +10,7 @@ use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{SimEvent, World};
 
 /// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
-fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
+pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     let plan =
         (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
     let plan = plan.expect("every third seed is like this");

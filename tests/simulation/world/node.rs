@@ -178,6 +178,8 @@ pub(crate) struct NodeProcess {
     pub(crate) supports_level_2: bool,
     /// The freshness of the state, as the Raft thread has published it.
     pub(crate) fresh_at: u64,
+    /// For how many milliseconds the Raft thread meant to wait after its last round.
+    pub(crate) planned_wait: u64,
     /// This node's timestamps that leaders have echoed, with the terms of those leaders.
     pub(crate) stamps: BTreeMap<u64, u64>,
     /// Local milliseconds that have been passed to the replica.
@@ -424,6 +426,7 @@ pub(crate) fn assemble(
         watches,
         supports_level_2: member.has_new_release,
         fresh_at: NO_STATE,
+        planned_wait: 0,
         stamps: BTreeMap::new(),
         ticked: 0,
         wake_at: None,

@@ -250,7 +250,12 @@ impl World {
     /// Runs the work of a Raft thread between two waits.
     pub(crate) fn round(&mut self, node: usize) {
         let clock = self.lease_clock(node);
-        self.members[node].process.iter_mut().for_each(|process| process.replica.set_lease_clock(clock));
+        if let Some(process) = &mut self.members[node].process {
+            // This clock keeps running across restarts.
+            process.replica.set_clock(self.now / MILLISECOND);
+            // Read leases must cope with the speed of the node's own clock.
+            process.replica.set_lease_clock(clock);
+        }
         for _ in 0..EVENTS_PER_ROUND {
             let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else {
                 break;
@@ -284,6 +289,9 @@ impl World {
         // flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
         let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
+        if let Some(process) = &mut self.members[node].process {
+            process.planned_wait = if more { 0 } else { deadline };
+        }
         self.carry_out(node, actions);
         self.note_full_sender(node);
         self.stop_if_asked(node);
@@ -352,11 +360,7 @@ impl World {
         let elapsed = local - process.ticked;
         if elapsed > 0 {
             process.ticked = local;
-            // This clock keeps running across restarts.
-            process.replica.set_clock(self.now / MILLISECOND);
-            // Read leases must cope with the speed of the node's own clock.
-            process.replica.set_lease_clock(local);
-            process.replica.tick(elapsed);
+            process.replica.tick_after_wait(elapsed, process.planned_wait);
             self.counts.events += 1;
             self.note_leadership(node);
         }
