@@ -64,6 +64,19 @@ pub(crate) struct AddedFlags {
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
+    /// Members that may change to a certificate without their node URI
+    ///
+    /// Once a member has shown its URI, a certificate without it is refused, because it may be that of another service
+    /// on the same host. Set this on all nodes until they have seen the new certificate.
+    #[arg(
+        long,
+        value_name = "HOST:PORT,...",
+        value_delimiter = ',',
+        value_parser = input::address,
+        env = "APEXKV_TLS_ALLOW_WITHOUT_URI",
+        display_order = 14
+    )]
+    pub(super) tls_allow_without_uri: Vec<String>,
 }
 
 /// The values of `--redis-role`.
@@ -140,6 +153,9 @@ impl AddedFlags {
             if let Some(address) = address {
                 split_address(flag, address)?;
             }
+        }
+        for id in self.tls_allow_without_uri.iter().filter(|id| !id.is_empty()) {
+            split_address("--tls-allow-without-uri", id)?;
         }
         if self.advertise_etcd.is_some() && self.listen_etcd.is_none() {
             return Err(Error::Config(

@@ -142,6 +142,11 @@ impl Settings {
         self.added_flags().admin_address(config)
     }
 
+    /// Returns the ids of the members that may change to a certificate without their URI.
+    pub(crate) fn allowed_without_uri(&self) -> Vec<String> {
+        self.added_flags().tls_allow_without_uri
+    }
+
     /// Returns the memory limit of the history.
     pub(crate) fn history_bytes(&self) -> u64 {
         self.added_flags().history_bytes()

@@ -2,8 +2,10 @@
 
 use crate::net::sockets::Timing;
 use crate::net::stream::Stream;
+use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, bare_hello};
+use crate::raft::NodeId;
 use crate::storage::files::identity::Identity;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
@@ -46,6 +48,18 @@ impl LocalEndpoint {
     /// certificate must have the node URI, because the CA may also issue certificates to other services.
     pub(crate) fn may_join_by_itself(&self, stream: &Stream, id: &str) -> bool {
         self.tls.is_none() || stream.names_node(id)
+    }
+
+    pub(crate) fn shown_uris(&self) -> Option<&ShownUris> {
+        self.tls.as_ref()?.uris.get()
+    }
+
+    /// Checks that the other end of `stream` shows the member's URI, if the member ever did. This must come before a
+    /// hello or welcome, which reveals this node's uuid. A plain connection passes, because `--tls-mode` has allowed it.
+    pub(crate) fn check_member(&self, stream: &Stream, member: NodeId, id: &str) -> Result<(), String> {
+        let Some(uris) = self.shown_uris() else { return Ok(()) };
+        let Some(certificate) = stream.certificate() else { return Ok(()) };
+        uris.check(member.0, id, &certificate)
     }
 
     /// Checks a dialer that claims to have become a member while this node was away. Its only proof is knowing this

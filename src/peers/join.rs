@@ -222,8 +222,16 @@ impl JoinPoller<'_> {
 }
 
 /// Asks a peer whether this node is a member of its cluster, using the hello of an empty node.
-fn greet_as_empty(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Hello, HandshakeError> {
+fn greet_as_empty(
+    config: &JoinConfig<'_>,
+    seen: &MembershipEntry,
+    peer: &str,
+    address: &str,
+) -> std::result::Result<Hello, HandshakeError> {
     let stream = dial(config, peer, address)?;
+    if let Some(member) = seen.membership.members.iter().rfind(|member| member.id == peer) {
+        config.endpoint.check_member(&stream, member.number, peer).map_err(HandshakeError::Silent)?;
+    }
     introduce_as_empty(config, &stream, peer)
 }
 
@@ -260,7 +268,7 @@ pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &Members
     thread::scope(|scope| {
         let mut asked = Vec::new();
         for (id, address) in &others {
-            asked.push((id, scope.spawn(|| has_moved_on(greet_as_empty(config, id, address)))));
+            asked.push((id, scope.spawn(|| has_moved_on(greet_as_empty(config, seen, id, address)))));
         }
         for (id, answer) in asked {
             if let Ok(true) = answer.join() {

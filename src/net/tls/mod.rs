@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `names` | the node and user names in certificates |
 //! | `pins` | the certificates that members have presented |
+//! | `uris` | the members whose certificates must have their URI |
 //! | `reload` | reloads changed files, and warns before the certificate expires |
 //! | [`ca`] | issues certificates, for `apexkv certs` |
 
@@ -12,6 +13,7 @@ pub mod ca;
 pub(crate) mod names;
 mod pins;
 pub(crate) mod reload;
+pub(crate) mod uris;
 
 use crate::error::{Error, Result};
 use crate::net::sockets::describe;
@@ -32,8 +34,9 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
+use uris::ShownUris;
 
 /// The first byte of every TLS connection. No request, hello or HTTP request begins with it.
 pub const HANDSHAKE_BYTE: u8 = 0x16;
@@ -89,6 +92,8 @@ pub struct Tls {
     failures: [Throttle; 3],
     /// The certificates of the other members.
     pub(crate) pins: Pins,
+    /// Set by a server before it opens its ports. Tools have no members.
+    pub(crate) uris: OnceLock<ShownUris>,
 }
 
 /// The rustls configuration for each kind of session.
@@ -120,6 +125,7 @@ impl Tls {
             notices: Notices::default(),
             failures: std::array::from_fn(|_| Throttle::new(Duration::from_secs(1))),
             pins: Pins::default(),
+            uris: OnceLock::new(),
         }))
     }
 
@@ -131,9 +137,14 @@ impl Tls {
         if newer.own == older.own && newer.authorities == older.authorities {
             return Ok(false);
         }
-        newer.valid_until().map_err(|reason| {
-            config_error(format!("has a new certificate, but other nodes would refuse it: {reason}"))
-        })?;
+        let refused =
+            |reason| config_error(format!("has a new certificate, but other nodes would refuse it: {reason}"));
+        newer.valid_until().map_err(refused)?;
+        if let Some(uris) = self.uris.get()
+            && names::names_node(&older.own.chain[0], &self.id)
+        {
+            uris.require_uri(&self.id, &newer.own.chain[0]).map_err(refused)?;
+        }
         *self.configs.lock() = Arc::new(newer);
         Ok(true)
     }
@@ -146,6 +157,17 @@ impl Tls {
     /// The node's own certificate.
     pub(crate) fn certificate(&self) -> CertificateDer<'static> {
         self.configs().own.chain[0].clone()
+    }
+
+    /// Remembers the certificate with which a member has proved its identity.
+    pub(crate) fn remember(&self, member: u32, id: &str, certificate: CertificateDer<'static>) {
+        if let Some(uris) = self.uris.get() {
+            let is_first_uri = uris.record(member, id, &certificate);
+            if is_first_uri {
+                self.pins.retain(|pinned| pinned != member);
+            }
+        }
+        self.pins.add(member, certificate);
     }
 
     /// Whether a client's certificate belongs to a node, which may act on behalf of its own clients.

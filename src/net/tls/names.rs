@@ -2,7 +2,7 @@
 //! `apexkv://node/HOST:PORT`.
 //!
 //! A certificate from another CA may lack such a URI. It is then valid for any node on its host, but does not let a
-//! node join a cluster by itself.
+//! node join a cluster by itself, and does not pass for a member that has shown its URI (`uris`).
 
 use apexkv_client::user::{ROOT, check_name};
 use rustls::pki_types::{CertificateDer, ServerName};

@@ -220,21 +220,62 @@ fn during_bootstrap_another_service_on_the_host_of_a_peer_learns_no_uuid() {
     cluster.wait_leader();
 }
 
-#[test]
-fn another_service_at_the_address_of_a_dead_member_cannot_pose_as_a_newer_member() {
-    let (mut cluster, company) = started(2, true);
-    cluster.nodes[1].kill();
-    let (web, dead) = (company.issue("web", None), &cluster.nodes[1].id);
-    let listener = TcpListener::bind(dead).expect("the port is free");
-    let tls = NodeTls::open(&web, dead, Mode::Require, &Arc::default()).expect("valid files");
-    let heard = wait_for("the other member dials", TIMEOUT, || {
-        let (stream, mut heard) = (Stream::new(listener.accept().ok()?.0, Some(Arc::clone(&tls))), None);
-        let refuse = |hello: &Hello| {
+/// Listens at the address of a dead member with the certificate of a folder. Returns the hello of the next member that
+/// completes the TLS handshake, if it sends one.
+fn overhear(folder: &Path, dead: &str) -> Option<Hello> {
+    let listener = wait_for("the port is free", TIMEOUT, || TcpListener::bind(dead).ok());
+    let tls = NodeTls::open(folder, dead, Mode::Require, &Arc::default()).expect("valid files");
+    wait_for("a member dials", TIMEOUT, || {
+        let stream = Stream::new(listener.accept().ok()?.0, Some(Arc::clone(&tls)));
+        let mut heard = None;
+        let _ = receive(&stream, &Timing::default(), |hello| {
             heard = Some(hello.clone());
             Ok(Err(String::new().into()))
-        };
-        receive(&stream, &Timing::default(), refuse).ok().and(heard)
-    });
+        });
+        let (_, is_encrypted) = stream.user();
+        is_encrypted.then_some(heard)
+    })
+}
+
+fn has_uri_note(node: &Node) -> bool {
+    (1..=2).any(|member| node.data.join(format!("member-{member}.uri")).exists())
+}
+
+#[test]
+fn a_member_that_has_shown_its_uri_needs_it_until_an_admin_allows_otherwise() {
+    let (mut cluster, company) = started(2, true);
+    let id = cluster.nodes[1].id.clone();
+    let remedy = format!("--tls-allow-without-uri {id}");
+    company.certify(&mut cluster.nodes[1], false);
+    cluster.nodes[1].signal(Signal::HUP);
+    cluster.nodes[1].wait_logged("other nodes would refuse it: the certificate of");
+    wait_for("the URI is noted", TIMEOUT, || has_uri_note(&cluster.nodes[0]).then_some(()));
+    cluster.nodes[1].kill();
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    assert_eq!(overhear(&company.issue("web", None), &id), None, "a hello reveals the node's uuid");
+    cluster.nodes[1].start();
+    cluster.nodes[1].wait_logged("it refuses this node: the certificate of");
+    cluster.nodes[0].wait_logged(&remedy);
+
+    cluster.nodes[0].kill();
+    cluster.nodes[0].flags.push(remedy.replace(' ', "="));
+    cluster.nodes[0].start();
+    cluster.wait_leader();
+    wait_for("the URI is forgotten", TIMEOUT, || (!has_uri_note(&cluster.nodes[0])).then_some(()));
+    cluster.nodes[0].kill();
+    cluster.nodes[0].flags.pop();
+    cluster.nodes[0].start();
+    cluster.wait_leader();
+}
+
+#[test]
+fn another_service_that_knows_a_uuid_cannot_pose_as_a_newer_member() {
+    let (mut cluster, company) = started(2, true);
+    cluster.nodes[1].kill();
+    let web = company.issue("web", None);
+    let dead = &cluster.nodes[1].id;
+    let heard = wait_for("a hello", TIMEOUT, || overhear(&company.scratch.join(dead), dead));
     let bare = bare_hello("127.0.0.1:1", "", Identity { uuid: 7, boot: 1, nonce: 1 }, Vec::new(), LinkClass::Repair);
     // Feature bit 4: it supports the cluster's level.
     let hello = Hello { cluster: heard.cluster, features: 4, number: NodeId(9), ..bare };
