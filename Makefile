@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record
+.PHONY: differential differential-build record bench-stability
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -49,6 +49,7 @@ help:
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo 'make bench-import  import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
 	@echo 'make bench-capacity  20 million keys on three nodes: memory, restarts, replacing a node; needs 8 GiB of memory and 20 GB of disk'
+	@echo 'make bench-stability  new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                  for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
 	@echo 'make failover     kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
@@ -214,6 +215,9 @@ bench-import: $(if $(NEW),,build)
 
 bench-capacity: $(if $(NEW),,build)
 	@python3 -B tests/bench/capacity.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
+bench-stability: $(if $(NEW),,build)
+	@python3 -B tests/bench/stability.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 # Up to so many keys.
 KEYS_MAX ?= 1000000
