@@ -152,6 +152,7 @@ pub struct Flags {
     /// Time without a leader before a node starts an election; randomized, up to twice this value
     ///
     /// Must be at least twice --heartbeat-interval. Use a higher value if the network's round-trip time exceeds 20 ms.
+    /// While nodes run late, as on a busy machine, it is stretched to 1s at most.
     #[arg(
         long,
         value_name = "DURATION",
@@ -181,7 +182,7 @@ pub struct Flags {
     /// Timeout for Redis commands, including the wait for a leader
     ///
     /// Keep it below the client's timeout. Some libraries give up after a second and resend a write, which then takes
-    /// effect twice.
+    /// effect twice. The default grows with a stretched election timeout; a value that you set does not.
     #[arg(
         long,
         value_name = "DURATION",

@@ -238,6 +238,11 @@ impl Settings {
         values.map(|value| value.to_string_lossy().into_owned()).collect()
     }
 
+    /// Whether the command line, the environment or the config file sets `flag`.
+    pub(crate) fn is_given(&self, flag: &str) -> bool {
+        settings(&server_command()).any(|arg| name(arg) == flag && !matches!(self.source(arg), SettingSource::Default))
+    }
+
     fn source(&self, arg: &Arg) -> SettingSource {
         if self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine) {
             return SettingSource::Flag;

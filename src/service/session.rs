@@ -12,6 +12,7 @@ use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 /// The two ends of a client's connection.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +43,15 @@ pub(crate) struct SharedState {
     pub(crate) etcd_urls: EtcdUrls,
     /// The number of clients that wait in a blocking command, like BLPOP.
     pub(crate) blocked_clients: AtomicUsize,
+}
+
+impl SharedState {
+    /// Returns the timeout of a Redis command. The default grows on a busy machine, where both a write and an election
+    /// take longer.
+    pub(crate) fn redis_timeout(&self) -> Duration {
+        let extra = if self.limits.stretches_redis_timeout { self.time.election_delay() } else { Duration::ZERO };
+        self.limits.redis_timeout + extra
+    }
 }
 
 /// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left

@@ -158,7 +158,7 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
 pub(super) fn run_set(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
     let principal = client.session.caller.principal();
     let index = state.call(client, call, &principal)?.index;
-    let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared.limits).into());
+    let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared).into());
     client.wait_until_applied(index, timeout);
     Ok(())
 }

@@ -221,7 +221,7 @@ impl Protocol for Resp {
         }
         let mut request = Request { action, format: self.state.format(), timeout_ms: LONG_TIMEOUT_MS };
         if !request.has(flags::LONG) {
-            request.timeout_ms = self.state.timeout_ms(&context.shared.limits);
+            request.timeout_ms = self.state.timeout_ms(context.shared);
         }
         Decoded::Request(request, bytes)
     }
@@ -233,7 +233,7 @@ impl Protocol for Resp {
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
             LocalCommand::Block(call) => {
                 state.publish_activity(client.pipeline.last_progress(), true);
-                let timeout_ms = state.timeout_ms(&client.node().shared.limits);
+                let timeout_ms = state.timeout_ms(&client.node().shared);
                 let is_subscribed = state.is_subscribed();
                 let unblocker = state
                     .registration

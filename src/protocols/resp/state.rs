@@ -17,11 +17,12 @@ use crate::replica::permissions::Permissions;
 use crate::service::cluster::SentinelPort;
 use crate::service::fault::Fault;
 use crate::service::format::{ReplyFormat, ReplySummary};
-use crate::service::limits::{Limits, QUEUED_BYTES_MAX, QUEUED_COMMANDS_MAX, timeout_ms};
+use crate::service::limits::{QUEUED_BYTES_MAX, QUEUED_COMMANDS_MAX, timeout_ms};
 use crate::service::memory::Reservation;
 use crate::service::pubsub::{Subscriptions, TopicKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::service::session::SharedState;
 use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Command as Metric;
@@ -271,8 +272,11 @@ impl RespState {
         encode::format(self.version)
     }
 
-    pub(super) fn timeout_ms(&self, limits: &Limits) -> u32 {
-        timeout_ms(limits.redis_timeout.saturating_sub(if self.is_relay { RELAY_MARGIN } else { Duration::ZERO }))
+    pub(super) fn timeout_ms(&self, shared: &SharedState) -> u32 {
+        if self.is_relay {
+            return timeout_ms(shared.limits.redis_timeout.saturating_sub(RELAY_MARGIN));
+        }
+        timeout_ms(shared.redis_timeout())
     }
 
     pub(super) fn is_subscribed(&self) -> bool {
@@ -289,7 +293,7 @@ impl RespState {
         let request = Request {
             action: Action::Call(call),
             format: self.format(),
-            timeout_ms: self.timeout_ms(&client.node().shared.limits),
+            timeout_ms: self.timeout_ms(&client.node().shared),
         };
         client.call(&mut self.remote, request, principal)
     }

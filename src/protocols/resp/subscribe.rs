@@ -77,7 +77,7 @@ pub(super) fn run(
         client.reply(format, reply);
         return Ok(Flow::Continue);
     }
-    let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared.limits).into());
+    let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared).into());
     if let Some(sentinel) = &mut state.sentinel {
         sentinel.publish_events(client.node().outlet.cluster.as_ref());
     } else {

@@ -56,7 +56,7 @@ pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -
         let request = Request {
             action: Action::Multi(multi),
             format: state.format(),
-            timeout_ms: state.timeout_ms(&context.shared.limits),
+            timeout_ms: state.timeout_ms(context.shared),
         };
         state.local = Some(LocalCommand::Select(request, database));
     }

@@ -229,8 +229,9 @@ impl Unary {
     }
 
     fn may_retry(&self, status: &Status, now: Instant) -> bool {
+        let election_time = ELECTION_TIME + self.job.services.node().shared.time.election_delay();
         let waits_for_leader = match self.origin {
-            Origin::Client { requires_leader, .. } => !requires_leader || now < self.job.began + ELECTION_TIME,
+            Origin::Client { requires_leader, .. } => !requires_leader || now < self.job.began + election_time,
             Origin::Peer { .. } => false,
         };
         now < self.job.deadline && (waits_for_leader || *status != Status::NO_LEADER)

@@ -135,11 +135,8 @@ impl Sentinel {
         }
         let is_known = !wants_name || args[2] == *setting.name.as_bytes();
         // During an election, the client waits for the result.
-        let timeout = if matches!(&*subcommand, "MYID" | "CKQUORUM") {
-            Duration::ZERO
-        } else {
-            context.shared.limits.redis_timeout
-        };
+        let timeout =
+            if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.redis_timeout() };
         let leader = cluster.leader(timeout);
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
         let leader = if is_known && !monitor.topology.is_leaderless { leader } else { None };
