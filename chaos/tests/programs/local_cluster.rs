@@ -3,7 +3,7 @@
 
 use crate::program::{ChaosProcess, is_alive, run, signal};
 use apexkv_kit::wait_until;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
@@ -62,13 +62,14 @@ impl ScriptServer {
 /// ones.
 fn free_base_port() -> u16 {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
+    // Not by binding: a program that another test is just starting would inherit the socket, and hold it for a moment.
     let all_free = |base: &u16| {
-        let ports = (0..3).flat_map(|node| [base + node, base + node + 1000, base + node + 2000]);
-        let bound: Vec<_> = ports.map(|port| TcpListener::bind(("localhost", port))).collect();
-        bound.iter().all(Result::is_ok)
+        let mut ports = (0..3).flat_map(|node| [base + node, base + node + 1000, base + node + 2000]);
+        ports.all(|port| TcpStream::connect(("localhost", port)).is_err())
     };
+    // Ports 4000 to 6999: below those of `make cluster` and of all other tests.
     let mut candidates =
-        std::iter::repeat_with(|| 10_000 + (std::process::id() as u16 % 1_000 + GIVEN.fetch_add(3, Relaxed)) % 7_000);
+        std::iter::repeat_with(|| 4_000 + (std::process::id() as u16 % 1_000 + GIVEN.fetch_add(3, Relaxed)) % 996);
     candidates.by_ref().take(2_000).find(all_free).expect("three free ports in a row")
 }
 
