@@ -25,6 +25,7 @@ use crate::peers::wire::proof::{ProofPurpose, prove};
 use crate::replica::controller::JoinMode;
 use crate::runtime::notices::{Notices, Throttle};
 use crate::runtime::notify;
+use crate::storage::files::cluster_id;
 use crate::storage::files::membership::{LEVEL_MAX, MembershipEntry};
 use crate::storage::recovery::directory::InitialMember;
 
@@ -81,6 +82,7 @@ pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> R
         responder: &responder,
         leader: None,
         all_empty_since: None,
+        levels: BTreeMap::new(),
         notices: Notices::default(),
     };
     let outcome = poller.run(&wakeups, stop);
@@ -102,6 +104,8 @@ struct JoinPoller<'a> {
     leader: Option<(String, String)>,
     /// Since when all peers have reported that they are empty.
     all_empty_since: Option<Instant>,
+    /// The feature level that each empty peer supports.
+    levels: BTreeMap<String, u32>,
     notices: Notices,
 }
 
@@ -151,7 +155,7 @@ impl JoinPoller<'_> {
     fn handle_step(&mut self, step: BootstrapStep) -> PollOutcome {
         let all_empty_since = self.all_empty_since.take();
         let (level, text) = match step {
-            BootstrapStep::Found(record) => {
+            BootstrapStep::Found(mut record) => {
                 let since = all_empty_since.unwrap_or_else(Instant::now);
                 self.all_empty_since = Some(since);
                 if let Some(cluster) = self.responder.known_to() {
@@ -162,6 +166,9 @@ impl JoinPoller<'_> {
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return PollOutcome::Changed;
                 } else {
+                    if self.levels.values().all(|level| *level >= LEVEL_MAX) {
+                        record.cluster = cluster_id::marked(record.cluster, LEVEL_MAX);
+                    }
                     let cluster = record.cluster;
                     let members = record.members.len();
                     log::info!(
@@ -205,7 +212,10 @@ impl JoinPoller<'_> {
             Ok(welcome) if welcome.cluster != 0 => {
                 BootstrapReply::Silent("it belongs to a cluster but sent no invitation".to_owned())
             }
-            Ok(welcome) => BootstrapReply::Empty { uuid: welcome.uuid, members: welcome.members },
+            Ok(welcome) => {
+                self.levels.insert(peer.to_owned(), welcome.level());
+                BootstrapReply::Empty { uuid: welcome.uuid, members: welcome.members }
+            }
             Err(HandshakeError::Refused(Rejection { text, grounds })) => match grounds {
                 Some(RejectionCause::NoMember { leader, .. }) => {
                     if leader.is_some() {

@@ -10,6 +10,8 @@ use crate::storage::Options;
 use crate::storage::compaction::snapshot::SnapshotMaker;
 use crate::storage::disk::shortage::PrepareError;
 use crate::storage::disk::simulated::SimulatedDisk;
+use crate::storage::files::cluster_id;
+use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::log::jobs::Job;
 use crate::storage::recovery::Workers;
 use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
@@ -36,7 +38,10 @@ impl Fixture {
             uuid: if number == 1 { own } else { number.into() },
         };
         directory
-            .found(&BootstrapRecord { cluster: 1, members: (1..=voters).map(member).collect() })
+            .found(&BootstrapRecord {
+                cluster: cluster_id::marked(1, LEVEL_MAX),
+                members: (1..=voters).map(member).collect(),
+            })
             .expect("the disk works");
         drop(directory);
         disk.kill();

@@ -18,7 +18,7 @@ mod auto_join;
 pub(super) mod catch_up;
 pub mod commands;
 pub mod rules;
-pub(super) mod upgrade;
+pub(crate) mod upgrade;
 pub mod view;
 
 pub(crate) use auto_join::AutoJoinList;
@@ -65,6 +65,7 @@ pub(crate) struct MembershipController {
     pub(super) eligible: Option<Arc<AutoJoinList>>,
     /// The feature levels that the peers support; `None` if the host does not report them.
     pub(super) levels: Option<Arc<SupportedLevels>>,
+    pub(super) origin: upgrade::ClusterOrigin,
     /// The term in which this node stopped keeping clients waiting for the first upgrade.
     pub(super) unblocked_term: u64,
 }

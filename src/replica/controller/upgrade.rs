@@ -27,6 +27,18 @@ impl SupportedLevels {
     }
 }
 
+/// Who founded the cluster, which decides whether it may be upgraded unasked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ClusterOrigin {
+    /// An older release, or a restore. The operator may want to go back.
+    #[default]
+    Inherited,
+    /// This process, together with nodes of an older release. There is nothing to go back to until the first write.
+    Mixed,
+    /// This release, with members that all support the newest level.
+    New,
+}
+
 /// The ids of the members, learners included, that prevent an upgrade to [`LEVEL_MAX`].
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeBlockers {

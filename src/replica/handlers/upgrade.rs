@@ -3,15 +3,15 @@
 //! The level is part of the membership, so an upgrade is a membership entry with the same members. It is proposed only
 //! if the current process of every member supports the level, and features may be used once it is committed.
 //!
-//! Every cluster starts at level 1. While its log has never held a command, there is nothing that an older release
-//! could go back to, so the leader upgrades it unasked. Clients wait for that, because their first write would end the
-//! chance.
+//! Every cluster starts at level 1. The leader upgrades it unasked if its [`ClusterOrigin`] allows that. The first
+//! clients wait for the upgrade, so that they find all features.
 
 use crate::raft::{ConfigChangeError, NodeId};
 use crate::replica::Replica;
 use crate::replica::controller::SupportedLevels;
 use crate::replica::controller::commands::CommandVerdict;
-use crate::replica::controller::upgrade::UpgradeBlockers;
+use crate::replica::controller::upgrade::{ClusterOrigin, UpgradeBlockers};
+use crate::storage::files::cluster_id;
 use crate::storage::files::membership::{LEVEL_MAX, Membership};
 use std::sync::Arc;
 
@@ -22,6 +22,18 @@ impl<C: Clone> Replica<C> {
     /// Allows upgrades. The host must keep `levels` up to date.
     pub(crate) fn enable_upgrades(&mut self, levels: Arc<SupportedLevels>) {
         self.controller.levels = Some(levels);
+        self.controller.origin = self.origin_at_startup();
+    }
+
+    fn origin_at_startup(&self) -> ClusterOrigin {
+        let is_initial_member = self.membership().member(self.node.id()).is_some();
+        if cluster_id::has_mark(self.log.cluster(), LEVEL_MAX) {
+            ClusterOrigin::New
+        } else if self.node.term() == 0 && is_initial_member {
+            ClusterOrigin::Mixed
+        } else {
+            ClusterOrigin::Inherited
+        }
     }
 
     /// The feature level of the committed membership. No record of a higher level may be proposed.
@@ -32,19 +44,34 @@ impl<C: Clone> Replica<C> {
     /// Whether this leader keeps clients waiting because a new cluster is about to upgrade itself. Once false, it stays
     /// false for the term.
     pub(crate) fn awaits_first_upgrade(&self) -> bool {
-        self.may_upgrade_unasked() && self.controller.unblocked_term != self.node.term()
+        self.may_upgrade_unasked() && self.controller.unblocked_term != self.node.term() && !self.is_in_use()
     }
 
     fn may_upgrade_unasked(&self) -> bool {
-        self.controller.levels.is_some()
-            && self.node.is_leader()
-            && self.level() < LEVEL_MAX
-            && self.log.has_never_held_commands()
+        if !self.node.is_leader() || self.level() >= LEVEL_MAX {
+            return false;
+        }
+        match self.controller.origin {
+            ClusterOrigin::New => true,
+            ClusterOrigin::Mixed => self.log.first() == 1 && !self.log.holds_commands(),
+            ClusterOrigin::Inherited => false,
+        }
+    }
+
+    /// Whether clients are known to have written. They do not wait for the upgrade again after each election.
+    fn is_in_use(&self) -> bool {
+        self.log.holds_commands() || self.applier.store().keys() > 0
     }
 
     /// Upgrades a new cluster as soon as all members allow it, or lets clients in without the upgrade.
     pub(crate) fn upgrade_new_cluster(&mut self) {
-        if !self.may_upgrade_unasked() || self.membership().level >= LEVEL_MAX {
+        if !self.may_upgrade_unasked() {
+            return;
+        }
+        if self.is_in_use() {
+            self.controller.unblocked_term = self.node.term();
+        }
+        if self.membership().level >= LEVEL_MAX {
             return;
         }
         let blockers = self.upgrade_blockers();
@@ -57,10 +84,11 @@ impl<C: Clone> Replica<C> {
         let is_late = self.controller.leads_since.is_some_and(|since| self.now >= since + FIRST_UPGRADE_WAIT_MS);
         if self.awaits_first_upgrade() && (is_late || !blockers.too_old.is_empty()) {
             self.controller.unblocked_term = self.node.term();
+            let is_automatic = self.controller.origin == ClusterOrigin::New;
+            let then = if is_automatic { "It then upgrades itself" } else { "Then run apexkv-client upgrade" };
             log::warn!(
                 target: "feature_level",
-                "this new cluster serves clients at feature level {}, without leases and sessions: {}. Then run \
-                 apexkv-client upgrade",
+                "this new cluster serves clients at feature level {}, without leases and sessions: {}. {then}",
                 self.level(),
                 blockers.describe()
             );

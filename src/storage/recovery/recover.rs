@@ -240,6 +240,7 @@ impl UnopenedLog {
             base_hash,
             terms,
             memberships,
+            cluster: bootstrap.cluster,
             initial_membership: Membership::founded(&bootstrap),
             segments,
             files: sorted.files.into_iter().map(|file| (file.segment.id(), file)).collect(),

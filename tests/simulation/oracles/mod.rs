@@ -427,10 +427,6 @@ impl Oracle {
         let last = core.last().index;
         self.nodes[node].observations += 1;
         let replaced = self.observe_base(node, log_terms.base());
-        // A compacted log does not show that it never held a command.
-        if log_terms.base().index > 0 {
-            self.levels.new_until = 0;
-        }
         let ghost = &mut self.nodes[node];
         let mut kept = replaced.unwrap_or(u64::MAX).min(last).min(ghost.terms.len() as u64);
         let same = |index: u64, terms: &[u64]| log_terms.term_of(index) == Some(terms[index as usize - 1]);

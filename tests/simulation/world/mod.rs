@@ -294,8 +294,8 @@ pub(crate) struct World {
 /// the upgrade.
 const FIRST_UPGRADE_WAIT: Time = 5 * SECOND;
 
-/// Freshly bootstrapped clusters, by number of nodes.
-type BootstrappedClusters = HashMap<usize, (Arc<BootstrapRecord>, Vec<DiskImage>)>;
+/// Freshly bootstrapped clusters, by number of nodes and by whether the new release founded them.
+type BootstrappedClusters = HashMap<(usize, bool), (Arc<BootstrapRecord>, Vec<DiskImage>)>;
 
 thread_local! {
     static BOOTSTRAPPED: std::cell::RefCell<BootstrappedClusters> = std::cell::RefCell::default();
@@ -303,11 +303,11 @@ thread_local! {
 
 /// Returns a bootstrapped cluster. Bootstrap takes longer than many runs and always gives the same result, so each
 /// thread caches it.
-fn bootstrapped(nodes: usize) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
+fn bootstrapped(nodes: usize, has_new_release: bool) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
     BOOTSTRAPPED.with_borrow_mut(|cache| {
-        let entry = cache.entry(nodes).or_insert_with(|| {
+        let entry = cache.entry((nodes, has_new_release)).or_insert_with(|| {
             let (bootstrap, images) =
-                bootstrap_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
+                bootstrap_cluster(nodes, has_new_release).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
             (Arc::new(bootstrap), images)
         });
         entry.clone()
@@ -316,8 +316,9 @@ fn bootstrapped(nodes: usize) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
 
 impl World {
     pub(crate) fn new(plan: Plan) -> World {
-        let (bootstrap, images) = bootstrapped(plan.nodes);
-        let (mut members, has_new_release) = (Vec::new(), plan.coordination.release == Release::New);
+        let has_new_release = plan.coordination.release == Release::New;
+        let (bootstrap, images) = bootstrapped(plan.nodes, has_new_release);
+        let mut members = Vec::new();
         for (node, image) in images.into_iter().enumerate() {
             let disk = SimulatedDisk::new(plan.seed ^ node as u64);
             disk.restore(image);

@@ -30,6 +30,7 @@ use apexkv::storage::compaction::merge::Merger;
 use apexkv::storage::compaction::scrub::Scrubber;
 use apexkv::storage::compaction::snapshot::{SnapshotMaker, SnapshotWriter};
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
+use apexkv::storage::files::cluster_id;
 use apexkv::storage::files::membership::MembershipEntry;
 use apexkv::storage::files::slots::SlotFile;
 use apexkv::storage::index::store::Store;
@@ -295,7 +296,7 @@ pub(crate) struct RecoveredState {
 }
 
 /// Bootstraps a cluster. Returns its bootstrap record and the disks of its members.
-pub(crate) fn bootstrap_cluster(nodes: usize) -> Result<(BootstrapRecord, Vec<DiskImage>)> {
+pub(crate) fn bootstrap_cluster(nodes: usize, has_new_release: bool) -> Result<(BootstrapRecord, Vec<DiskImage>)> {
     let disks: Vec<Arc<SimulatedDisk>> = (0..nodes).map(|node| SimulatedDisk::new(node as u64)).collect();
     let mut directories = Vec::new();
     for (node, disk) in disks.iter().enumerate() {
@@ -304,7 +305,8 @@ pub(crate) fn bootstrap_cluster(nodes: usize) -> Result<(BootstrapRecord, Vec<Di
     let members = directories.iter().enumerate();
     let members =
         members.map(|(node, directory)| InitialMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
-    let bootstrap = BootstrapRecord { cluster: 0xC1, members };
+    let cluster = if has_new_release { cluster_id::marked(0xC1, 2) } else { 0xC1 };
+    let bootstrap = BootstrapRecord { cluster, members };
     for directory in &mut directories {
         directory.found(&bootstrap)?;
     }

@@ -4,6 +4,7 @@ use super::leading::{execute, follow, writes};
 use crate::raft::{ConfigChangeError, Settings};
 use crate::replica::controller::SupportedLevels;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::controller::upgrade::ClusterOrigin;
 use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::storage::files::membership::Membership;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
 /// Like [`new_cluster`], but node 3 runs an older release, and clients have written.
 fn used_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     let (mut leading, levels) = new_cluster();
+    leading.node.replica.controller.origin = ClusterOrigin::Mixed;
     levels.set(THIRD, 1);
     assert!(writes(&mut leading), "clients do not wait for a member that is too old");
     (leading, levels)
@@ -55,6 +57,28 @@ fn a_new_cluster_serves_at_level_1_if_a_member_stays_away() {
     assert!(writes(&mut leading));
     assert_eq!(leading.node.replica.level(), 1);
     assert_eq!(leading.node.replica.serving(), leading.node.replica.node().term());
+}
+
+#[test]
+fn a_new_cluster_upgrades_itself_after_its_log_was_compacted() {
+    let (mut leading, levels) = new_cluster();
+    leading.pass(10_000);
+    leading.write(8 << 20);
+    assert!(leading.node.replica.log.first() > 1);
+    assert_eq!(leading.node.replica.level(), 1);
+    levels.set(THIRD, 2);
+    leading.pass(50);
+    assert_eq!(leading.node.replica.level(), 2);
+}
+
+#[test]
+fn a_cluster_of_an_older_release_never_upgrades_itself_even_if_it_is_empty() {
+    let (mut leading, levels) = new_cluster();
+    leading.node.replica.controller.origin = ClusterOrigin::Inherited;
+    levels.set(THIRD, 2);
+    leading.pass(1_000);
+    assert!(writes(&mut leading));
+    assert_eq!(leading.node.replica.membership().level, 1);
 }
 
 #[test]

@@ -1,0 +1,19 @@
+//! The mark in a cluster's id which says that the cluster is meant to have a certain feature level.
+//!
+//! Every cluster starts at level 1. Whether it may leave that level unasked must be known after restarts, compactions
+//! and snapshots, and the id is the one thing that every release stores and passes on unchanged. So its low 32 bits are
+//! a checksum of the other bits and of the level. The random id of an older release has that by a chance of 2^-32.
+
+/// Returns `id` with the mark of `level`.
+pub(crate) fn marked(id: u128, level: u32) -> u128 {
+    let random = id >> 32 << 32;
+    let mark = crc32fast::hash(&(random | u128::from(level)).to_le_bytes());
+    random | u128::from(mark)
+}
+
+pub(crate) fn has_mark(id: u128, level: u32) -> bool {
+    marked(id, level) == id
+}
+
+#[cfg(test)]
+mod tests;
