@@ -51,9 +51,22 @@ pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
     connection.as_raw_fd() as u64 <= allowed / 4 * 3
 }
 
-/// Returns the memory that this process may use, in bytes.
+/// Returns the memory that this process may use before it is throttled or killed, in bytes.
 pub fn memory() -> u64 {
     memory_bytes(Path::new("/"))
+}
+
+/// Returns the memory that this process may use before it is killed, in bytes.
+pub(crate) fn memory_max() -> u64 {
+    memory_max_bytes(Path::new("/"))
+}
+
+/// Returns the memory of this process that the kernel cannot reclaim without swap, in bytes.
+pub(crate) fn memory_in_use() -> Option<u64> {
+    let status = text(Path::new("/proc/self/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
+    Some(kilobytes << 10)
 }
 
 /// Returns the memory budget for the requests, replies and sessions of all clients.
@@ -63,11 +76,22 @@ pub(crate) fn client_bytes() -> usize {
 
 /// Returns the default memory limit of the keydir.
 pub fn index_bytes() -> u64 {
-    index_bytes_in(Path::new("/"))
+    index_bytes_for(0)
 }
 
-fn index_bytes_in(root: &Path) -> u64 {
-    memory_bytes(root) / 10 * 6
+/// Returns the default memory limit of a keydir that takes `loaded` bytes at startup.
+pub(crate) fn index_bytes_for(loaded: u64) -> u64 {
+    index_bytes_in(Path::new("/"), loaded)
+}
+
+fn index_bytes_in(root: &Path, loaded: u64) -> u64 {
+    let share = |memory: u64| memory / 10 * 6;
+    let memory = memory_bytes(root);
+    if loaded < share(memory) {
+        return share(memory);
+    }
+    // Releases up to 0.2.0 ignored `memory.high`. An upgrade must not stop the writes of a node that fits below it.
+    share(memory_max_bytes(root)).min(memory)
 }
 
 /// Raises the soft limit on open files to the hard limit. If that fails, the current limit stays.
@@ -121,7 +145,8 @@ fn maps_for_clients(root: &Path, files: usize) -> (usize, String) {
 
 /// Returns how many connections fit into a third of the memory, and a description of the limit with its remedy.
 fn memory_for_clients(root: &Path) -> (usize, String) {
-    let memory = memory_bytes(root);
+    // This is the worst case, which only has to stay clear of the OOM killer.
+    let memory = memory_max_bytes(root);
     let allowed = usize::try_from(memory / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1);
     (
         allowed,
@@ -173,8 +198,14 @@ fn threads_of(root: &Path, user: u32) -> u64 {
     own.map(|process| fs::read_dir(process.path().join("task")).map_or(0, |threads| threads.count() as u64)).sum()
 }
 
-/// Returns the machine's memory or the cgroup limit, whichever is lower.
+/// Like [`memory_max_bytes`], but at most `memory.high`: above it, the kernel throttles a process almost to a halt.
 fn memory_bytes(root: &Path) -> u64 {
+    let limits = groups(root, "memory").into_iter().filter_map(|group| number(&group.join("memory.high")));
+    limits.fold(memory_max_bytes(root), u64::min)
+}
+
+/// Returns the machine's memory or the cgroup's hard limit, whichever is lower.
+fn memory_max_bytes(root: &Path) -> u64 {
     let mut lowest = memory_of_machine(root).unwrap_or(u64::MAX);
     for group in groups(root, "memory") {
         for file in ["memory.max", "memory.limit_in_bytes"] {

@@ -31,7 +31,8 @@ pub(super) fn memory(config: &Config) -> Vec<DoctorFinding> {
     let memory = system::memory();
     let index = config.flags.max_index_bytes.unwrap_or_else(system::index_bytes);
     let mut findings = vec![if index > memory {
-        DoctorFinding::bad(format!(
+        let find = if index > system::memory_max() { DoctorFinding::bad } else { DoctorFinding::warning };
+        find(format!(
             "memory: --max-index-bytes {} is more than the {} that the node may use: lower it",
             HumanBytes(index),
             HumanBytes(memory)
