@@ -143,6 +143,9 @@ impl<'a> Members<'a> {
 
     fn describe_join_request(&self, applicant: &JoinRequest) -> String {
         let id = &applicant.id;
+        if !self.quorum().decides() {
+            return "cannot be admitted without a majority".to_owned();
+        }
         let replace_after_ms = self.position.outlook.replace_after_ms;
         let Some(old) = self.membership.members.iter().rev().find(|member| member.id == *id) else {
             let is_joining = replace_after_ms.is_some() && applicant.wish != JoinMode::Wait;

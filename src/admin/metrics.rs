@@ -2,6 +2,7 @@
 //! statistics. A lock is held only while a pointer is copied.
 
 use crate::admin::node_stats::{MemberStats, StatsBoard};
+use crate::admin::problems::Problems;
 use crate::admin::prometheus::{MetricsText, label};
 use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::{RoleName, quorum};
@@ -26,12 +27,19 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     let help = "Log segments that were started without fill, under bulk load.";
     text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
     add_position(&mut text, &position);
+    for (cause, urgency) in Problems::of(status).by_cause() {
+        let help = "The problems of this node, by cause: 0 none, 1 notice, 2 warning, 3 critical.";
+        let value = urgency.map_or(0, |urgency| urgency as u8);
+        text.gauge(&format!("problem{{cause=\"{cause}\"}}"), help, f64::from(value));
+    }
     let help =
         "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis or etcd clients.";
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
         add_watches(&mut text, &member.watches);
+        let help = "How much later than configured an election may begin, because this node or its peers run late.";
+        text.gauge("election_delay_seconds", help, member.shared.time.election_delay().as_secs_f64());
     }
     if let Some(etcd) = status.etcd.get() {
         etcd.each(&mut |metric, help, value| text.value(metric, help, &value));
@@ -98,7 +106,7 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
             text.gauge(&metric, "Round-trip time to a peer.", round_trip.as_secs_f64());
         }
     }
-    text.gauge("keys", "Number of keys.", member.store.keys() as f64);
+    text.gauge("keys", "Number of keys in all databases.", member.store.keys_of_all_databases() as f64);
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     text.gauge("leases", "Number of leases.", member.store.leases() as f64);
     text.gauge("sessions", "Number of sessions for exactly-once writes.", member.store.sessions() as f64);

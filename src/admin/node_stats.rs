@@ -4,15 +4,17 @@
 
 use crate::admin::health::own_health;
 use crate::admin::members::Members;
+use crate::admin::problems::Problems;
+use crate::admin::problems::journal::ProblemJournal;
 use crate::admin::status::StatusView;
 use crate::error::Result;
-use crate::peers::wire::node_stats::{NodeStats, TROUBLE_MAX};
+use crate::peers::wire::node_stats::{NodeStats, StatsExtras, TROUBLE_MAX};
 use crate::raft::{NodeId, RoleName};
 use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
 use crate::service::topology::DOWN_AFTER;
-use crate::storage::files::membership::{Member, Role};
+use crate::storage::files::membership::{LEVEL_MAX, Member, Role};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
@@ -35,6 +37,7 @@ pub(super) struct StatsBoard {
 #[derive(Default)]
 struct LatestStats {
     own: Arc<NodeStats>,
+    extras: Arc<StatsExtras>,
     /// One row per second: the reads, writes and syncs of all nodes, and the leader's member number (0 for none).
     history: VecDeque<[u32; 4]>,
 }
@@ -49,7 +52,7 @@ pub(super) struct MemberStats {
     pub(super) is_up: bool,
     pub(super) is_voter: bool,
     pub(super) round_trip: Option<Duration>,
-    admin_url: Option<Arc<str>>,
+    extras: Arc<StatsExtras>,
 }
 
 /// The values of the counters at one instant.
@@ -73,9 +76,12 @@ impl StatsBoard {
         let mut samples = VecDeque::new();
         let mut next = Instant::now();
         let mut notified = String::new();
+        let mut journal = ProblemJournal::default();
         loop {
-            self.tick(&mut samples);
-            if let Some(text) = self.service_status()
+            let problems = self.find_problems();
+            journal.log(&problems);
+            self.tick(&mut samples, &problems);
+            if let Some(text) = self.service_status(&problems)
                 && text != notified
             {
                 notify::update(&text);
@@ -86,12 +92,31 @@ impl StatsBoard {
         }
     }
 
-    fn tick(&self, samples: &mut VecDeque<CounterSample>) {
-        let own = Arc::new(self.sample(samples));
+    /// Measures what the checks need, and runs them.
+    fn find_problems(&self) -> Problems {
+        let status = &*self.status;
+        if let Ok(space) = rustix::fs::statvfs(&status.data_dir) {
+            status.metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
+            status.metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
+        }
+        let problems = Problems::of(status);
+        let trends = *status.trends.lock();
+        let trends = trends.next(status, &problems);
+        *status.trends.lock() = trends;
+        problems
+    }
+
+    fn tick(&self, samples: &mut VecDeque<CounterSample>, problems: &Problems) {
+        let own = Arc::new(self.sample(samples, problems));
+        let extras = Arc::new(StatsExtras {
+            admin_url: self.status.admin_url.clone(),
+            critical: Some(problems.critical().map(str::to_owned).collect()),
+        });
         if let Some(member) = self.status.member.get() {
-            member.peers.send_stats(&own, self.status.admin_url.as_ref());
+            member.peers.send_stats(&own, &extras);
         }
         self.latest.lock().own = own;
+        self.latest.lock().extras = extras;
         let seen = self.member_stats();
         let fresh = || seen.iter().filter(|seen| seen.age < RATES_STALE_AFTER);
         let sum = |rate: fn(&NodeStats) -> u32| fresh().fold(0_u32, |sum, seen| sum.saturating_add(rate(&seen.stats)));
@@ -109,17 +134,17 @@ impl StatsBoard {
     }
 
     /// Returns the line for `systemctl status`, or `None` while startup still reports its own progress.
-    fn service_status(&self) -> Option<String> {
+    fn service_status(&self, problems: &Problems) -> Option<String> {
         let position = self.status.current();
         if self.status.member.get().is_none() && position.damage.is_none() {
             return None;
         }
         let state = if position.leader.is_some() { "serves" } else { "waits for a leader" };
-        Some(self.status.trouble().map_or_else(|| state.to_owned(), |trouble| format!("needs attention. {trouble}")))
+        Some(problems.trouble().map_or_else(|| state.to_owned(), |trouble| format!("needs attention. {trouble}")))
     }
 
     /// Samples this node's stats.
-    fn sample(&self, samples: &mut VecDeque<CounterSample>) -> NodeStats {
+    fn sample(&self, samples: &mut VecDeque<CounterSample>, problems: &Problems) -> NodeStats {
         let status = &*self.status;
         let position = status.current();
         let metrics = &status.metrics;
@@ -139,16 +164,12 @@ impl StatsBoard {
                 recent.quantile(part).map_or(0, |time| time.as_micros().clamp(1, u128::from(u32::MAX)) as u32)
             })
         };
-        if let Ok(space) = rustix::fs::statvfs(&status.data_dir) {
-            metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
-            metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
-        }
         let store = status.member.get().map(|member| &member.store);
         let stats = NodeStats {
             leads: position.role == Some(RoleName::Leader),
             damaged: position.damage.is_some(),
             differs: position.state_hash_alarm.is_some(),
-            keys: store.map_or(0, |store| store.keys()),
+            keys: store.map_or(0, |store| store.keys_of_all_databases()),
             index_bytes: store.map_or(0, |store| store.index_bytes()),
             disk_bytes: position.disk_bytes,
             free_bytes: metrics.disk_free_bytes.get(),
@@ -161,7 +182,7 @@ impl StatsBoard {
             read_us: latency(now.reads, first.reads),
             write_us: latency(now.writes, first.writes),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            trouble: truncated(status.trouble().unwrap_or_default()),
+            trouble: truncated(problems.trouble().unwrap_or_default()).to_owned(),
             ..own_health(status)
         };
         samples.push_back(now);
@@ -189,15 +210,15 @@ impl StatsBoard {
                     is_up: true,
                     is_voter,
                     round_trip: None,
-                    admin_url: self.status.admin_url.clone(),
+                    extras: Arc::clone(&self.latest.lock().extras),
                 };
             }
             let heard = member.peers.stats_of(node);
             let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
             let is_up = heard.is_some() && age < DOWN_AFTER;
             let round_trip = heard.as_ref().and_then(|heard| heard.round_trip);
-            let (stats, admin_url) = heard.map(|heard| (heard.stats, heard.admin_url)).unwrap_or_default();
-            MemberStats { node, id, stats, age, is_up, is_voter, round_trip, admin_url }
+            let (stats, extras) = heard.map(|heard| (heard.stats, heard.extras)).unwrap_or_default();
+            MemberStats { node, id, stats, age, is_up, is_voter, round_trip, extras }
         };
         self.status.current().members().iter().map(see).collect()
     }
@@ -219,13 +240,17 @@ impl StatsBoard {
         let read = at_leader.map_or([0, 0], |leader| leader.stats.read_us);
         let write = at_leader.map_or([0, 0], |leader| leader.stats.write_us);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let problems = Problems::of(&self.status);
         json!({
             "now_ms": now.as_millis() as u64,
             "cluster_id": member.map(|member| format!("{:032x}", member.cluster)),
             "id": self.status.id,
+            "feature_level": position.committed_members.as_ref().map(|entry| entry.membership.level),
+            "supported_level": LEVEL_MAX,
             "needed": members.as_ref().map_or(1, |members| members.quorum().needed()),
             "members": members.as_ref().map_or_else(|| json!([]), Members::json),
-            "trouble": self.status.trouble(),
+            "trouble": problems.trouble(),
+            "problems": problems.json(),
             "nodes": seen.iter().map(|seen| node(seen, leader)).collect::<Value>(),
             "latency": { "read": times(read), "write": times(write) },
             "history": self.latest.lock().history,
@@ -239,7 +264,7 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
     json!({
         "number": node.0,
         "id": id,
-        "admin_url": seen.admin_url.as_deref(),
+        "admin_url": seen.extras.admin_url.as_deref(),
         "voter": seen.is_voter,
         "up": is_up,
         "away_ms": if *is_up { 0 } else { age.as_millis() as u64 },
@@ -254,6 +279,7 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
         "free_bytes": stats.free_bytes,
         "size_bytes": stats.size_bytes,
         "full": stats.short_of_room,
+        "critical": seen.extras.critical,
         "clients": stats.clients,
         "uptime_ms": stats.uptime_ms,
         "version": stats.version,
@@ -261,8 +287,11 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
     })
 }
 
-/// Truncates `text` to the length that node stats can carry.
-fn truncated(mut text: String) -> String {
-    text.truncate(text.floor_char_boundary(TROUBLE_MAX));
-    text
+/// Truncates `text` to the length that node stats can carry, if possible after a sentence.
+fn truncated(text: &str) -> &str {
+    if text.len() <= TROUBLE_MAX {
+        return text;
+    }
+    let start = &text[..text.floor_char_boundary(TROUBLE_MAX)];
+    start.rfind(". ").map_or(start, |end| &start[..=end])
 }

@@ -32,8 +32,8 @@ pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
         FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => NO_LEADER.into(),
         FaultKind::Unknown => "UNKNOWN the write may have taken effect, or may yet: read before you repeat it".into(),
         FaultKind::Busy(Cause::Load) => format!("OVERLOAD {text}").into(),
-        FaultKind::Busy(Cause::Index) => "OOM command not allowed when used memory > 'maxmemory'.".into(),
+        FaultKind::Busy(Cause::Index) => format!("OOM command not allowed: {text}").into(),
         FaultKind::Busy(Cause::Disk) => format!("MISCONF Errors writing to the log: {text}").into(),
-        FaultKind::Busy(Cause::Majority) => "NOMAJORITY too few nodes can write; nothing was done".into(),
+        FaultKind::Busy(Cause::Majority) => format!("NOMAJORITY nothing was done: {text}").into(),
     }
 }

@@ -46,7 +46,7 @@ groups:
           or (group by (cluster) (last_over_time(apexkv:up[1h])) unless group by (cluster) (apexkv_cluster_quorum_margin))
         for: 30s
         labels: { severity: critical }
-        annotations: { summary: "Too few nodes are up: nothing can be read or written" }
+        annotations: { summary: "Too few nodes are up: nothing can be read or written. Start them; if their data is lost, restore a backup" }
       - alert: ApexKVNoFurtherNodeMayFail
         expr: max by (cluster) (apexkv_cluster_quorum_margin) == 0 and max by (cluster) (apexkv_cluster_voters) > 2
         for: 3m
@@ -80,6 +80,24 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "The disk of {{ $labels.instance }} is full: delete keys or enlarge it. If a majority is full, writes are refused" }
+      - alert: ApexKVRefusesRequests
+        # The excluded causes have alerts of their own. An index at its limit is full only now and then, while keys expire.
+        expr: >-
+          max_over_time(apexkv_problem{cause!~"corruption|disk|divergence|disk_stall|certificate|majority|leader|forwarding"}[1m]) == 3
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} refuses requests ({{ $labels.cause }}): apexkv-client status names the remedy" }
+      - alert: ApexKVNeedsAttention
+        # The index, the disk, the memory or the leases are at 80 %, or the node waits to become a member.
+        expr: apexkv_problem{cause!~"certificate|connections"} == 2
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }
+      - alert: ApexKVFeatureLevelOld
+        expr: max by (cluster) (max_over_time(apexkv_problem{cause="feature_level"}[10m])) > 0
+        for: 1d
+        labels: { severity: info }
+        annotations: { summary: "The cluster refuses the newest features: apexkv-client status says what an upgrade needs" }
       - alert: ApexKVDiskFullSoon
         expr: predict_linear(apexkv_disk_free_bytes[2h], 4 * 3600) < 0 and apexkv_disk_free_bytes / apexkv_disk_size_bytes < 0.2
         for: 15m
@@ -101,6 +119,21 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $value | humanizePercentage }} of the requests fail" }
+      - alert: ApexKVEtcdCallsFail
+        # By method, so that reads do not hide failing writes. Streams end with an error whenever a node stops.
+        expr: >-
+          sum by (cluster, method) (rate(apexkv_etcd_calls_total{code=~"Unavailable|ResourceExhausted|DeadlineExceeded|Internal|DataLoss"}[5m]))
+          / sum by (cluster, method) (rate(apexkv_etcd_calls_total{method!~"Watch|LeaseKeepAlive"}[5m])) > 0.01
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $value | humanizePercentage }} of the etcd calls of {{ $labels.method }} fail" }
+      - alert: ApexKVRequestsDenied
+        expr: >-
+          sum by (cluster) (rate(apexkv_responses_total{status="DENIED"}[5m])) > 0.1
+          or sum by (cluster) (rate(apexkv_etcd_calls_total{code="PermissionDenied"}[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $value | humanize }} requests per second are denied: check the clients' secrets and permissions" }
       - alert: ApexKVFollowerLags
         expr: max by (cluster, peer) (apexkv_raft_follower_lag_entries) > 5000
         for: 5m

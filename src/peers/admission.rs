@@ -8,6 +8,7 @@
 use crate::net::stream::Stream;
 use crate::net::tls::names::node_uri;
 use crate::peers::exchange::{self, HandshakeError, greet, log_refusal_text};
+use crate::peers::majority;
 use crate::peers::members::known_members::KnownMembers;
 use crate::peers::members::level::check_level;
 use crate::peers::shared::PeerContext;
@@ -66,6 +67,12 @@ fn explain_refusal(
         Some(member) if shared.registry.alive(member.number) => {
             format!("{id} is a live member with another disk: two machines have this name, stop one")
         }
+        Some(_) if let Some(loss) = lost_majority(shared) => {
+            format!("{id} is a member of cluster {cluster:032x} with another disk, which it cannot replace: {loss}")
+        }
+        None if let Some(loss) = lost_majority(shared) => {
+            format!("{id} is not a member of cluster {cluster:032x}, and cannot be added: {loss}")
+        }
         Some(_) => {
             let command = format!("apexkv-client member replace {id}");
             let how = match shared.replace_after {
@@ -99,6 +106,16 @@ fn explain_refusal(
             text
         }
     }
+}
+
+/// Explains why nobody can be admitted, if this node reaches neither a leader nor a majority.
+fn lost_majority(shared: &PeerContext) -> Option<String> {
+    let position = shared.position.latest();
+    if position.leader.is_some_and(|leader| shared.registry.alive(leader)) {
+        return None;
+    }
+    let loss = majority::describe_loss(position.members(), |node| node == shared.own || shared.registry.alive(node))?;
+    Some(format!("{} {loss}", shared.endpoint.id))
 }
 
 fn leader_id_and_address(shared: &PeerContext, known_members: &KnownMembers) -> Option<(String, String)> {

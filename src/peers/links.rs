@@ -6,7 +6,7 @@ use crate::peers::direct_send::{DirectSend, SendOutcome};
 use crate::peers::forward_link::ForwardLinks;
 use crate::peers::registry::Severable;
 use crate::peers::wire::messages;
-use crate::peers::wire::node_stats::NodeStats;
+use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::raft::NodeId;
 use crate::replica::actions::Outgoing;
 use crate::replica::event::ReplicaMessage;
@@ -29,8 +29,7 @@ pub(crate) enum LinkWork {
     Send(Outgoing),
     Note(ReplicaMessage),
     ReadLease(ReadLeaseMessage),
-    /// With the URL of this node's admin port.
-    Stats(Box<NodeStats>, Option<Arc<str>>),
+    Stats(Box<NodeStats>, Arc<StatsExtras>),
     Members(MembershipEntry),
     /// Send the tail of a partially written message.
     Finish,

@@ -78,6 +78,8 @@ const ADDED: &[(&str, &str)] = &[
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),
     ("notifications_lost", "the leader could not publish keyspace notifications as fast as keys changed"),
+    ("problem", "something refuses requests, or soon will; see `problems` in STATUS"),
+    ("problem_ended", "such a problem is over"),
     ("read_leases", "read leases were turned on or off"),
     ("redelivered", "popped items were pushed back, because their replies may have been lost"),
     ("redelivery_dropped", "a popped item was not pushed back, because its list has expired or has another type"),

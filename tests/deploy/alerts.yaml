@@ -174,6 +174,49 @@ tests:
           - { labels: '{alertname="ApexKVNoBackup",cluster="c"}', value: 1 }
       - { expr: *firing, eval_time: 31h, exp_samples: [] }
 
+  - name: an index fills and then hovers at its limit; a short overload fires nothing
+    interval: 30s
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_problem{cluster="a",instance="n1",cause="overload"}', values: 0x37 3 0x40 }
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="index"}', values: 0x9 2x39 3 2 3 2 3 2 3 2 3 2 3 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="ApexKVNeedsAttention",cluster="b",instance="n1",cause="index"}', value: 1 }]
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="ApexKVRefusesRequests",cluster="b",instance="n1",cause="index"}', value: 1 }]
+
+  - name: etcd writes fail among many reads, or are denied; a compacted revision is no failure
+    interval: 1m
+    input_series:
+      - *a_up
+      - *a_margin
+      - { series: 'apexkv_etcd_calls_total{cluster="a",method="Range",code="OutOfRange"}', values: 0+60x60 }
+      - { series: 'apexkv_etcd_calls_total{cluster="b",method="Range",code="OK"}', values: 0+100000x60 }
+      - { series: 'apexkv_etcd_calls_total{cluster="b",method="Txn",code="ResourceExhausted"}', values: 0+60x60 }
+      - { series: 'apexkv_etcd_calls_total{cluster="c",method="Put",code="PermissionDenied"}', values: 0+60x60 }
+      - { series: 'apexkv_responses_total{cluster="d",status="DENIED"}', values: 0+60x60 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ApexKVEtcdCallsFail",cluster="b",method="Txn"}', value: 1 }
+          - { labels: '{alertname="ApexKVRequestsDenied",cluster="c"}', value: 1 }
+          - { labels: '{alertname="ApexKVRequestsDenied",cluster="d"}', value: 1 }
+
+  - name: a cluster stays at an old feature level, under changing leaders
+    interval: 5m
+    input_series:
+      - { series: 'up{job="apexkv",cluster="b",instance="n1"}', values: 1x300 }
+      - { series: 'apexkv_cluster_quorum_margin{job="apexkv",cluster="b",instance="n1"}', values: 1x300 }
+      - { series: 'apexkv_problem{cluster="b",instance="n1",cause="feature_level"}', values: 1x99 0x200 }
+      - { series: 'apexkv_problem{cluster="b",instance="n2",cause="feature_level"}', values: 0x100 1x200 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 25h, exp_samples: [{ labels: '{alertname="ApexKVFeatureLevelOld",cluster="b"}', value: 1 }] }
+
   - name: nothing is scraped
     interval: 1m
     input_series: [{ series: 'up{job="web",instance="w1"}', values: 1x60 }]

@@ -5,7 +5,7 @@ use super::args::{MemberCommand, ReadLeaseSwitch};
 use super::exit::{CliError, Exit, busy};
 use super::json;
 use super::output::{self, Output};
-use super::status::{EndpointStatus, describe_read_leases, fetch_statuses};
+use super::status::{EndpointStatus, describe_read_leases, fetch_statuses, first_member, lost_majority};
 use apexkv_client::{Client, Error, MemberProgress, MemberRequest, input};
 use serde_json::{Value, json};
 use std::thread::sleep;
@@ -19,6 +19,20 @@ const CLIENT_PORT_OFFSET: u16 = 1000;
 
 /// Runs `member …`.
 pub(crate) fn run(
+    client: &mut Client,
+    output: &mut Output,
+    command: &MemberCommand,
+    timeout: Duration,
+) -> Result<Exit, CliError> {
+    match execute(client, output, command, timeout) {
+        Err(error) if error.exit() == Exit::Unavailable => {
+            Err(lost_majority(&fetch_statuses(client)).map_or(error, CliError::Unavailable))
+        }
+        result => result,
+    }
+}
+
+fn execute(
     client: &mut Client,
     output: &mut Output,
     command: &MemberCommand,
@@ -273,15 +287,14 @@ fn leader_status(client: &mut Client) -> Result<Value, CliError> {
 
 /// Prints all members and pending join requests.
 fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+    let mut advice = None;
     let status = match leader_status(client) {
         Ok(status) => status,
         // Without a leader, every node still knows the members.
         Err(error) => {
-            let known = client
-                .endpoints()
-                .iter()
-                .find_map(|node| serde_json::from_str::<Value>(&client.status(node).ok()?).ok());
-            known.filter(|status| !entries(status, "members").is_empty()).ok_or(error)?
+            let nodes = fetch_statuses(client);
+            advice = lost_majority(&nodes);
+            first_member(&nodes).filter(|status| !entries(status, "members").is_empty()).ok_or(error)?.clone()
         }
     };
     if output.is_json() {
@@ -292,7 +305,7 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         output.object(object)?;
         return Ok(Exit::Success);
     }
-    for line in table(&status) {
+    for line in table(&status).into_iter().chain(advice) {
         output.line(&line)?;
     }
     Ok(Exit::Success)

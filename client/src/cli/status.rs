@@ -46,15 +46,14 @@ pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArgume
     if nodes.iter().any(|(_, status)| status.is_ok()) { Ok(Exit::Success) } else { Ok(Exit::Unavailable) }
 }
 
-/// Fetches the STATUS of every endpoint, then of any other members that the first responding endpoint reports.
+/// Fetches the STATUS of every endpoint, then of any other members that the first member among them reports.
 pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
     let fetch = |endpoint: &str| {
         let status = client.status(endpoint).map(|text| serde_json::from_str(&text).unwrap_or(Value::String(text)));
         (endpoint.to_owned(), status)
     };
     let mut nodes: Vec<EndpointStatus> = client.endpoints().iter().map(|endpoint| fetch(endpoint)).collect();
-    let peers =
-        nodes.iter().find_map(|(_, status)| status.as_ref().ok()?["peers"].as_array().cloned()).unwrap_or_default();
+    let peers = first_member(&nodes).and_then(|status| status["peers"].as_array().cloned()).unwrap_or_default();
     for peer in &peers {
         let is_this_peer = |(endpoint, status): &EndpointStatus| match status {
             Ok(status) => status["id"] == peer["id"],
@@ -75,6 +74,30 @@ pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
     nodes
 }
 
+/// The STATUS of the first node that has responded and belongs to a cluster.
+pub(super) fn first_member(nodes: &[EndpointStatus]) -> Option<&Value> {
+    nodes.iter().filter_map(|(_, status)| status.as_ref().ok()).find(|status| status["role"] != "waiting")
+}
+
+fn problems(node: &Value) -> &[Value] {
+    node["problems"].as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Returns a node's advice on a lost majority, unless some node has a leader.
+pub(super) fn lost_majority(nodes: &[EndpointStatus]) -> Option<String> {
+    if nodes.iter().any(knows_leader) {
+        return None;
+    }
+    nodes.iter().find_map(|(endpoint, status)| {
+        let problem = problems(status.as_ref().ok()?).iter().find(|problem| problem["cause"] == "majority")?;
+        Some(format!("{endpoint}: {}", escape(problem["text"].as_str()?.as_bytes())))
+    })
+}
+
+fn knows_leader((_, status): &EndpointStatus) -> bool {
+    status.as_ref().is_ok_and(|status| !status["leader"].is_null())
+}
+
 /// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node
 /// believes.
 fn wait_leader(client: &Client, timeout: Duration) -> Result<(), Error> {
@@ -86,7 +109,6 @@ fn wait_leader(client: &Client, timeout: Duration) -> Result<(), Error> {
         Err(error) => return Err(error),
     };
     // This client may not read the key. Fall back to STATUS, which needs no permission.
-    let knows_leader = |(_, status): &EndpointStatus| status.as_ref().is_ok_and(|status| !status["leader"].is_null());
     while !fetch_statuses(client).iter().any(knows_leader) {
         if Instant::now() > deadline {
             return Err(denied);
@@ -123,7 +145,7 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
         output.line("log in with --user to see more")?;
     }
     // The leader knows best how many nodes may fail.
-    let informed = statuses().find(|node| node["role"] == "leader").or(statuses().next());
+    let informed = statuses().find(|node| node["role"] == "leader").or(first_member(nodes));
     if let Some(quorum) = informed.and_then(|node| node["quorum"]["text"].as_str()) {
         output.line(&escape(quorum.as_bytes()))?;
     }
@@ -131,9 +153,29 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
         output.line(&read_leases)?;
     }
     for (endpoint, status) in nodes {
-        if let Some(problem) = status.as_ref().ok().and_then(|node| node["trouble"].as_str()) {
-            output.styled_line(AnsiColor::Red.on_default(), &format!("{endpoint}: {}", escape(problem.as_bytes())))?;
+        if let Ok(node) = status {
+            print_problems(output, endpoint, node)?;
         }
+    }
+    Ok(())
+}
+
+fn print_problems(output: &mut Output, endpoint: &str, node: &Value) -> Result<(), CliError> {
+    let mut print = |style: Style, text: &Value| match text.as_str() {
+        Some(text) => output.styled_line(style, &format!("{endpoint}: {}", escape(text.as_bytes()))),
+        None => Ok(()),
+    };
+    // Releases up to 0.2.0 name only one.
+    if node["problems"].is_null() {
+        return print(AnsiColor::Red.on_default(), &node["trouble"]);
+    }
+    for problem in problems(node) {
+        let style = match problem["severity"].as_str() {
+            Some("notice") => Style::new(),
+            Some("warning") => AnsiColor::Yellow.on_default(),
+            _ => AnsiColor::Red.on_default(),
+        };
+        print(style, &problem["text"])?;
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The newest stats from each peer, and the round-trip time to it. Not used by the Raft thread.
 
-use crate::peers::wire::node_stats::NodeStats;
+use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::raft::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -15,8 +15,7 @@ pub(crate) struct ReceivedStats {
     pub(crate) at: Instant,
     /// The round-trip time to the peer; `None` until it has echoed this node's stats.
     pub(crate) round_trip: Option<Duration>,
-    /// The URL of its admin port, if it names one.
-    pub(crate) admin_url: Option<Arc<str>>,
+    pub(crate) extras: Arc<StatsExtras>,
 }
 
 impl ReceivedStats {
@@ -42,17 +41,13 @@ impl Default for PeerStats {
 }
 
 impl PeerStats {
-    pub(crate) fn record(&self, peer: NodeId, stats: NodeStats, admin_url: Option<String>) {
+    pub(crate) fn record(&self, peer: NodeId, stats: NodeStats, extras: StatsExtras) {
         let now = self.now();
         // The echo may refer to an earlier process of this node, which had a different epoch.
         let round_trip =
             stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
-        let received = ReceivedStats {
-            stats: Arc::new(stats),
-            at: Instant::now(),
-            round_trip,
-            admin_url: admin_url.map(Arc::from),
-        };
+        let received =
+            ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip, extras: Arc::new(extras) };
         self.received.lock().insert(peer, received);
     }
 

@@ -19,20 +19,33 @@
 //! | 1 | when this was sent, by the sender's clock in microseconds |
 //! | 2 | tag 1 of the newest stats from the receiver, and how long the sender has held them; this gives the round-trip time |
 //! | 3 | the URL of the sender's admin port, as text; absent if it has none that others can reach |
+//! | 4 | the causes of the sender's critical problems, as text, separated by commas; absent up to 0.2.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::storage::files::fields::{Fields, Put};
+use std::sync::Arc;
 
 /// The frame kind of node stats.
 pub const VITALS: u8 = 34;
 /// Maximum length of [`NodeStats::trouble`], in bytes.
 pub const TROUBLE_MAX: usize = 200;
 const VERSION_MAX: usize = 64;
+const CAUSES_MAX: usize = 32;
 const SENT: u16 = 1;
 const ECHO: u16 = 2;
 const ADMIN_URL: u16 = 3;
+const CRITICAL: u16 = 4;
+
+/// What a node reports besides its [`NodeStats`], whose fields are frozen.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StatsExtras {
+    /// The URL of its admin port, if others can reach that.
+    pub(crate) admin_url: Option<Arc<str>>,
+    /// The causes of its critical problems; `None` if its release does not report them.
+    pub(crate) critical: Option<Vec<String>>,
+}
 
 /// What a node reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -120,10 +133,10 @@ impl NodeStats {
 
     /// Reads the fields after the kind, up to the end of the frame.
     pub fn decode(fields: &mut Fields<'_>) -> Result<NodeStats> {
-        NodeStats::decode_with_url(fields).map(|(stats, _)| stats)
+        NodeStats::decode_with_extras(fields).map(|(stats, _)| stats)
     }
 
-    fn decode_with_url(fields: &mut Fields<'_>) -> Result<(NodeStats, Option<String>)> {
+    fn decode_with_extras(fields: &mut Fields<'_>) -> Result<(NodeStats, StatsExtras)> {
         let flags = fields.u8()?;
         let flag = |bit: u8| flags & (1 << bit) != 0;
         let mut stats = NodeStats {
@@ -151,37 +164,44 @@ impl NodeStats {
             trouble: fields.text(TROUBLE_MAX)?,
             ..NodeStats::default()
         };
-        let mut admin_url = None;
+        let mut extras = StatsExtras::default();
         get_list(fields, |tag, item| {
             let mut item = Fields::new(item);
             match tag {
                 SENT => stats.sent = item.u64()?,
                 ECHO => stats.echo = Some((item.u64()?, item.u64()?)),
-                ADMIN_URL => admin_url = Some(String::from_utf8_lossy(item.rest()).into_owned()),
+                ADMIN_URL => extras.admin_url = Some(String::from_utf8_lossy(item.rest()).into()),
+                CRITICAL => {
+                    let causes = String::from_utf8_lossy(item.rest());
+                    extras.critical = Some(causes.split_terminator(',').take(CAUSES_MAX).map(str::to_owned).collect());
+                }
                 _ => {}
             }
             Ok(())
         })?;
-        Ok((stats, admin_url))
+        Ok((stats, extras))
     }
 }
 
-/// Appends a frame of node stats, with the URL of this node's admin port.
-pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, admin_url: Option<&str>) -> Result<()> {
+/// Appends a frame of node stats.
+pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras) -> Result<()> {
     let head = |head: &mut Vec<u8>| {
         stats.encode(head);
-        if let Some(url) = admin_url {
+        if let Some(url) = &extras.admin_url {
             put_item(head, ADMIN_URL, url.as_bytes());
+        }
+        if let Some(causes) = &extras.critical {
+            put_item(head, CRITICAL, causes.join(",").as_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))
 }
 
-/// Returns the URL of the sender's admin port, if this is a frame of node stats that has one.
-pub(crate) fn admin_url(frame: &Frame) -> Option<String> {
+/// Returns the extras, if this is a frame of node stats.
+pub(crate) fn extras(frame: &Frame) -> Option<StatsExtras> {
     let rest = frame.head.strip_prefix(&[VITALS])?;
-    let (_, admin_url) = NodeStats::decode_with_url(&mut Fields::new(rest)).ok()?;
-    admin_url
+    let (_, extras) = NodeStats::decode_with_extras(&mut Fields::new(rest)).ok()?;
+    Some(extras)
 }
 
 // The name in release 0.1.0.

@@ -3,7 +3,7 @@
 //!
 //! | file | checks |
 //! |---|---|
-//! | `node` | the node's name, ports and certificates; its forwarding link, if it is running |
+//! | `node` | the node's name, ports and certificates; its forwarding link and its problems, if it is running |
 //! | `peers` | the other nodes: connection, protocol version, clock |
 //! | `disk` | the data directory, its file system, fsync latency |
 //! | `machine` | memory, and the limits on files, threads and memory maps |
@@ -82,6 +82,7 @@ fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<
         check_ports("the ports", node::ports)?,
         check_ports("the certificates", node::certificates)?,
         check("the forwarding link", node::forwarding)?,
+        check("the running node", node::problems)?,
         check("the data directory", disk::directory)?,
         check("the owner of the data directory", node::owner)?,
         check("the disk", disk::syncs)?,

@@ -1,4 +1,4 @@
-//! Checks of the node itself: its name, ports, certificates and forwarding link.
+//! Checks of the node itself: its name, ports, certificates, and what it reports while it runs.
 
 use super::finding::DoctorFinding;
 use super::peers::get;
@@ -114,6 +114,21 @@ pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
         )),
         _ => return Vec::new(),
     }]
+}
+
+/// Passes on the problems that the running node reports, except for those that have a check of their own.
+pub(super) fn problems(config: &Config) -> Vec<DoctorFinding> {
+    let Some(status) = running_status(config) else { return Vec::new() };
+    let Some(problems) = status["problems"].as_array() else {
+        // Releases up to 0.2.0 name only one.
+        return Vec::from_iter(status["trouble"].as_str().map(|text| DoctorFinding::warning(format!("node: {text}"))));
+    };
+    let finding = |problem: &serde_json::Value| {
+        let cause = problem["cause"].as_str().filter(|cause| !["forwarding", "certificate"].contains(cause))?;
+        let find = if problem["severity"] == "critical" { DoctorFinding::bad } else { DoctorFinding::warning };
+        Some(find(format!("{cause}: {}", problem["text"].as_str()?)))
+    };
+    problems.iter().filter_map(finding).collect()
 }
 
 /// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in

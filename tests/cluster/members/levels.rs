@@ -82,6 +82,9 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
         "it must not look as if it never had a backup"
     );
 
+    let (leader, _) = cluster.wait_leader();
+    let offer = "all members support level 2. Run `apexkv-client upgrade`";
+    cluster.nodes[leader].wait_status("offers the upgrade", |status| status.0["problems"].to_string().contains(offer));
     wait_for("the upgrade", TIMEOUT, || {
         matches!(client.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(())
     });

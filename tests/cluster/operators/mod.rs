@@ -9,6 +9,7 @@
 //! | `browse` | the routes of the data browser, at a follower |
 //! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
 //! | `forwarding` | how a broken forwarding link is reported |
+//! | `problems` | how a full index and a lost majority are reported, and that the advice works |
 //! | `slow` | how slow requests are reported |
 //! | `doctor` | `apexkv doctor`, before the first start and beside a running node |
 //! | `tools` | inspecting the directory of a stopped node |
@@ -18,6 +19,7 @@ mod browse;
 mod doctor;
 mod forwarding;
 mod health;
+mod problems;
 mod settings;
 mod slow;
 mod startup;

@@ -27,3 +27,14 @@ fn sizes_read_in_mebibytes() {
     assert_eq!(cell("term", &json!(7)), "7");
     assert_eq!(cell("leader", &Value::Null), "-");
 }
+
+#[test]
+fn a_restore_is_advised_only_if_no_node_has_a_leader() {
+    let survivor = json!({ "role": "follower", "problems": [{ "cause": "majority", "text": "Restore." }] });
+    let mut nodes =
+        vec![("a:1".to_owned(), Ok(json!({ "role": "waiting" }))), ("b:1".to_owned(), Ok(survivor.clone()))];
+    assert_eq!(first_member(&nodes), Some(&survivor));
+    assert_eq!(lost_majority(&nodes).as_deref(), Some("b:1: Restore."));
+    nodes.push(("c:1".to_owned(), Ok(json!({ "role": "leader", "leader": "c:1" }))));
+    assert_eq!(lost_majority(&nodes), None);
+}

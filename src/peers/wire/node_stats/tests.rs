@@ -28,13 +28,20 @@ fn stats() -> NodeStats {
 }
 
 #[test]
-fn the_admin_url_is_a_further_tag() {
-    for url in [None, Some("https://a:1")] {
+fn the_extras_are_further_tags() {
+    let critical = |causes: Vec<String>| StatsExtras { admin_url: None, critical: Some(causes) };
+    let cases: [(StatsExtras, &[u8]); 4] = [
+        (StatsExtras::default(), b""),
+        (StatsExtras { admin_url: Some("https://a:1".into()), critical: None }, b"\x03\0\x0b\0https://a:1"),
+        (critical(Vec::new()), b"\x04\0\0\0"),
+        (critical(vec!["disk".to_owned(), "index".to_owned()]), b"\x04\0\x0a\0disk,index"),
+    ];
+    for (sent, end) in cases {
         let mut bytes = Vec::new();
-        encode(&mut bytes, &stats(), url).expect("it fits a frame");
+        encode(&mut bytes, &stats(), &sent).expect("it fits a frame");
         let frame = frame::read(&mut &bytes[..]).expect("intact").expect("one frame");
-        assert_eq!(frame.head.ends_with(b"\x03\0\x0b\0https://a:1"), url.is_some());
-        assert_eq!(admin_url(&frame).as_deref(), url);
+        assert!(frame.head.ends_with(end));
+        assert_eq!(extras(&frame), Some(sent));
         assert_eq!(NodeStats::decode(&mut Fields::new(&frame.head[1..])).expect("it follows the format"), stats());
     }
 }

@@ -1,0 +1,247 @@
+//! One function for each cause of a problem. Each says how urgent it is, what is wrong, and what helps.
+
+use super::Diagnosis;
+use super::Urgency::{Critical, Notice, Warning};
+use super::trends::Trends;
+use crate::admin::status::{ClusterHandles, StatusView};
+use crate::net::tls::reload::EXPIRY_WARNING;
+use crate::peers::majority::describe_loss;
+use crate::raft::RoleName;
+use crate::replica::controller::upgrade::UpgradeBlockers;
+use crate::replica::position::Position;
+use crate::runtime::metrics::Metrics;
+use crate::runtime::notify;
+use crate::service::limits::LEASES_AND_SESSIONS_MAX;
+use crate::storage::files::cluster_id;
+use crate::storage::files::membership::LEVEL_MAX;
+use indicatif::HumanBytes;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+/// From this share of a limit on, there is a warning.
+const WARNING_PERCENT: u64 = 80;
+/// A sync that has been pending for this long is a stall.
+const DISK_STALL_THRESHOLD: Duration = Duration::from_secs(1);
+/// A node that has just started may learn of its leader before its other links are open.
+const LINK_DELAY: Duration = Duration::from_secs(1);
+/// With this much free space, it does not matter how much of a disk other programs have filled.
+const AMPLE_FREE_BYTES: u64 = 1 << 30;
+/// Nodes that start together have found each other after this many seconds.
+const CONNECT_SECONDS: u64 = 3;
+/// Even repeated elections are over after this many seconds.
+const ELECTION_SECONDS: u64 = 10;
+
+/// What the checks read.
+pub(super) struct Observed<'a> {
+    status: &'a StatusView,
+    metrics: &'a Metrics,
+    member: Option<&'a ClusterHandles>,
+    position: Arc<Position>,
+    trends: Trends,
+}
+
+impl Observed<'_> {
+    pub(super) fn of(status: &StatusView) -> Observed<'_> {
+        let trends = *status.trends.lock();
+        Observed { status, metrics: &status.metrics, member: status.member.get(), position: status.current(), trends }
+    }
+
+    fn is_leaderless_for(&self, seconds: u64) -> bool {
+        self.position.leader.is_none() && self.trends.leaderless_seconds >= seconds
+    }
+}
+
+/// Returns the used percentage of a limit, if it calls for a warning. A limit of 0 is not known yet.
+fn high_percent(used: u64, limit: u64) -> Option<u64> {
+    used.saturating_mul(100).checked_div(limit).filter(|percent| *percent >= WARNING_PERCENT)
+}
+
+pub(super) fn corruption(node: &Observed<'_>) -> Diagnosis {
+    let position = &node.position;
+    let text = if position.without_state {
+        "It lost data to corruption and cannot serve clients. It fetches everything again once another node has all \
+         data."
+    } else if position.floor.term > 0 {
+        let progress = format!("{} of {} entries", position.last.index, position.floor.index);
+        &format!("Its data was corrupt and is being fetched again from the other nodes: {progress}.")
+    } else if position.damage.is_none() {
+        return None;
+    } else if node.member.is_none() {
+        "Its data is corrupt and is being repaired from the other nodes; at least one of them must be running."
+    } else if position.is_sole_voter() {
+        "It found corrupt data, and no other voter has a copy. Check its disk. Promote a learner, or restore a backup."
+    } else {
+        "It found corrupt data. It repairs itself as soon as the other nodes can help. Check its disk."
+    };
+    Some((Critical, text.to_owned()))
+}
+
+/// The node waits for a bootstrap or for its admission, or was removed.
+pub(super) fn startup(node: &Observed<'_>) -> Diagnosis {
+    if node.member.is_some() || node.position.damage.is_some() {
+        return None;
+    }
+    let progress = notify::latest();
+    (!progress.is_empty()).then_some((Warning, progress))
+}
+
+pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
+    if let Some(reason) = &node.position.no_room {
+        let remedy = "Delete keys or enlarge the disk; it then resumes automatically.";
+        return Some((Critical, format!("Its disk is full, so it cannot accept writes. {remedy} Details: {reason}.")));
+    }
+    let size = node.metrics.disk_size_bytes.get();
+    if size == 0 {
+        return None;
+    }
+    let free = node.metrics.disk_free_bytes.get();
+    let used = if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes };
+    high_percent(used, used.saturating_add(free))?;
+    let remedy = "Delete keys or enlarge the disk before writes are refused.";
+    Some((Warning, format!("Its disk is almost full: {} of {} are free. {remedy}", HumanBytes(free), HumanBytes(size))))
+}
+
+pub(super) fn divergence(node: &Observed<'_>) -> Diagnosis {
+    let text = "The nodes hold different data, and no majority agrees. See state_hash_alarm in /status.";
+    node.position.state_hash_alarm.is_some().then(|| (Critical, text.to_owned()))
+}
+
+pub(super) fn disk_stall(node: &Observed<'_>) -> Diagnosis {
+    let pending = node.metrics.log_sync_pending.elapsed().filter(|pending| *pending > DISK_STALL_THRESHOLD)?;
+    let remedy = "Check the disk, and what else uses it.";
+    Some((Critical, format!("Its disk has not responded for {} s. {remedy}", pending.as_secs())))
+}
+
+pub(super) fn certificate(node: &Observed<'_>) -> Diagnosis {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let expires_at = Duration::from_secs(node.metrics.certificate_end.get());
+    let remedy = "Renew it with `apexkv certs nodes`.";
+    if expires_at.is_zero() || expires_at >= now + EXPIRY_WARNING {
+        None
+    } else if expires_at > now {
+        Some((Warning, format!("Its certificate expires within 14 days. {remedy}")))
+    } else {
+        Some((Critical, format!("Its certificate has expired, or the other nodes refuse it. {remedy}")))
+    }
+}
+
+pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
+    if !node.is_leaderless_for(CONNECT_SECONDS) {
+        return None;
+    }
+    let peers = &node.member?.peers;
+    let loss = describe_loss(node.position.members(), |voter| voter == peers.own() || peers.alive(voter))?;
+    Some((Critical, format!("It {loss}")))
+}
+
+pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
+    if !node.is_leaderless_for(ELECTION_SECONDS) || majority(node).is_some() {
+        return None;
+    }
+    let text = "It reaches a majority, but knows no leader. Fix what `apexkv-client status` shows for the other \
+                nodes, and check that they reach each other in both directions.";
+    Some((Critical, text.to_owned()))
+}
+
+pub(super) fn index(node: &Observed<'_>) -> Diagnosis {
+    rate_index(node.member?.store.index_bytes(), node.metrics.index_limit_bytes.get())
+}
+
+pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
+    let percent = high_percent(used, limit)?;
+    let size = HumanBytes(limit);
+    let remedy = "Delete keys, or restart it with a higher --max-index-bytes and the memory for that.";
+    Some(if used >= limit {
+        (
+            Critical,
+            format!("Its index of keys is full ({size}), so as the leader it accepts only reads and deletes. {remedy}"),
+        )
+    } else {
+        (Warning, format!("Its index of keys is at {percent} % of {size}, and at 100 % writes are refused. {remedy}"))
+    })
+}
+
+pub(super) fn forwarding(node: &Observed<'_>) -> Diagnosis {
+    if node.status.position.leader_age() <= LINK_DELAY {
+        return None;
+    }
+    let failure = node.status.forward_failure()?;
+    let remedy = "Check proxies and firewalls on the way to the leader's peer port.";
+    Some((Critical, format!("It cannot serve Redis or etcd clients: {failure}. {remedy}")))
+}
+
+pub(super) fn leases(node: &Observed<'_>) -> Diagnosis {
+    rate_leases(node.member?.store.leases_and_sessions())
+}
+
+pub(super) fn rate_leases(count: u64) -> Diagnosis {
+    let limit = LEASES_AND_SESSIONS_MAX as u64;
+    high_percent(count, limit)?;
+    let urgency = if count >= limit { Critical } else { Warning };
+    let remedy = "Revoke leases, use shorter TTLs, or reuse clients.";
+    Some((urgency, format!("The cluster has {count} leases and sessions, and grants no more than {limit}. {remedy}")))
+}
+
+pub(super) fn connections(node: &Observed<'_>) -> Diagnosis {
+    let open = node.metrics.connections_open.get();
+    let limit = node.metrics.connections_limit.get();
+    let remedy = "Use fewer, or raise --max-connections and any system limit that its log names.";
+    if node.trends.refused_connections.is_lasting() {
+        return Some((Critical, format!("It refuses new clients, with {open} of {limit} connections open. {remedy}")));
+    }
+    high_percent(open, limit)?;
+    Some((Warning, format!("It has {open} of at most {limit} client connections. {remedy}")))
+}
+
+pub(super) fn memory(node: &Observed<'_>) -> Diagnosis {
+    let percent = high_percent(node.trends.memory_in_use, node.trends.memory_limit)?;
+    let urgency = if percent >= 100 { Critical } else { Warning };
+    let limit = HumanBytes(node.trends.memory_limit);
+    let remedy = "Give it more memory, or delete keys and restart it.";
+    Some((
+        urgency,
+        format!("It uses {percent} % of its {limit} of memory, above which it is throttled or killed. {remedy}"),
+    ))
+}
+
+/// Requests keep failing, and no other problem of this node explains that.
+pub(super) fn overload(node: &Observed<'_>) -> Diagnosis {
+    let trends = &node.trends;
+    let text = if trends.too_few_disks.is_lasting() {
+        "It refuses writes, because too few nodes have free space and a working disk. Fix the disks of the others."
+    } else if trends.disk_backlog.is_lasting() {
+        "It refuses writes, because its disk cannot keep up. Reduce the load, or use a faster disk."
+    } else if trends.quorum_backlog.is_lasting() {
+        "It refuses writes, because the other nodes cannot keep up. Reduce the load, or check their disks and links."
+    } else if trends.failures.is_lasting() {
+        "Requests to it keep failing with BUSY or UNKNOWN. Fix any problem of the leader; otherwise the clients' \
+         errors and /slow show what is short."
+    } else {
+        return None;
+    };
+    Some((Critical, text.to_owned()))
+}
+
+/// Only the leader reports this, because it decides on an upgrade.
+pub(super) fn feature_level(node: &Observed<'_>) -> Diagnosis {
+    let ClusterHandles { peers, cluster, .. } = node.member?;
+    let membership = &node.position.members.as_ref()?.membership;
+    let is_settled = node.position.role == Some(RoleName::Leader) && node.status.position.leader_age() > LINK_DELAY;
+    if membership.level >= LEVEL_MAX || !is_settled {
+        return None;
+    }
+    let levels = peers.supported_levels();
+    let supported = |member| if member == peers.own() { Some(LEVEL_MAX) } else { levels.of(member) };
+    let blockers = UpgradeBlockers::find(membership, supported);
+    let state =
+        if blockers.is_empty() { format!("all members support level {LEVEL_MAX}") } else { blockers.describe() };
+    let remedy = if cluster_id::has_mark(*cluster, LEVEL_MAX) {
+        "It upgrades itself as soon as it can."
+    } else if blockers.is_empty() {
+        "Run `apexkv-client upgrade`; after that, there is no way back to an older release."
+    } else {
+        "Then run `apexkv-client upgrade`."
+    };
+    let level = membership.level;
+    Some((Notice, format!("The cluster is at feature level {level}, and refuses newer features; {state}. {remedy}")))
+}

@@ -1,0 +1,118 @@
+//! What is wrong with this node: everything that refuses writes, or soon will. STATUS, the status page, the log,
+//! `doctor`, the metrics and the alerts all show this one list, so a new cause needs only a row in [`CHECKS`].
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `checks` | one function for each cause |
+//! | `trends` | what a check cannot see at one instant |
+//! | `journal` | logs when a problem begins and ends |
+
+mod checks;
+pub(super) mod journal;
+pub(super) mod trends;
+
+use crate::admin::status::StatusView;
+use checks::Observed;
+use serde_json::{Value, json};
+
+/// The numbers are the values of the metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Urgency {
+    /// It may be intended.
+    Notice = 1,
+    /// Requests will fail unless somebody acts.
+    Warning = 2,
+    /// Requests fail, or would if this node were the leader.
+    Critical = 3,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Problem {
+    pub(super) cause: &'static str,
+    pub(super) urgency: Urgency,
+    /// What is wrong, and the remedy. The first sentence can stand alone.
+    pub(super) text: String,
+}
+
+type Diagnosis = Option<(Urgency, String)>;
+type ProblemCheck = fn(&Observed<'_>) -> Diagnosis;
+
+const STARTUP: &str = "startup";
+const OVERLOAD: &str = "overload";
+
+/// The causes, each before those that may follow from it. Their names are part of the public interface.
+const CHECKS: [(&str, ProblemCheck); 15] = [
+    ("corruption", checks::corruption),
+    (STARTUP, checks::startup),
+    ("disk", checks::disk),
+    ("divergence", checks::divergence),
+    ("disk_stall", checks::disk_stall),
+    ("certificate", checks::certificate),
+    ("majority", checks::majority),
+    ("leader", checks::leader),
+    ("index", checks::index),
+    ("forwarding", checks::forwarding),
+    ("leases", checks::leases),
+    ("connections", checks::connections),
+    ("memory", checks::memory),
+    (OVERLOAD, checks::overload),
+    ("feature_level", checks::feature_level),
+];
+
+/// The problems of a node, the most urgent first.
+#[derive(Debug, Default)]
+pub(super) struct Problems(Vec<Problem>);
+
+impl Problems {
+    /// Waits neither for the Raft thread nor for the index.
+    pub(super) fn of(status: &StatusView) -> Problems {
+        let observed = Observed::of(status);
+        let mut problems = Vec::new();
+        for (cause, check) in CHECKS {
+            if let Some((urgency, text)) = check(&observed) {
+                problems.push(Problem { cause, urgency, text });
+            }
+        }
+        problems.sort_by_key(|problem| std::cmp::Reverse(problem.urgency));
+        Problems(problems)
+    }
+
+    /// Describes the most urgent problem. Returns `None` if the node is healthy.
+    pub(super) fn trouble(&self) -> Option<&str> {
+        self.0.first().filter(|problem| problem.urgency > Urgency::Notice).map(|problem| &*problem.text)
+    }
+
+    /// The causes of the critical problems.
+    pub(super) fn critical(&self) -> impl Iterator<Item = &'static str> {
+        self.0.iter().filter(|problem| problem.urgency == Urgency::Critical).map(|problem| problem.cause)
+    }
+
+    /// Whether failing requests have a known cause.
+    fn explain_failures(&self) -> bool {
+        self.critical().any(|cause| cause != OVERLOAD) || self.urgency(STARTUP).is_some()
+    }
+
+    fn urgency(&self, cause: &str) -> Option<Urgency> {
+        self.0.iter().find(|problem| problem.cause == cause).map(|problem| problem.urgency)
+    }
+
+    /// Every cause, and its urgency if it applies.
+    pub(super) fn by_cause(&self) -> impl Iterator<Item = (&'static str, Option<Urgency>)> {
+        CHECKS.iter().map(|(cause, _)| (*cause, self.urgency(cause)))
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let object = |problem: &Problem| {
+            let severity = match problem.urgency {
+                Urgency::Notice => "notice",
+                Urgency::Warning => "warning",
+                Urgency::Critical => "critical",
+            };
+            json!({ "cause": problem.cause, "severity": severity, "text": problem.text })
+        };
+        self.0.iter().map(object).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

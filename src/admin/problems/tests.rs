@@ -1,0 +1,102 @@
+use super::Urgency::{Critical, Warning};
+use super::journal::{EASED_AFTER_SECONDS, ProblemJournal};
+use super::*;
+use crate::replica::position::Position;
+use std::sync::Arc;
+
+fn node() -> StatusView {
+    StatusView::new("n1:1", std::path::Path::new("/"), Arc::default())
+}
+
+fn only(cause: &'static str, urgency: Urgency) -> Problems {
+    Problems(vec![Problem { cause, urgency, text: String::new() }])
+}
+
+/// Lets a second pass, in which the node had these problems.
+fn tick(status: &StatusView, problems: &Problems) {
+    let trends = *status.trends.lock();
+    *status.trends.lock() = trends.next(status, problems);
+}
+
+#[test]
+fn limits_warn_from_80_percent() {
+    for (used, expected) in
+        [(799_999, None), (800_000, Some(Warning)), (999_999, Some(Warning)), (1_000_000, Some(Critical))]
+    {
+        assert_eq!(checks::rate_index(used, 1_000_000).map(|(urgency, _)| urgency), expected);
+        assert_eq!(checks::rate_leases(used).map(|(urgency, _)| urgency), expected);
+        let status = node();
+        status.trends.lock().memory_limit = 1_000_000;
+        status.trends.lock().memory_in_use = used;
+        status.metrics.connections_limit.set(1_000_000);
+        status.metrics.connections_open.set(used);
+        let problems = Problems::of(&status);
+        assert_eq!(problems.urgency("memory"), expected);
+        assert_eq!(problems.urgency("connections"), expected.map(|_| Warning), "idle clients may still make room");
+    }
+}
+
+#[test]
+fn a_disk_is_rated_by_the_space_that_the_node_can_use() {
+    // Size, own files and free space, in MiB.
+    let cases = [
+        (100_000, 79_000, 21_000, None),
+        (100_000, 80_000, 20_000, Some(Warning)),
+        (100_000, 200, 5_000, None),
+        (100_000, 200, 900, Some(Warning)),
+        (1_000, 200, 800, None),
+        (0, 200, 0, None),
+    ];
+    for (size, own, free, expected) in cases {
+        let status = node();
+        status.metrics.disk_size_bytes.set(size << 20);
+        status.metrics.disk_free_bytes.set(free << 20);
+        status.position.publish(Arc::new(Position { disk_bytes: own << 20, ..Position::default() }));
+        assert_eq!(Problems::of(&status).urgency("disk"), expected, "{size} {own} {free}");
+    }
+}
+
+#[test]
+fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
+    let status = node();
+    let fail = |problems: &Problems| {
+        status.metrics.responses_busy.add(1_000);
+        tick(&status, problems);
+        Problems::of(&status).urgency(OVERLOAD)
+    };
+    for _ in 0..5 {
+        assert_eq!(fail(&only("index", Critical)), None);
+    }
+    for expected in [None, None, Some(Critical)] {
+        assert_eq!(fail(&only("index", Warning)), expected);
+    }
+    for _ in 0..16 {
+        tick(&status, &only(OVERLOAD, Critical));
+    }
+    assert_eq!(Problems::of(&status).urgency(OVERLOAD), None);
+}
+
+#[test]
+fn a_problem_that_comes_and_goes_is_logged_once() {
+    let mut journal = ProblemJournal::default();
+    let mut lines = |problems: Problems| journal.take_ended(&problems).len() + journal.add_new(&problems).len();
+    assert_eq!(lines(only("index", Warning)), 1);
+    assert_eq!(lines(only("index", Critical)), 1);
+    for _ in 0..100 {
+        assert_eq!(lines(only("index", Warning)), 0);
+        assert_eq!(lines(only("index", Critical)), 0);
+    }
+    for _ in 1..EASED_AFTER_SECONDS {
+        assert_eq!(lines(Problems::default()), 0);
+    }
+    assert_eq!(lines(Problems::default()), 1);
+    assert_eq!(lines(only("index", Warning)), 1);
+}
+
+#[test]
+fn the_manual_lists_every_cause() {
+    let manual = include_str!("../../../docs/monitoring.md");
+    for (cause, _) in CHECKS {
+        assert!(manual.contains(&format!("\n| `{cause}` |")), "{cause}");
+    }
+}

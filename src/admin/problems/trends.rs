@@ -1,0 +1,66 @@
+//! What the checks know about the last seconds. It is sampled once per second.
+
+use super::Problems;
+use crate::admin::status::StatusView;
+use crate::runtime::system;
+
+/// A failover fails requests once. Failures in this many of the last 16 seconds have a lasting cause.
+const LASTING_SECONDS: u32 = 3;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Trends {
+    /// For how long this member has known no leader.
+    pub(super) leaderless_seconds: u64,
+    /// BUSY and UNKNOWN, for whatever reason.
+    pub(super) failures: RecentRises,
+    pub(super) disk_backlog: RecentRises,
+    pub(super) quorum_backlog: RecentRises,
+    pub(super) too_few_disks: RecentRises,
+    pub(super) refused_connections: RecentRises,
+    pub(super) memory_in_use: u64,
+    pub(super) memory_limit: u64,
+}
+
+impl Trends {
+    /// Returns the trends one second later.
+    pub(in crate::admin) fn next(mut self, status: &StatusView, problems: &Problems) -> Trends {
+        let metrics = &status.metrics;
+        let is_leaderless = status.member.get().is_some() && status.current().leader.is_none();
+        self.leaderless_seconds = if is_leaderless { self.leaderless_seconds + 1 } else { 0 };
+        self.refused_connections.sample(metrics.connections_turned_away.get());
+        let refusals = [
+            (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get()),
+            (&mut self.disk_backlog, metrics.busy_disk.get() + metrics.busy_room.get()),
+            (&mut self.quorum_backlog, metrics.busy_quorum.get()),
+            (&mut self.too_few_disks, metrics.busy_nodes.get()),
+        ];
+        for (rises, total) in refusals {
+            rises.sample(total);
+            if is_leaderless || problems.explain_failures() {
+                rises.seconds = 0;
+            }
+        }
+        self.memory_in_use = system::memory_in_use().unwrap_or(0);
+        self.memory_limit = system::memory();
+        self
+    }
+}
+
+/// In which of the last 16 seconds a counter has risen.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RecentRises {
+    total: u64,
+    /// One bit for each second.
+    seconds: u16,
+}
+
+impl RecentRises {
+    fn sample(&mut self, total: u64) {
+        self.seconds = self.seconds << 1 | u16::from(total > self.total);
+        self.total = total;
+    }
+
+    pub(super) fn is_lasting(self) -> bool {
+        self.seconds.count_ones() >= LASTING_SECONDS
+    }
+}
