@@ -70,3 +70,6 @@ impl CollectionIds {
         self.0.fetch_add(1, Relaxed)
     }
 }
+
+#[cfg(test)]
+mod tests;

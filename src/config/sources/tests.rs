@@ -35,6 +35,9 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
         let arguments = ["apexkv"].iter().chain(args).map(OsString::from).collect();
         Settings::read_with(&<Flags as clap::CommandFactory>::command(), arguments).expect("valid")
     };
+    assert!(!read(&[]).is_given("redis-role"));
+    assert!(read(&["--redis-role", "raft"]).is_given("redis-role"));
+    assert!(read(&["--config", file]).is_given("redis-role"));
     assert!(!read(&[]).redis_role_is_master());
     assert!(read(&["--redis-role", "master"]).redis_role_is_master());
     assert!(read(&["--config", file]).redis_role_is_master());

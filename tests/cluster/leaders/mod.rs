@@ -8,11 +8,13 @@
 //! | `partitions` | network partitions |
 //! | `slow_links` | links that take seconds to carry a value |
 //! | `stalls` | disks that hang for seconds |
+//! | `busy` | nodes that run late |
 //! | `quiet` | maintenance without writes |
 //! | `handover` | Redis clients and subscribers of all nodes, during a leadership transfer or a crash |
 //! | `redis` | Redis clients of followers |
 //! | `values` | TTLs, counters, stale reads |
 
+mod busy;
 mod failover;
 mod handover;
 mod partitions;
