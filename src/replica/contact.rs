@@ -13,6 +13,8 @@ struct Confirmation {
 
 #[derive(Debug, Default)]
 pub(crate) struct Contact {
+    /// The host calls [`Contact::update`]. Otherwise it ticks in real time, and check-quorum vouches for a leader.
+    is_updated: bool,
     term: u64,
     heard_at: BTreeMap<NodeId, u64>,
     /// When the leader was last heard, or at the leader a majority. 0 if that is unknown.
@@ -28,7 +30,7 @@ impl Contact {
     /// Forgets everything if the term is a new one.
     pub(crate) fn enter_term(&mut self, term: u64) {
         if term != self.term {
-            *self = Contact { term, ..Contact::default() };
+            *self = Contact { term, is_updated: self.is_updated, ..Contact::default() };
         }
     }
 
@@ -49,13 +51,14 @@ impl Contact {
     }
 
     /// On the leader: the last time at which a majority is known to have followed it.
-    pub(crate) fn led_at(&self) -> u64 {
-        self.led_at
+    pub(crate) fn led_at(&self, now: u64) -> u64 {
+        if self.is_updated { self.led_at } else { now }
     }
 
     /// Takes in what was heard since the last call, and may start a ReadIndex round. Returns the length of the silence
     /// that has ended, or 0.
     pub(crate) fn update(&mut self, node: &mut Node, now: u64) -> u64 {
+        self.is_updated = true;
         let before = self.last;
         let heard_at = |peer| if peer == node.id() { now } else { self.heard_at.get(&peer).copied().unwrap_or(0) };
         if node.is_leader() {

@@ -114,3 +114,6 @@ pub fn machine_clock() -> Duration {
 pub fn machine_time() -> u64 {
     machine_clock().as_millis() as u64
 }
+
+#[cfg(test)]
+mod tests;

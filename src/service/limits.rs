@@ -267,7 +267,8 @@ pub(crate) struct Limits {
     pub(crate) idle_time: Duration,
     /// `--request-timeout`: the default timeout of native requests.
     pub(crate) request_timeout: Duration,
-    /// `--redis-timeout`. The default is below one second, after which some libraries give up and resend a write.
+    /// `--redis-timeout`. On a calm machine the default is below one second, after which some libraries give up and
+    /// resend a write.
     pub(crate) redis_timeout: Duration,
     /// Nobody has chosen `redis_timeout`, so it may grow with the election timeout.
     pub(crate) stretches_redis_timeout: bool,

@@ -14,6 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+/// The default Redis timeout covers an election that begins this much later. It grows only beyond that, because above a
+/// second some libraries resend a write.
+const COVERED_DELAY: Duration = Duration::from_millis(300);
+
 /// The two ends of a client's connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SocketAddresses {
@@ -49,8 +53,10 @@ impl SharedState {
     /// Returns the timeout of a Redis command. The default grows on a busy machine, where both a write and an election
     /// take longer.
     pub(crate) fn redis_timeout(&self) -> Duration {
-        let extra = if self.limits.stretches_redis_timeout { self.time.election_delay() } else { Duration::ZERO };
-        self.limits.redis_timeout + extra
+        if !self.limits.stretches_redis_timeout {
+            return self.limits.redis_timeout;
+        }
+        self.limits.redis_timeout + self.time.election_delay().saturating_sub(COVERED_DELAY)
     }
 }
 

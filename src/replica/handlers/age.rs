@@ -22,7 +22,7 @@ impl<C: Clone> Replica<C> {
         if self.serving() > 0 {
             // This value is used once the node can no longer tell that it leads: another leader may have committed
             // entries since.
-            let led_at = self.contact.led_at().min(self.age.now.saturating_sub(self.configured_timeout()));
+            let led_at = self.contact.led_at(self.age.now).min(self.age.now.saturating_sub(self.configured_timeout()));
             self.age.fresh_at = self.age.fresh_at.max(led_at);
             if self.age.now < self.unrivalled_until() {
                 return LEADS | self.unrivalled_until();
@@ -41,6 +41,6 @@ impl<C: Clone> Replica<C> {
     /// On the leader: until when it takes its state to be up to date. The timeout is not stretched, because the other
     /// nodes may be calm.
     pub(crate) fn unrivalled_until(&self) -> u64 {
-        self.contact.led_at() + self.configured_timeout()
+        self.contact.led_at(self.age.now) + self.configured_timeout()
     }
 }

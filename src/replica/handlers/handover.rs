@@ -82,7 +82,8 @@ impl<C: Clone> Replica<C> {
             HandoverPhase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
             // A stopping node does not reopen admission: it could not complete the requests.
             HandoverPhase::Transferring { .. } if self.handover.stopping => {
-                self.handover.give_up_at.get_or_insert(self.now + STOP_WAIT_MS);
+                let until = self.end_of_stop_wait();
+                self.handover.give_up_at.get_or_insert(until);
                 if self.node.accepts_proposals() {
                     self.node.transfer(None);
                 }
@@ -98,6 +99,11 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    fn end_of_stop_wait(&self) -> u64 {
+        let stretch = self.node.patience() - self.configured_timeout();
+        self.now + STOP_WAIT_MS + stretch
+    }
+
     /// Called when this node is no longer the leader of `term`.
     pub(crate) fn end_handover(&mut self, term: u64) {
         let HandoverPhase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
@@ -105,7 +111,7 @@ impl<C: Clone> Replica<C> {
         // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait
         // for.
         if self.node.term() > term {
-            self.handover.phase = HandoverPhase::AwaitingSuccessor { until: self.now + STOP_WAIT_MS };
+            self.handover.phase = HandoverPhase::AwaitingSuccessor { until: self.end_of_stop_wait() };
         }
     }
 
