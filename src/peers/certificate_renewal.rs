@@ -1,5 +1,6 @@
-//! Presents a renewed certificate to the other members. They recognise a certificate without a node URI only after
-//! seeing it on a peer link (`net/tls/pins`), and open links keep the certificate that they were opened with.
+//! Presents a renewed certificate to the other members. Only on a peer link do they learn of a certificate without a
+//! node URI (`net/tls/pins`), or of a new URI (`net/tls/uris`), and open links keep the certificate that they were
+//! opened with.
 
 use crate::peers::dialer::Dialer;
 use crate::peers::shared::PeerContext;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 
 /// Tracks which members have not seen this node's current certificate.
 pub(crate) struct CertificateAnnouncer {
-    /// The current certificate, if it has no node URI.
+    /// The current certificate; `None` without TLS.
     certificate: Option<CertificateDer<'static>>,
     pending: Vec<NodeId>,
 }
@@ -18,15 +19,15 @@ pub(crate) struct CertificateAnnouncer {
 impl CertificateAnnouncer {
     /// Must be called before the first link is opened.
     pub(crate) fn new(shared: &PeerContext) -> CertificateAnnouncer {
-        CertificateAnnouncer { certificate: shared.endpoint.certificate_without_uri(), pending: Vec::new() }
+        CertificateAnnouncer { certificate: shared.endpoint.certificate(), pending: Vec::new() }
     }
 
     /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has
     /// no other effect if no request follows.
     pub(crate) fn announce(&mut self, shared: &Arc<PeerContext>) {
-        let certificate = shared.endpoint.certificate_without_uri();
+        let certificate = shared.endpoint.certificate();
         let known_members = shared.known_members();
-        if certificate.is_some() && certificate != self.certificate {
+        if certificate != self.certificate {
             self.pending =
                 known_members.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
         }

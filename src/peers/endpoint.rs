@@ -39,9 +39,12 @@ impl LocalEndpoint {
         }
     }
 
-    /// Returns this node's certificate if it lacks the node URI.
-    pub(crate) fn certificate_without_uri(&self) -> Option<CertificateDer<'static>> {
-        self.tls.as_ref().map(|tls| tls.certificate()).filter(|certificate| !names::names_node(certificate, &self.id))
+    pub(crate) fn certificate(&self) -> Option<CertificateDer<'static>> {
+        self.tls.as_ref().map(|tls| tls.certificate())
+    }
+
+    fn has_uri(&self) -> bool {
+        self.certificate().is_some_and(|certificate| names::names_node(&certificate, &self.id))
     }
 
     /// Whether the node `id` at the other end of `stream` may join without an admin's approval. With TLS its
@@ -59,14 +62,17 @@ impl LocalEndpoint {
     pub(crate) fn check_member(&self, stream: &Stream, member: NodeId, id: &str) -> Result<(), String> {
         let Some(uris) = self.shown_uris() else { return Ok(()) };
         let Some(certificate) = stream.certificate() else { return Ok(()) };
+        if id == self.id && self.has_uri() {
+            return uris.require_uri(id, &certificate);
+        }
         uris.check(member.0, id, &certificate)
     }
 
     /// Checks a dialer that claims to have become a member while this node was away. Its only proof is knowing this
-    /// node's uuid, which any process at a dead member's address can learn. So if this node's certificate has a node
+    /// node's uuid, which a process at a dead member's address may learn. So if this node's certificate has a node
     /// URI, the dialer's must have one too. The error is the text of the refusal.
     pub(crate) fn check_unknown_member(&self, stream: &Stream, id: &str) -> Result<(), String> {
-        if stream.certificate().is_none() || stream.names_node(id) || self.certificate_without_uri().is_some() {
+        if stream.certificate().is_none() || stream.names_node(id) || !self.has_uri() {
             return Ok(());
         }
         Err(format!(

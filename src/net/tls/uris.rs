@@ -34,7 +34,7 @@ impl ShownUris {
     }
 
     /// Checks the certificate of a node that has had its URI before.
-    pub(super) fn require_uri(&self, id: &str, certificate: &CertificateDer<'_>) -> Result<(), String> {
+    pub(crate) fn require_uri(&self, id: &str, certificate: &CertificateDer<'_>) -> Result<(), String> {
         if names_node(certificate, id) || self.is_exempt(id) {
             return Ok(());
         }
@@ -68,7 +68,7 @@ impl ShownUris {
         if shown == *stored {
             return Ok(());
         }
-        match uri_note::write(&*self.disk, &shown) {
+        match uri_note::write(&*self.disk, &shown, &stored) {
             Ok(()) => *stored = shown,
             Err(error) if is_shortage(&error) => {}
             Err(error) => return Err(Error::io(format!("note the members' URIs in {}", self.disk.path()))(error)),

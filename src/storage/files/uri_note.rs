@@ -20,13 +20,15 @@ pub(crate) fn read(disk: &dyn Disk) -> io::Result<BTreeSet<u32>> {
     Ok(disk.list()?.iter().filter_map(|name| member_of(name)).collect())
 }
 
-/// Durably gives exactly these members a note.
-pub(crate) fn write(disk: &dyn Disk, members: &BTreeSet<u32>) -> io::Result<()> {
+/// Durably gives exactly these members a note. Notes that are not known to be `durable` are made anew, because a failed
+/// sync is never repeated.
+pub(crate) fn write(disk: &dyn Disk, members: &BTreeSet<u32>, durable: &BTreeSet<u32>) -> io::Result<()> {
     let present = read(disk)?;
-    for member in present.difference(members) {
+    let kept = present.intersection(members).copied().filter(|member| durable.contains(member)).collect();
+    for member in present.difference(&kept) {
         disk.remove(&file_name(*member))?;
     }
-    for member in members.difference(&present) {
+    for member in members.difference(&kept) {
         disk.create(&file_name(*member))?.sync()?;
     }
     disk.sync_directory()

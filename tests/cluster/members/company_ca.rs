@@ -243,13 +243,15 @@ fn has_uri_note(node: &Node) -> bool {
 
 #[test]
 fn a_member_that_has_shown_its_uri_needs_it_until_an_admin_allows_otherwise() {
-    let (mut cluster, company) = started(2, true);
+    let (mut cluster, company) = started(2, false);
     let id = cluster.nodes[1].id.clone();
+    company.certify(&mut cluster.nodes[1], true);
+    cluster.nodes[1].signal(Signal::HUP);
+    wait_for("the URI is noted", TIMEOUT, || has_uri_note(&cluster.nodes[0]).then_some(()));
     let remedy = format!("--tls-allow-without-uri {id}");
     company.certify(&mut cluster.nodes[1], false);
     cluster.nodes[1].signal(Signal::HUP);
     cluster.nodes[1].wait_logged("other nodes would refuse it: the certificate of");
-    wait_for("the URI is noted", TIMEOUT, || has_uri_note(&cluster.nodes[0]).then_some(()));
     cluster.nodes[1].kill();
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
@@ -276,6 +278,11 @@ fn another_service_that_knows_a_uuid_cannot_pose_as_a_newer_member() {
     let web = company.issue("web", None);
     let dead = &cluster.nodes[1].id;
     let heard = wait_for("a hello", TIMEOUT, || overhear(&company.scratch.join(dead), dead));
+    let own = Identity { uuid: heard.uuid, boot: 1, nonce: 1 };
+    let as_itself =
+        Hello { features: heard.features, ..bare_hello(&heard.id, "", own, Vec::new(), LinkClass::Founding) };
+    let refused = refusal(greet_with(&web, &cluster.nodes[0], as_itself));
+    assert!(refused.contains("lacks the URI"), "an invitation has all uuids: {refused}");
     let bare = bare_hello("127.0.0.1:1", "", Identity { uuid: 7, boot: 1, nonce: 1 }, Vec::new(), LinkClass::Repair);
     // Feature bit 4: it supports the cluster's level.
     let hello = Hello { cluster: heard.cluster, features: 4, number: NodeId(9), ..bare };
