@@ -168,7 +168,8 @@ fn the_in_memory_node_refuses_the_transactions_that_a_node_refuses() {
 #[test]
 fn an_unreachable_leader_does_not_stop_the_search() {
     let leader = FakeNode::always(version(1));
-    let (gone, found) = (dead_endpoint(), leader.endpoint.clone());
+    let gone = dead_endpoint();
+    let found = leader.endpoint.clone();
     let follower = FakeNode::start(move |_, before| Act::Send(not_leader(if before < 3 { &gone } else { &found })));
     let mut client = client([&follower.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(1));
@@ -420,7 +421,8 @@ fn a_scan_goes_on_page_by_page() {
         }
         response(Status::Ok, &bytes)
     };
-    let (first, second) = (page(1, &["p1", "p2"]), page(0, &["p3"]));
+    let first = page(1, &["p1", "p2"]);
+    let second = page(0, &["p3"]);
     let node =
         FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"p2") { second.clone() } else { first.clone() }));
     let mut client = client([&node.endpoint]);

@@ -104,10 +104,10 @@ fn the_second_ctrl_c_exits_immediately() {
     // Without a leader, reading back continues until `--patience` elapses.
     fake.set_leader(None);
     program.signal("INT");
-    wait_until("the writers have stopped", || {
-        let before = fake.writes();
-        std::thread::sleep(std::time::Duration::from_millis(20));
-        fake.writes() == before
+    // Two pending signals would count as one.
+    wait_until("the signal is delivered", || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", program.pid())).expect("it still runs");
+        status.contains("ShdPnd:\t0000000000000000")
     });
     program.signal("INT");
     program.wait().expect_code(130);
@@ -136,9 +136,11 @@ fn without_a_cluster_to_read_back_from_nothing_is_proved() {
 fn the_rate_limit_is_respected() {
     // A slow machine falls short of the rate; no machine may exceed it.
     wait_until("a run comes near the rate", || {
-        let (fake, began) = (FakeCluster::start(1), std::time::Instant::now());
+        let fake = FakeCluster::start(1);
+        let began = std::time::Instant::now();
         run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--rate", "50", "--writers", "2"]).expect_code(0);
-        let (writes, took) = (fake.writes(), began.elapsed());
+        let writes = fake.writes();
+        let took = began.elapsed();
         assert!(writes as f64 <= 50.0 * took.as_secs_f64() + 10.0, "{writes} writes in {took:?} at 50 a second");
         writes >= 20
     });

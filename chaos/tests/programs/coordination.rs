@@ -17,9 +17,10 @@ struct Run {
 
 impl Run {
     fn start() -> Run {
-        let (node, folder) =
-            (MemoryNode::start().expect("a free port"), tempfile::tempdir().expect("a scratch folder"));
-        let (endpoint, json) = (node.endpoint(), folder.path().join("report.json").display().to_string());
+        let node = MemoryNode::start().expect("a free port");
+        let folder = tempfile::tempdir().expect("a scratch folder");
+        let endpoint = node.endpoint();
+        let json = folder.path().join("report.json").display().to_string();
         let flags =
             ["--endpoints", &endpoint, "--coordination", "--rate", "20", "--attempt-timeout", "30s", "--json", &json];
         let mut program = ChaosProcess::start(&flags);
@@ -37,7 +38,8 @@ impl Run {
 
     /// Waits until the key has been written five more times.
     fn wait_for_writes(&mut self, name: &str) {
-        let (key, mut versions) = (self.key(name), std::collections::BTreeSet::new());
+        let key = self.key(name);
+        let mut versions = std::collections::BTreeSet::new();
         wait_until(name, || {
             versions.extend(self.client.get_versioned(&key).expect("a response").map(|(version, _)| version));
             versions.len() > 5
@@ -65,7 +67,9 @@ fn a_correct_node_passes_although_it_loses_its_history_and_its_connections() {
     run.node.drop_history();
     run.node.pause_watches(false);
     run.node.disconnect();
-    ["guarded", "exact_counter", "watched/head"].into_iter().for_each(|name| run.wait_for_writes(name));
+    for name in ["guarded", "exact_counter", "watched/head"] {
+        run.wait_for_writes(name);
+    }
     let (output, json) = run.finish(0);
     assert!(
         ["\nWatches ", "\nLocks ", "\nLeases ", "\nCounter "].iter().all(|label| output.contains(label)),
@@ -87,7 +91,9 @@ fn writes_that_no_client_made_are_violations() {
     run.client.set(&run.key("watched/foreign"), b"1").expect("written");
     run.client.set(&run.key("guarded"), u64::MAX.to_string().as_bytes()).expect("written");
     run.client.add(&run.key("exact_counter"), 1_000).expect("written");
-    ["guarded", "watched/head"].into_iter().for_each(|name| run.wait_for_writes(name));
+    for name in ["guarded", "watched/head"] {
+        run.wait_for_writes(name);
+    }
     let (output, json) = run.finish(1);
     for (workload, expected) in
         [("watches", "put foreign = 1"), ("locks", "took effect after one with token"), ("counter", "applied twice")]

@@ -223,7 +223,8 @@ impl FakeState {
         self.writes += 1;
         let version = self.next_version();
         let due = |every: Option<u64>| every.is_some_and(|every| self.writes.is_multiple_of(every));
-        let (forget, disconnect) = (due(self.forget_every), due(self.disconnect_every));
+        let forget = due(self.forget_every);
+        let disconnect = due(self.disconnect_every);
         if !forget && let Some(old) = self.map.insert(key.clone(), (version, value.to_vec())) {
             self.before.insert(key, old);
         }

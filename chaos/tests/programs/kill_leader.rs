@@ -68,7 +68,8 @@ fn without_a_cluster_the_remedy_is_printed() {
 #[test]
 fn a_kill_that_loses_the_majority_succeeds_with_a_warning() {
     for (nodes, silent, warns) in [(3, 0, false), (3, 1, true), (5, 1, false)] {
-        let (fake, mut server) = (FakeCluster::start(nodes), Sleeper::start("apexkv"));
+        let fake = FakeCluster::start(nodes);
+        let mut server = Sleeper::start("apexkv");
         fake.set_pid(server.child.id());
         fake.set_silent(silent);
         let output = run(&["kill-leader", "--endpoints", &format!("redis://{},", fake.endpoints())]).expect_code(0);

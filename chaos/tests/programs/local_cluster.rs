@@ -35,7 +35,8 @@ impl ScriptServer {
 
     /// Starts the command `cluster` with three nodes and waits until all have started.
     fn start_cluster(&self) -> ChaosProcess {
-        let (server, port) = (self.path("server"), self.base_port.to_string());
+        let server = self.path("server");
+        let port = self.base_port.to_string();
         let program = ChaosProcess::start_in(
             self.folder.path(),
             &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port],
@@ -170,7 +171,9 @@ fn a_busy_port_is_reported_before_any_node_starts() {
     let server = ScriptServer::new(WAITS);
     let busy = server.base_port + 1 + 2000;
     let _listener = TcpListener::bind(("localhost", busy)).expect("it was free");
-    let (path, data, port) = (server.path("server"), server.path("data"), server.base_port.to_string());
+    let path = server.path("server");
+    let data = server.path("data");
+    let port = server.base_port.to_string();
     let output = run(&["cluster", "--server", &path, "--data-dir", &data, "--base-port", &port]).expect_code(2);
     let sentence = format!("port {busy}, the admin port of node {}, is in use", server.id(1));
     assert!(output.contains(&sentence) && output.contains("--base-port"), "{output}");

@@ -49,7 +49,8 @@ impl ChaosProcess {
             .stdin(Stdio::null());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
         let (sender, lines) = channel();
-        let (out, errors) = (child.stdout.take().expect("piped"), child.stderr.take().expect("piped"));
+        let out = child.stdout.take().expect("piped");
+        let errors = child.stderr.take().expect("piped");
         for source in [Box::new(out) as Box<dyn Read + Send>, Box::new(errors)] {
             let sender = sender.clone();
             std::thread::spawn(move || {
@@ -93,14 +94,7 @@ impl ChaosProcess {
     /// Waits for the process to exit.
     #[track_caller]
     pub(crate) fn wait(mut self) -> Exited {
-        let what = format!(
-            "it exits; its output:
-{}",
-            self.seen.join(
-                "
-"
-            )
-        );
+        let what = format!("it exits; its output:\n{}", self.seen.join("\n"));
         let status =
             apexkv_kit::wait_for(&what, DEADLINE, || self.child.try_wait().expect("a child can be waited for"));
         self.seen.extend(self.lines.iter());

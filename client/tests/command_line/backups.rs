@@ -73,8 +73,9 @@ fn an_interrupted_backup_restarts_and_is_renamed_when_complete() {
 #[test]
 fn a_backup_replaces_an_existing_temporary_file_and_has_mode_0600() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (file, temporary, victim) =
-        (dir.path().join("backup"), dir.path().join("backup.tmp"), dir.path().join("victim"));
+    let file = dir.path().join("backup");
+    let temporary = dir.path().join("backup.tmp");
+    let victim = dir.path().join("victim");
     let back_up = || {
         let node = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
         assert_eq!(code(&run(&node.endpoint, &["backup", "--force", file.to_str().expect("a plain name")])), 0);
@@ -167,7 +168,8 @@ fn a_backup_interrupted_after_partial_output_fails_without_a_restart() {
         assert_eq!((code(&output), &output.stdout[48..]), (4, &b"lost"[..]), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains("the output is incomplete"), "{output:?}");
     }
-    let (node, (reader, writer)) = (node(), std::io::pipe().expect("a pipe"));
+    let node = node();
+    let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let output = command(&node.endpoint).args(["backup", "-"]).stdout(writer).output().expect("the binary starts");
     assert!(
@@ -210,7 +212,8 @@ fn names_in(dir: &Path) -> Vec<String> {
 
 #[test]
 fn only_a_backup_that_is_durable_in_a_file_is_recorded() {
-    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(1, Status::Ok));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = node_of_cluster(1, Status::Ok);
     let path = |name: &str| dir.path().join(name).display().to_string();
     assert_eq!((code(&run(&node.endpoint, &["backup", "-"])), recorded(&node)), (0, 0));
     assert_eq!((code(&run(&node.endpoint, &["backup", &path("missing/file")])), recorded(&node)), (7, 0));
@@ -228,7 +231,8 @@ fn only_a_backup_that_is_durable_in_a_file_is_recorded() {
 
 #[test]
 fn keep_deletes_the_lowest_numbers_of_its_own_cluster_and_the_files_of_interrupted_runs() {
-    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(0xab, Status::Ok));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = node_of_cluster(0xab, Status::Ok);
     // The clock was far ahead during the first backups.
     let deleted = [
         "apexkv-ab000000-000001-20990101T000000Z.backup",
@@ -243,7 +247,9 @@ fn keep_deletes_the_lowest_numbers_of_its_own_cluster_and_the_files_of_interrupt
         "state.backup",
         "state.backup.tmp",
     ];
-    deleted.iter().chain(&kept).for_each(|name| std::fs::write(dir.path().join(name), "").expect("written"));
+    for name in deleted.iter().chain(&kept) {
+        std::fs::write(dir.path().join(name), "").expect("written");
+    }
     let output =
         run(&node.endpoint, &["-o", "json", "backup", "--keep", "2", dir.path().to_str().expect("a plain name")]);
     assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("other clusters (1)"), "{output:?}");
@@ -257,7 +263,8 @@ fn keep_deletes_the_lowest_numbers_of_its_own_cluster_and_the_files_of_interrupt
 
 #[test]
 fn keep_deletes_nothing_after_a_failure_or_beside_another_run() {
-    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(0, Status::Ok));
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let node = node_of_cluster(0, Status::Ok);
     let path = dir.path().to_str().expect("a plain name");
     let back_up = |node: &FakeNode| code(&run(&node.endpoint, &["backup", "--keep", "1", path]));
     assert_eq!((back_up(&node), back_up(&node)), (0, 0));

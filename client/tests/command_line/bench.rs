@@ -80,7 +80,8 @@ fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
     });
 
     let missed = &objects(&run(&node.endpoint, &[&flags[..], &["--rate", "1k"]].concat()))[0];
-    let (done, unsent) = (missed["operations"].as_u64().unwrap_or(0), missed["errors"]["unsent"].as_u64().unwrap_or(0));
+    let done = missed["operations"].as_u64().unwrap_or(0);
+    let unsent = missed["errors"]["unsent"].as_u64().unwrap_or(0);
     assert!(done + unsent == 1_000 && unsent >= 890, "{missed}");
     assert!(
         missed["max_us"].as_f64().is_some_and(|max| max > 500_000.0),
@@ -117,7 +118,8 @@ fn bench_counts_failures_by_kind_and_keeps_them_out_of_the_latencies() {
 fn all_keys_are_written_before_the_measurement_despite_failures() {
     const KEYS: usize = 300;
     let written = Arc::new(Mutex::new(BTreeSet::new()));
-    let (seen, mut sets) = (written.clone(), 0);
+    let seen = written.clone();
+    let mut sets = 0;
     let node = FakeNode::start(move |frame, _| {
         if frame[0] != 1 {
             return Act::Send(response(Status::Ok, b"value"));

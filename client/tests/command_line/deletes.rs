@@ -92,7 +92,8 @@ fn on_a_terminal_only_a_yes_deletes_a_prefix() {
     let (node, mut client) = node_with(["p/1", "p/2", "q"].map(String::from));
     for (answer, expected_code, remaining) in [("\n", 2, 3), ("no\n", 2, 3), ("\x04", 2, 3), ("y\n", 0, 1)] {
         let terminal = nix::pty::openpty(None, None).expect("a new pseudo-terminal");
-        let (mut user, program) = (File::from(terminal.master), File::from(terminal.slave));
+        let mut user = File::from(terminal.master);
+        let program = File::from(terminal.slave);
         user.write_all(answer.as_bytes()).expect("the terminal is open");
         let [input, errors] = [(); 2].map(|()| program.try_clone().expect("a free descriptor"));
         let output = command(&node.endpoint())

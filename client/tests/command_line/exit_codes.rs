@@ -47,7 +47,8 @@ fn each_outcome_has_its_exit_code_and_its_object() {
 
 #[test]
 fn no_node_is_exit_4_and_names_the_endpoints_and_the_remedy() {
-    let (first, second) = (dead_endpoint(), dead_endpoint());
+    let first = dead_endpoint();
+    let second = dead_endpoint();
     let output = run(&format!("{first},{second}"), &["--timeout", "100ms", "get", "k"]);
     assert_eq!(code(&output), 2, "a flag given twice is a usage error");
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-client"));

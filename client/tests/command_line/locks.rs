@@ -149,7 +149,9 @@ fn a_lost_lock_kills_the_group() {
     let (node, mut client) = cluster();
     let holder = stubborn_holder(&node);
     let keys: Vec<_> = client.scan(b"job/", Default::default()).collect();
-    keys.into_iter().try_for_each(|pair| client.delete(&pair?.key).map(drop)).expect("a leader");
+    for pair in keys {
+        client.delete(&pair.expect("a leader").key).expect("a leader");
+    }
     saw_sigterm(holder);
 }
 

@@ -7,9 +7,9 @@ use std::process::{Command, Output};
 /// The command without any `APEXKV_` environment variables.
 pub(crate) fn bare_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-client"));
-    std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"APEXKV_")).for_each(|(name, _)| {
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"APEXKV_")) {
         command.env_remove(name);
-    });
+    }
     command
 }
 

@@ -45,8 +45,15 @@ impl Running {
             .stderr(Stdio::piped())
             .spawn()
             .expect("the binary starts");
-        let (stdout, (sender, lines)) = (BufReader::new(child.stdout.take().expect("piped")), channel());
-        thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
+        let stdout = BufReader::new(child.stdout.take().expect("piped"));
+        let (sender, lines) = channel();
+        thread::spawn(move || {
+            for line in stdout.lines().map_while(Result::ok) {
+                if sender.send(line).is_err() {
+                    break;
+                }
+            }
+        });
         Running { child, lines }
     }
 
@@ -67,7 +74,8 @@ impl Running {
 
     /// Waits for the end, and returns the exit code and standard error.
     pub(crate) fn finish(mut self) -> (i32, String) {
-        let (mut status, mut errors) = (None, String::new());
+        let mut status = None;
+        let mut errors = String::new();
         wait_until("the process ends", || {
             status = self.child.try_wait().expect("it is our child");
             status.is_some()

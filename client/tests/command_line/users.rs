@@ -41,7 +41,8 @@ fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     // An empty record is a user that was removed.
     for (action, record) in [("add", Vec::new()), ("secret", User::default().encode())] {
-        let (node, file) = (with_shop(&record), dir.path().join(action));
+        let node = with_shop(&record);
+        let file = dir.path().join(action);
         let write_to = |file: &std::path::Path| {
             run(&node.endpoint, &["user", action, "shop", "--secret-to", file.to_str().expect("UTF-8")])
         };
@@ -74,7 +75,8 @@ fn a_secret_file_is_kept_unless_the_cluster_definitely_did_not_store_the_secret(
 #[test]
 fn a_secret_that_is_redirected_to_a_public_file_is_warned_of() {
     for (mode, warns) in [(0o644, true), (0o600, false)] {
-        let (node, file) = (with_shop(b""), tempfile::tempfile().expect("a file"));
+        let node = with_shop(b"");
+        let file = tempfile::tempfile().expect("a file");
         file.set_permissions(PermissionsExt::from_mode(mode)).expect("it is ours");
         let output =
             command(&node.endpoint).args(["user", "add", "shop"]).stdout(file).output().expect("the binary starts");

@@ -58,13 +58,15 @@ impl FakeNode {
         let frames = Arc::new(Mutex::new(Vec::new()));
         let stopped = Arc::new(AtomicBool::new(false));
         let script: NodeScript = Arc::new(Mutex::new(script));
-        let (seen, stop) = (frames.clone(), stopped.clone());
+        let seen = frames.clone();
+        let stop = stopped.clone();
         thread::spawn(move || {
             for socket in listener.incoming() {
                 if stop.load(Ordering::SeqCst) {
                     return;
                 }
-                let (script, seen) = (script.clone(), seen.clone());
+                let script = script.clone();
+                let seen = seen.clone();
                 thread::spawn(move || socket.map(|socket| serve(socket, has_sessions, &script, &seen)));
             }
         });
@@ -152,7 +154,8 @@ fn read_frame(socket: &mut TcpStream) -> Option<Vec<u8>> {
 
 /// The response to `request` with any status byte. It is extended if the request is.
 pub(crate) fn reply_to(request: &[u8], status: u8, payload: &[u8]) -> Vec<u8> {
-    let (mut bytes, header) = (Vec::new(), RequestHeader::parse(request).expect("a whole frame"));
+    let mut bytes = Vec::new();
+    let header = RequestHeader::parse(request).expect("a whole frame");
     encode_raw_response(&mut bytes, status, &[payload], header.extension.map(|extension| extension.request_id));
     bytes
 }

@@ -47,7 +47,8 @@ fn request_id(frame: &[u8]) -> u64 {
 
 /// A node that follows `script`, and then repeats its last reply.
 fn scripted(script: &[Reply]) -> FakeNode {
-    let (script, mut ids) = (script.to_vec(), Vec::new());
+    let script = script.to_vec();
+    let mut ids = Vec::new();
     FakeNode::with_sessions(move |frame, before| {
         ids.push(request_id(frame));
         let send = |status: u8, payload: &[u8]| Act::Send(reply_to(frame, status, payload));
@@ -112,7 +113,8 @@ fn two_writes(script: &[Reply]) -> (Result<u64, Error>, String) {
 #[test]
 fn each_reply_leads_to_the_right_request_and_result() {
     let conflict = || Err(Error::Conflict { current: 4 });
-    let (unknown, no_leader) = (Text(Status::Unknown, "leadership lost"), Text(Status::NotLeader, ""));
+    let unknown = Text(Status::Unknown, "leadership lost");
+    let no_leader = Text(Status::NotLeader, "");
     let rows: [(&[Reply], Result<u64, Error>, &str); 14] = [
         (&[OPENED, Reply::Ok(&[11])], Ok(11), "open, write 1@10, write 1@11"),
         (
@@ -266,7 +268,8 @@ fn every_kind_of_write_gets_its_result_from_the_session() {
 
 #[test]
 fn a_missing_lease_is_a_refusal() {
-    let (node, lease) = (scripted(&[OPENED, Close, Gone, Reply::Ok(&[11])]), LeaseId::new(7).expect("a valid id"));
+    let node = scripted(&[OPENED, Close, Gone, Reply::Ok(&[11])]);
+    let lease = LeaseId::new(7).expect("a valid id");
     let result = build(patient(&node)).set_leased(b"k", b"v", lease);
     assert!(
         matches!(
@@ -316,7 +319,8 @@ fn without_a_session_writes_are_plain_until_one_can_be_opened() {
 #[test]
 fn a_write_leaves_a_leader_that_hangs_or_was_deposed() {
     for probe in [Silence, Text(Status::NotLeader, "")] {
-        let (old, new) = (scripted(&[OPENED, Silence, probe]), scripted(&[Reply::Ok(&[11])]));
+        let old = scripted(&[OPENED, Silence, probe]);
+        let new = scripted(&[Reply::Ok(&[11])]);
         let builder =
             patient(&old).endpoints([&old.endpoint, &new.endpoint]).read_attempt_timeout(Duration::from_millis(500));
         assert_eq!(build(builder).set(b"k", b"v"), Ok(11));
@@ -330,7 +334,9 @@ fn a_write_leaves_a_leader_that_hangs_or_was_deposed() {
 #[test]
 fn a_slow_write_is_sent_once_and_keeps_its_reads() {
     let (respond, responses) = mpsc::channel();
-    let (mut responses, mut response, mut probes) = (Some(responses), Vec::new(), 0);
+    let mut responses = Some(responses);
+    let mut response = Vec::new();
+    let mut probes = 0;
     let node = FakeNode::with_sessions(move |frame, before| {
         if before == 1 {
             response = reply_to(frame, 0, &[&numbers(&[11, 4, 0])[..], b"\x03\0\0\0old"].concat());

@@ -69,8 +69,9 @@ fn a_lease_lives_until_it_and_its_locks_are_dropped() {
     let (node, mut client) = started();
     let lease = client.lease(Duration::MAX).expect("a leader");
     lease.set(b"k", b"v").expect("the lease exists");
-    let (lock, nested, monitor) =
-        (lease.lock(b"l").expect("it is free"), lease.lock(b"l/a").expect("it is another lock"), lease.monitor());
+    let lock = lease.lock(b"l").expect("it is free");
+    let nested = lease.lock(b"l/a").expect("it is another lock");
+    let monitor = lease.monitor();
     assert_eq!(lock.key(), format!("l/{}", lease.id()).as_bytes());
     assert!(matches!(lease.lock(b"l"), Err(Error::Usage(_))), "a second time");
     assert!(
@@ -86,13 +87,16 @@ fn a_lease_lives_until_it_and_its_locks_are_dropped() {
 
 #[test]
 fn waiters_get_the_lock_in_order_even_if_one_leaves() {
-    let ((node, mut client), cancel, order) = (started(), Cancel::new(), Mutex::new(Vec::new()));
+    let (node, mut client) = started();
+    let cancel = Cancel::new();
+    let order = Mutex::new(Vec::new());
     let first = client.lease(LONG).and_then(|lease| lease.campaign(b"l", b"first")).expect("it is free");
     let leader = client.leader(b"l").expect("a leader").expect("a winner");
     assert_eq!((&leader.key[..], &leader.value[..], leader.version), (first.key(), &b"first"[..], first.token()));
     thread::scope(|scope| {
         for number in 0..4 {
-            let (lease, order) = (client.lease(LONG).expect("a leader"), &order);
+            let lease = client.lease(LONG).expect("a leader");
+            let order = &order;
             let options = if number == 1 { LockOptions::new(b"l").cancel(&cancel) } else { LockOptions::new(b"l") };
             scope.spawn(move || {
                 let lock = lease.acquire(&options);
@@ -114,7 +118,8 @@ fn waiters_get_the_lock_in_order_even_if_one_leaves() {
 #[test]
 fn a_wait_that_times_out_leaves_the_queue_and_keeps_the_lease() {
     let (_node, mut client) = started();
-    let (held, lease) = (client.lock(b"l", LONG).expect("it is free"), client.lease(LONG).expect("a leader"));
+    let held = client.lock(b"l", LONG).expect("it is free");
+    let lease = client.lease(LONG).expect("a leader");
     for timeout in [Duration::ZERO, Duration::from_millis(80)] {
         let result = lease.acquire(&LockOptions::new(b"l").timeout(timeout));
         assert!(matches!(result, Err(Error::NotAcquired { waited, .. }) if waited >= timeout), "{result:?}");
@@ -129,7 +134,8 @@ fn a_wait_that_times_out_leaves_the_queue_and_keeps_the_lease() {
 fn a_semaphore_admits_as_many_holders_as_it_has_slots() {
     let (_node, client) = started();
     for slots in [1, 3] {
-        let (options, inside) = (LockOptions::new(b"l").slots(slots), AtomicUsize::new(0));
+        let options = LockOptions::new(b"l").slots(slots);
+        let inside = AtomicUsize::new(0);
         let take = |timeout| client.lease(LONG)?.acquire(&options.clone().timeout(timeout));
         let all: Vec<Lock> = (0..slots).map(|_| take(Duration::ZERO).expect("a free slot")).collect();
         assert!(matches!(take(Duration::ZERO), Err(Error::NotAcquired { .. })));
@@ -153,7 +159,8 @@ fn a_semaphore_admits_as_many_holders_as_it_has_slots() {
 #[test]
 fn a_waiter_whose_key_was_deleted_does_not_take_the_lock() {
     let (_node, mut client) = started();
-    let (held, lease) = (client.lock(b"l", LONG).expect("it is free"), client.lease(LONG).expect("a leader"));
+    let held = client.lock(b"l", LONG).expect("it is free");
+    let lease = client.lease(LONG).expect("a leader");
     let key = format!("l/{}", lease.id());
     let waiter = thread::spawn(move || lease.lock(b"l"));
     wait_until("its key is deleted", || client.delete(key.as_bytes()).expect("a leader").is_some());
@@ -176,7 +183,8 @@ fn a_renewal_extends_the_deadline_or_finds_the_loss() {
 
 #[test]
 fn the_holder_learns_of_its_deadline_while_renewals_hang() {
-    let (node, ttl) = (started().0, Duration::from_secs(1));
+    let node = started().0;
+    let ttl = Duration::from_secs(1);
     let hanging =
         proxy(
             &node,
@@ -185,7 +193,8 @@ fn the_holder_learns_of_its_deadline_while_renewals_hang() {
             },
         );
     let lease = client([&hanging.endpoint]).lease(ttl).expect("a leader");
-    let (granted, monitor) = (Instant::now(), lease.monitor());
+    let granted = Instant::now();
+    let monitor = lease.monitor();
     assert!(monitor.wait_until(ttl / 2, Duration::MAX) && monitor.remaining() <= ttl / 2);
     thread::sleep((ttl * 9 / 10).saturating_sub(granted.elapsed()));
     assert!(is_lost(monitor.check(), "no renewal") && is_lost(lease.lock(b"l"), "no renewal"));
@@ -193,7 +202,8 @@ fn the_holder_learns_of_its_deadline_while_renewals_hang() {
 
 #[test]
 fn a_delayed_grant_leaves_less_time() {
-    let (node, delay) = (started().0, Duration::from_millis(100));
+    let node = started().0;
+    let delay = Duration::from_millis(100);
     let slow = proxy(&node, move |frame, response| {
         if frame[0] == LEASE && frame[9] == LEASE_GRANT {
             thread::sleep(delay);
@@ -233,7 +243,8 @@ fn a_release_that_fails_gives_up_the_lease() {
 
 #[test]
 fn a_registration_comes_back_and_leaves_the_value_of_another_client_alone() {
-    let ((node, mut client), ttl) = (started(), Duration::from_millis(900));
+    let (node, mut client) = started();
+    let ttl = Duration::from_millis(900);
     client.set(b"service", b"stale").expect("a leader");
     let registration = client.register(b"service", b"mine", ttl).expect("a leader");
     let is_back =

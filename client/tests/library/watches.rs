@@ -123,7 +123,8 @@ fn a_watch_that_falls_behind_the_history_reports_the_differences() {
 fn a_watch_skips_nodes_that_are_dead_old_busy_or_hung() {
     let (node, mut writer) = started();
     writer.set(b"p/a", b"1").expect("a leader");
-    let (old, busy) = (refusing(Status::BadRequest), refusing(Status::Busy));
+    let old = refusing(Status::BadRequest);
+    let busy = refusing(Status::Busy);
     let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let endpoints = [
         &dead_endpoint(),
@@ -149,7 +150,8 @@ fn a_watch_that_no_node_accepts_is_refused() {
 
 #[test]
 fn another_thread_can_cancel_a_wait_and_dropping_a_watch_ends_it() {
-    let ((node, mut client), cancel) = (started(), Cancel::new());
+    let (node, mut client) = started();
+    let cancel = Cancel::new();
     let mut watch = client.watch(&WatchOptions::prefix(b"").cancel(&cancel)).expect("a node");
     let waiter = thread::spawn(move || watch.wait());
     wait_until("the node has the watch", || node.watches() == 1);

@@ -1,5 +1,6 @@
 use super::*;
 use apexkv_client::testing::MemoryNode;
+use apexkv_kit::{TIMEOUT, wait_for};
 
 fn acknowledged(at: Instant) -> Acknowledged {
     Acknowledged { at, endpoint: "node".to_owned() }
@@ -31,13 +32,6 @@ fn the_node_that_accepts_writes_is_found_beside_a_dead_one() {
     probe.arm();
     let signalled_at = Instant::now();
     probe.count_from(signalled_at);
-    let deadline = signalled_at + Duration::from_secs(20);
-    let found = loop {
-        assert!(Instant::now() < deadline, "nothing was acknowledged");
-        match probe.first() {
-            Some(found) => break found,
-            None => thread::sleep(PAUSE),
-        }
-    };
+    let found = wait_for("a write is acknowledged", TIMEOUT, || probe.first());
     assert!(found.endpoint == node.endpoint() && found.at >= signalled_at);
 }
