@@ -23,7 +23,7 @@ CARGO = os.environ.get("CARGO", "cargo")
 # How many programs run at a time, and how many tests in each. Most tests wait, but a node that is starved looks like a dead one.
 PROGRAMS_AT_ONCE = 2
 THREADS = 3
-CLUSTER_THREADS = 8
+THREADS_OF = {"apexkv cluster": 8, "apexkv client_port": 5, "client command_line": 5, "client library": 5}
 # The clusters take longest, so they begin. The programs that only compute come last, and keep all cores busy to the end.
 FIRST = ["apexkv cluster", "apexkv client_port"]
 LAST = ["apexkv lib", "apexkv fuzz", "apexkv raft", "apexkv model"]
@@ -64,6 +64,11 @@ def build(targets: list[str]) -> list[Suite]:
 def choose(targets: list[str]) -> list[Suite]:
     """Builds the targets, or all without any, and returns their suites in the order in which they should start."""
     flags = [f"--{name}" if name in ("lib", "bins") else f"--test={name}" for name in targets if name != "doc"]
+    if "cluster" in targets:
+        # These tests run the client, which `cargo test` builds only with a test of its own package.
+        built = subprocess.run([CARGO, "build", "--workspace", "--bins", "--test=cluster"], cwd=ROOT)
+        if built.returncode != 0:
+            sys.exit(built.returncode)
     suites = build(flags) if flags or not targets else []
     if "doc" in targets or not targets:
         suites.append(Suite("doc", [CARGO, "test", "--workspace", "--doc", "--"], ROOT))
@@ -73,7 +78,7 @@ def choose(targets: list[str]) -> list[Suite]:
 
 def run(suite: Suite, only: list[str]) -> Outcome:
     """Keeps the output of a suite for its report, except for the names of tests that may hang."""
-    threads = CLUSTER_THREADS if suite.name == "apexkv cluster" else THREADS
+    threads = THREADS_OF.get(suite.name, THREADS)
     began = time.monotonic()
     lines = []
     with subprocess.Popen(
