@@ -19,6 +19,7 @@ pub(crate) struct Contact {
     heard_at: BTreeMap<NodeId, u64>,
     /// When the leader was last heard, or at the leader a majority. 0 if that is unknown.
     last: u64,
+    longest_silence: u64,
     /// This leader was paused, and has not asked for a confirmation since.
     was_paused: bool,
     confirmation: Option<Confirmation>,
@@ -35,8 +36,12 @@ impl Contact {
     }
 
     /// Records a message of the current term, other than a request for votes.
-    pub(crate) fn hear(&mut self, peer: NodeId, now: u64) {
-        self.heard_at.insert(peer, now);
+    pub(crate) fn hear(&mut self, node: &Node, peer: NodeId, now: u64) {
+        self.enter_term(node.term());
+        let before = self.heard_at.insert(peer, now);
+        if before != Some(now) {
+            self.advance(node, now);
+        }
     }
 
     /// Records a broken link. The silence that follows is no sign of a busy machine.
@@ -55,19 +60,24 @@ impl Contact {
         if self.is_updated { self.led_at } else { now }
     }
 
-    /// Takes in what was heard since the last call, and may start a ReadIndex round. Returns the length of the silence
-    /// that has ended, or 0.
+    /// Returns the longest silence that has ended since the last call. May start a ReadIndex round.
     pub(crate) fn update(&mut self, node: &mut Node, now: u64) -> u64 {
         self.is_updated = true;
-        let before = self.last;
-        let heard_at = |peer| if peer == node.id() { now } else { self.heard_at.get(&peer).copied().unwrap_or(0) };
+        self.advance(node, now);
         if node.is_leader() {
-            self.last = quorum::agreed(&node.config().voters, heard_at);
             self.update_led_at(node, now);
-        } else if let Some(leader) = node.leader() {
-            self.last = heard_at(leader);
         }
-        if before > 0 && self.last > before { now.saturating_sub(before) } else { 0 }
+        std::mem::take(&mut self.longest_silence)
+    }
+
+    fn advance(&mut self, node: &Node, now: u64) {
+        let Some(leader) = node.leader() else { return };
+        let heard_at = |peer| if peer == node.id() { now } else { self.heard_at.get(&peer).copied().unwrap_or(0) };
+        let last = if node.is_leader() { quorum::agreed(&node.config().voters, heard_at) } else { heard_at(leader) };
+        if self.last > 0 {
+            self.longest_silence = self.longest_silence.max(last.saturating_sub(self.last));
+        }
+        self.last = last;
     }
 
     fn update_led_at(&mut self, node: &mut Node, now: u64) {

@@ -20,7 +20,7 @@ impl<C: Clone> Replica<C> {
         let is_campaigning = matches!(envelope.message, Message::PreVote { .. } | Message::Vote { .. });
         let plan = self.node.step(envelope, has_space);
         if term == self.node.term() && !is_campaigning {
-            self.contact.hear(from, self.age.now);
+            self.contact.hear(&self.node, from, self.age.now);
         }
         if self.node.leader() == Some(from) {
             self.to_apply = self.to_apply.or(commit);

@@ -82,6 +82,15 @@ fn a_late_leader_and_late_followers_cause_no_election() {
     }
 }
 
+/// Heartbeats arrive at every phase of the other nodes' own timers.
+#[test]
+fn an_idle_cluster_does_not_stretch_its_election_timeout() {
+    let (mut world, leader) = calm_nodes();
+    world.inject(Fault::Clock { node: leader, per_mille: 997 });
+    world.run_until(world.now + 20 * SECOND);
+    assert_eq!([0, 1, 2].map(|node| core(&world, node).patience()), [150; 3]);
+}
+
 #[test]
 fn the_election_timeout_returns_to_the_configured_one() {
     let (mut world, _) = calm_nodes();
