@@ -1,7 +1,7 @@
 //! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the
 //! input's length, so the input may be a pipe.
 
-use super::streams::BackupInput;
+use super::streams::{BackupInput, file_reader, foreign_error, is_standard_input};
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::files::data_file::{only_op, operation};
@@ -10,6 +10,7 @@ use crate::storage::files::record::{self, Change, MAX_KEY, Op, TypedPut};
 use crate::storage::files::reserved::{RENAMED, rename_legacy, split_database};
 use crate::storage::recovery::restore::goes_on_after;
 use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer, level_of};
+use apexkv_client::input::FileReader;
 use apexkv_client::text::hex;
 use byteorder::{ByteOrder, LE};
 use sha2::{Digest, Sha256};
@@ -17,6 +18,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::fs::File;
 use std::io::{BufReader, Read};
+use std::path::Path;
 
 /// Size of the read buffer.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -27,36 +29,6 @@ const MAGIC: &[u8] = b"ApexKVbk";
 const END_MAGIC: &[u8] = b"ApexKVbe";
 /// The format version written by commit 5e1ee27.
 const LEGACY_VERSION: u32 = 1;
-
-/// Compressed formats: magic bytes, name, and the command that writes the content to standard output.
-const COMPRESSED: [(&[u8], &str, &str); 6] = [
-    (b"\x1f\x8b", "gzip", "gzip -dc"),
-    (b"\x28\xb5\x2f\xfd", "zstd", "zstd -dc"),
-    (b"\xfd7zXZ\0", "xz", "xz -dc"),
-    (b"BZh", "bzip2", "bzip2 -dc"),
-    (b"\x04\x22\x4d\x18", "lz4", "lz4 -dc"),
-    (b"PK\x03\x04", "zip", "unzip -p"),
-];
-/// Other files that users mistake for a backup: offset, magic bytes, and description with remedy.
-const FOREIGN: [(usize, &[u8], &str); 11] = [
-    (257, b"ustar", "a tar archive; unpack the backup from it first"),
-    (0, b"age-encryption.org/", "encrypted with age; decrypt it first"),
-    (0, b"-----BEGIN AGE", "encrypted with age; decrypt it first"),
-    (0, b"-----BEGIN PGP", "encrypted with PGP; decrypt it first"),
-    (0, b"Salted__", "encrypted with openssl; decrypt it first"),
-    (0, b"QXBleEtWYm", "encoded in base64; decode it first with base64 -d"),
-    (
-        0,
-        b"\xff\xfeA\0p\0e\0x\0",
-        "converted to UTF-16, as > does in PowerShell; make the backup again, and name its file instead",
-    ),
-    (0, b"REDIS", "an RDB file from Redis, which ApexKV cannot read; copy the keys with a Redis client"),
-    (0, b"ApexKVsg", "a log segment; pass its data directory to `apexkv check` or `apexkv backup`"),
-    (0, b"ApexKVdt", "a data file; pass its data directory to `apexkv check` or `apexkv backup`"),
-    (0, b"APEXSLOT", "a file of a data directory; pass the directory to `apexkv check` or `apexkv backup`"),
-];
-/// Enough bytes to recognise any of these formats.
-const SNIFFED_BYTES: usize = 512;
 
 /// Progress callback, called with the bytes done and the total.
 pub(super) type ProgressFn<'a> = &'a dyn Fn(u64, u64);
@@ -170,6 +142,7 @@ fn check_level(name: &str, level: u32) -> Result<u32> {
 pub(super) struct RecordReader<'a> {
     reader: BufReader<&'a File>,
     name: &'a str,
+    path: &'a Path,
     /// The current item: the header, a record or the trailer.
     bytes: Vec<u8>,
     /// The offset of the next byte to read.
@@ -182,6 +155,7 @@ impl<'a> RecordReader<'a> {
         RecordReader {
             reader: BufReader::with_capacity(BUFFER_BYTES, &input.file),
             name: &input.name,
+            path: &input.path,
             bytes: Vec::new(),
             at: 0,
         }
@@ -219,7 +193,7 @@ impl<'a> RecordReader<'a> {
                 return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}")));
             }
             Err(_) if !has_magic && !is_intact => {
-                self.fill(SNIFFED_BYTES)?;
+                self.fill(FileReader::START_BYTES)?;
                 return Err(self.not_a_backup());
             }
             Err(reason) => return Err(corrupt(name, 0, reason)),
@@ -234,16 +208,14 @@ impl<'a> RecordReader<'a> {
 
     /// Returns the error for an input that is not a backup, naming its format if the first bytes reveal it.
     fn not_a_backup(&self) -> Error {
-        let has = |at: usize, magic: &[u8]| self.bytes.get(at..).is_some_and(|bytes| bytes.starts_with(magic));
+        let named = (!is_standard_input(self.path)).then_some(self.path);
+        if let Some(foreign) = file_reader(self.path).foreign_file(named, &self.bytes) {
+            return foreign_error(self.name, foreign);
+        }
         let what = if self.bytes.is_empty() {
-            "it is empty; check whether the command that wrote it has failed".to_owned()
-        } else if let Some((_, name, command)) = COMPRESSED.iter().find(|(magic, ..)| has(0, magic)) {
-            format!("it is compressed with {name}; pipe `{command} FILE` into this command, and name - as its file")
-        } else if let Some((.., what)) = FOREIGN.iter().find(|(at, magic, _)| has(*at, magic)) {
-            format!("it is {what}")
+            "it is empty; check whether the command that wrote it has failed"
         } else {
             "it does not begin with `ApexKVbk`; name a file that `apexkv-client backup` or `apexkv backup` has written"
-                .to_owned()
         };
         Error::Directory(format!("{} is not an ApexKV backup: {what}", self.name))
     }

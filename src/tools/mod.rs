@@ -81,6 +81,9 @@ fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
         Err(EarlyExit::ChecksFailed) => 1,
         Err(EarlyExit::Failed(error)) => {
             log_output::say_now(&format!("apexkv: {error}"));
+            if let Some(commands) = streams::advised_commands(&error) {
+                output::note(&format!("\n{commands}"));
+            }
             error.exit_code()
         }
     }

@@ -6,13 +6,14 @@ use crate::error::{Error, Result};
 use crate::storage::disk::real::sync_if_regular;
 use apexkv_client::backup::{HEADER_BYTES, TRAILER_BYTES, Trailer};
 use apexkv_client::backup_file::BackupSummary;
+use apexkv_client::input::{self, FileReader, ForeignFile};
 use apexkv_client::text::hex;
 use sha2::{Digest, Sha256};
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, IsTerminal, Seek, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// For these paths the existing descriptor is used, because they cannot be opened if it is a socket or another user's
 /// pipe.
@@ -24,10 +25,32 @@ pub(super) fn is_standard_input(path: &Path) -> bool {
     STANDARD_INPUT.iter().any(|name| path.as_os_str() == *name) || (path.as_os_str() == "-" && !path.exists())
 }
 
+/// Describes the running command, which was given `path`, for the advice about a file that is no backup.
+pub(super) fn file_reader(path: &Path) -> FileReader {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    // The program and its subcommand come first.
+    let at = words.iter().skip(2).position(|word| input::path(word.as_ref()).is_ok_and(|named| named == path));
+    if let Some(at) = at {
+        words.remove(2 + at);
+    }
+    FileReader::restore(&words)
+}
+
+pub(super) fn foreign_error(name: &str, foreign: ForeignFile) -> Error {
+    Error::Io { doing: format!("read {name}, which is not an ApexKV backup"), source: io::Error::other(foreign) }
+}
+
+/// Returns the commands that bring in the file of a [`foreign_error`].
+pub(super) fn advised_commands(error: &Error) -> Option<&str> {
+    let Error::Io { source, .. } = error else { return None };
+    source.get_ref()?.downcast_ref::<ForeignFile>()?.commands.as_deref()
+}
+
 /// A backup opened for reading.
 #[derive(Debug)]
 pub(super) struct BackupInput {
     pub(super) file: File,
+    pub(super) path: PathBuf,
     /// The name to use in messages.
     pub(super) name: String,
     /// The length of a regular file that is read from its start, and so can be read twice. Otherwise `None`.
@@ -53,12 +76,15 @@ impl BackupInput {
         }
         let found = file.metadata().map_err(Error::io(format!("stat {name}")))?;
         if found.is_dir() {
+            if let Some(foreign) = file_reader(path).foreign_directory(path) {
+                return Err(foreign_error(&name, foreign));
+            }
             return Err(Error::Directory(format!(
                 "{name} is a directory; `apexkv backup {name} FILE` makes a backup of a data directory"
             )));
         }
         let length = (found.is_file() && file.stream_position().is_ok_and(|at| at == 0)).then_some(found.len());
-        Ok(BackupInput { file, name, length })
+        Ok(BackupInput { file, path: path.to_owned(), name, length })
     }
 }
 

@@ -1,5 +1,7 @@
 //! `apexkv-client export` and `import`, on real nodes. `recorded` has the imports from Redis and etcd.
 
+mod lookalikes;
+
 use crate::comparison::client::{client, client_of, expect, hold_back, import, key_lines, listen, output_of};
 use crate::comparison::faults::kill_leader;
 use crate::harness::Cluster;
@@ -9,7 +11,7 @@ use apexkv_kit::redis::Reply;
 use apexkv_kit::wait_for;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::thread;
 
 #[test]
@@ -183,4 +185,30 @@ fn files_import_as_people_save_them_and_a_bad_line_is_named() {
         expect(result, 1, cause);
     }
     expect(import(&cluster, ""), 1, "the input is empty");
+    expect(import(&cluster, r#"{"key":"a","value":"1"}"#), 0, "imported 1 key");
+    for arguments in [&["import", "lines", "--prefix", "a*"][..], &["export", "a*"]] {
+        expect(output_of(&mut client(&cluster, arguments)), 0, "* is no wildcard");
+    }
+}
+
+#[test]
+fn a_long_line_needs_little_more_memory_than_its_length_and_is_stored_whole_or_not_at_all() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let list = |items: &str| format!(r#"{{"value":[{items}],"key":"k","type":"list","ttl_ms":900000}}"#);
+    let numbers: Vec<String> = (0..2_500).map(|number| number.to_string()).collect();
+    expect(import(&cluster, list(&numbers.join(","))), 0, "imported 1 key");
+    let many = "0,".repeat(600_000);
+    for (line, cause) in [
+        (format!("[{many}0]"), "splits an array into lines"),
+        (format!(r#"{{"key":"k","value":"v","db":[{many}0]}}"#), "must be 0 to 15"),
+        (list(&format!("{many}true")), "has true in place of a string"),
+    ] {
+        std::fs::write(cluster.scratch().join("lines"), line).expect("the scratch directory is writable");
+        let import = client(&cluster, &["import", "lines"]);
+        let mut limited = Command::new("bash");
+        limited.args(["-c", r#"ulimit -d 32768 && exec "$0" "$@""#]).arg(import.get_program()).args(import.get_args());
+        expect(output_of(limited.env_clear().current_dir(cluster.scratch())), 1, cause);
+    }
+    let items = Reply::texts(&numbers.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(cluster.nodes[0].redis().pipeline(&["LRANGE k 0 -1", "PERSIST k"]), [items, Reply::Number(1)]);
 }

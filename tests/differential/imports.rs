@@ -1,6 +1,6 @@
 //! `apexkv-client import --from`, with real servers as sources. `comparison::imports` has the checks.
 
-use crate::comparison::client::listen;
+use crate::comparison::client::{client, expect, listen, output_of};
 use crate::comparison::imports::{self, ALL_TYPES_CONTENTS, SOURCE_ADDRESS};
 use crate::comparison::replay::session::Role;
 use crate::comparison::replay::text::escape;
@@ -73,6 +73,43 @@ fn all_types_come_from_redis_and_survive_an_export_that_is_imported_twice() {
 }
 
 #[test]
+fn a_nearly_full_redis_evicts_nothing_although_large_elements_follow_small_ones() {
+    const FILL: &str = "local large = string.rep('x', 200000)
+        for n = 1, 2000 do
+            redis.call('SET', 'session' .. n, n, 'EX', 3600)
+            redis.call('RPUSH', 'list', string.rep('s', 40))
+            redis.call('XADD', 'stream', n, 'f', n)
+            redis.call('HSET', 'hash', n, n)
+        end
+        for n = 2001, 2040 do
+            redis.call('RPUSH', 'list', large)
+            redis.call('XADD', 'stream', n, 'f', large)
+            redis.call('APPEND', 'string', n .. large)
+        end";
+    let cluster = Cluster::for_redis(1, &[]);
+    let reference = Reference::start(&cluster);
+    let mut source = reference.connect();
+    assert!(!source.call(&["EVAL", FILL, "0"]).expect("Redis serves").is_error("ERR"));
+    let reads = [args!["LRANGE list 0 -1"], args!["XRANGE stream - +"], args!["GET string"], args!["HLEN hash"]];
+    let contents = source.values(&reads);
+    let info = String::from_utf8(source.value(args!["INFO memory"]).bytes()).expect("it is text");
+    let used = info.lines().find_map(|line| line.strip_prefix("used_memory:")?.parse::<u64>().ok());
+    let limit = used.expect("INFO has it") + (6 << 20);
+    source.run(&format!("CONFIG SET maxmemory-policy volatile-lru maxmemory {limit}"));
+    // Redis closes the connection at a larger reply. It would evict only if another client came in between.
+    for (permission, reply_max) in [("+@scripting", "2mb"), ("-@scripting", "5mb")] {
+        source.run(&format!("ACL SETUSER default {permission}"));
+        let set = source.call(&["CONFIG", "SET", "client-output-buffer-limit", &format!("normal {reply_max} 0 0")]);
+        assert!(!set.expect("Redis serves").is_error("ERR"));
+        let url = format!("redis://{}", reference.address);
+        expect(output_of(&mut client(&cluster, &["import", "--from", &url])), 0, "imported 2004 keys");
+        let mut target = cluster.nodes[0].redis();
+        assert!(target.values(&reads) == contents, "the copy differs");
+        target.run("FLUSHALL");
+    }
+}
+
+#[test]
 fn etcd_is_copied_in_pages_and_its_leases_become_ttls() {
     let cluster = Cluster::for_redis(1, &[]);
     let reference = etcd::reference::Reference::start(&cluster);
@@ -109,7 +146,9 @@ fn hide_once(source: &str) -> String {
 fn an_abandoned_removal_that_arrives_after_the_import_changes_nothing() {
     let cluster = Cluster::for_redis(1, &[]);
     let reference = Reference::start(&cluster);
-    reference.connect().value(args!["XADD s 1-1 field value"]);
+    // A part is stored before the end only if there are several.
+    let entries: Vec<Args> = (1..=1_001_i64).map(|id| args!["XADD s", id, "f v"]).collect();
+    reference.connect().values(&entries);
     record("vanishing_stream", &cluster, &hide_once(&reference.address), imports::copy_a_vanishing_stream);
 }
 

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `redis/`, `etcd/` | random and chosen requests, and their recorders |
 //! | `imports` | `import --from`, with the real servers as sources |
+//! | `recipes` | the commands that bring in their files; also needs etcdctl, zstd, xz, bzip2, lz4 and unzip |
 //! | `recordings` | stores and checks the files |
 
 #[path = "../cluster/comparison/mod.rs"]
@@ -16,5 +17,6 @@ mod etcd;
 #[path = "../cluster/harness/mod.rs"]
 mod harness;
 mod imports;
+mod recipes;
 mod recordings;
 mod redis;

@@ -256,7 +256,8 @@ pub(crate) enum Command {
     ///
     /// Each key replaces the one of the same name, and all other keys stay. So an import can be repeated after an
     /// interruption. It continues through a failover, and stops at the first bad line. The simplest line is
-    /// {"key":"greeting","value":"hello"}.
+    /// {"key":"greeting","value":"hello"}. For an RDB file, an AOF, an etcd snapshot or a compressed file, it prints
+    /// the commands that bring it in.
     ///
     /// With --from, writes that the source gets meanwhile may be missing: stop its writers first. A key that cannot be
     /// copied is named and skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a
@@ -504,8 +505,11 @@ impl Arguments {
         if std::env::args_os().nth(1).is_some_and(|first| first == "man" || first == "completions") {
             command = command.mut_args(|arg| arg.env(Resettable::Reset));
         }
-        let variables: Vec<&str> =
-            command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
+        let variables: Vec<&str> = command
+            .get_arguments()
+            .filter_map(|arg| arg.get_env()?.to_str())
+            .chain(["APEXKV_SECRET", "APEXKV_FROM_PASSWORD"])
+            .collect();
         for warning in input::misspelt_variables(&variables) {
             warn(&warning);
         }

@@ -12,6 +12,7 @@
 //! | `signals` | receives Ctrl-C and other signals |
 //! | `bench` | generates load |
 //! | `shell` | reads lines and runs each as a command |
+//! | `lines`, `script` | read the lines of a file; those of `shell` and `txn` |
 //! | `words` | splits the lines of `shell` and `txn` |
 //! | `secret_file` | writes a new secret to a file |
 //! | `manual` | generates man pages and completion scripts |
@@ -30,11 +31,13 @@ mod job;
 mod json;
 mod keys;
 mod lease;
+mod lines;
 mod lock;
 mod manual;
 mod member;
 mod output;
 mod scan;
+mod script;
 mod secret_file;
 mod shell;
 mod signals;

@@ -14,9 +14,29 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How often an unanswered question checks for Ctrl-C.
 const INTERRUPT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// A message quotes this many characters of the input.
+const QUOTED_CHARS: usize = 300;
+
+/// The number of the line of a script that is being run, or 0.
+static SCRIPT_LINE: AtomicU64 = AtomicU64::new(0);
+
+/// Makes all later errors and warnings name this line.
+pub(crate) fn set_script_line(number: Option<u64>) {
+    SCRIPT_LINE.store(number.unwrap_or(0), Ordering::Relaxed);
+}
+
+fn script_line() -> Option<u64> {
+    Some(SCRIPT_LINE.load(Ordering::Relaxed)).filter(|number| *number > 0)
+}
+
+/// Returns what stands between the program's name and a message.
+fn place() -> String {
+    script_line().map(|number| format!("line {number}: ")).unwrap_or_default()
+}
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -97,7 +117,12 @@ impl Output {
     }
 
     /// Writes a JSON object as one line.
-    pub(crate) fn object(&mut self, object: Object) -> Result<(), CliError> {
+    pub(crate) fn object(&mut self, mut object: Object) -> Result<(), CliError> {
+        if let Some(number) = script_line()
+            && object.get("ok") == Some(&Value::Bool(false))
+        {
+            object.insert("line".to_owned(), json!(number));
+        }
         self.line(&Value::Object(object).to_string())
     }
 
@@ -143,7 +168,7 @@ impl Output {
             _ => String::new(),
         };
         let style = if coloured(&io::stderr()) { AnsiColor::Red.on_default().bold() } else { Style::new() };
-        let _ = writeln!(io::stderr(), "{style}apexkv-client:{style:#} {message}{absent}");
+        let _ = writeln!(io::stderr(), "{style}apexkv-client:{style:#} {}{message}{absent}", place());
     }
 }
 
@@ -180,11 +205,43 @@ pub(crate) fn confirm(text: &str) -> Result<(), CliError> {
 
 /// Writes a warning to standard error, in all formats.
 pub(crate) fn warn(text: &str) {
-    complain(&format!("warning: {text}"));
+    print_message(&format!("warning: {}{text}", place()));
+}
+
+/// Warns if a prefix looks like a pattern of Redis. Call it unless keys with that prefix were found.
+pub(crate) fn warn_of_star(prefix: &[u8]) {
+    if prefix.contains(&b'*') {
+        warn(
+            "a prefix is not a pattern, and * is no wildcard: leave out the *, and give only what the keys begin with",
+        );
+    }
+}
+
+/// Cuts off the end of a long piece of input, for a message.
+pub(crate) fn shorten(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// Prints the help that a line of the shell asks for, or why it is no command.
+pub(crate) fn print_usage(error: &clap::Error) {
+    // Ignore errors: the exit code tells the result.
+    if script_line().is_none() || !error.use_stderr() {
+        let _ = error.print();
+        return;
+    }
+    let lines: Vec<String> = error.to_string().lines().map(shorten).collect();
+    let _ = writeln!(io::stderr(), "apexkv-client: {}{}", place(), lines.join("\n"));
 }
 
 /// Writes a message to standard error, in all formats.
 pub(crate) fn complain(text: &str) {
+    print_message(&format!("{}{text}", place()));
+}
+
+fn print_message(text: &str) {
     let text: String =
         text.chars().map(|ch| if ch.is_control() { ch.escape_default().to_string() } else { ch.into() }).collect();
     // Ignore errors: the command works without its message.

@@ -3,7 +3,7 @@
 use super::args::{ScanArguments, bytes};
 use super::exit::{CliError, Exit};
 use super::json;
-use super::output::{Output, warn};
+use super::output::{Output, warn_of_star};
 use super::values::Ttl;
 use apexkv_client::protocol::SCAN_DEFAULT_LIMIT;
 use apexkv_client::text::escape_into;
@@ -18,8 +18,8 @@ pub(crate) fn count(client: &mut Client, output: &mut Output, prefix: &OsStr) ->
 
 /// Prints a number of keys with a prefix. `field` is its name in JSON.
 pub(crate) fn print_count(output: &mut Output, prefix: &[u8], field: &str, count: u64) -> Result<Exit, CliError> {
-    if count == 0 && prefix.ends_with(b"*") {
-        warn("a prefix is not a pattern, and no key has this one: leave out the *");
+    if count == 0 {
+        warn_of_star(prefix);
     }
     if output.is_json() {
         let mut object = json::object(true, "OK");
@@ -48,6 +48,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArgu
             break;
         }
     }
+    if printed == 0 {
+        warn_of_star(bytes(&arguments.prefix));
+    }
     Ok(Exit::Success)
 }
 
@@ -64,6 +67,9 @@ fn scan_with_ttl(
     let mut after = Vec::new();
     loop {
         let mut page = client.scan_page(prefix, options, &after)?;
+        if after.is_empty() && page.pairs.is_empty() {
+            warn_of_star(prefix);
+        }
         let looks = page.pairs.iter().fold(Transaction::new(), |looks, pair| looks.look(&pair.key));
         let states = match client.transact(&looks)? {
             Transacted::Done { keys, .. } | Transacted::Refused { keys, .. } => keys,

@@ -2,7 +2,8 @@
 
 use super::args::{Arguments, Command, SetArguments};
 use super::exit::{CliError, Exit};
-use super::output::{Output, warn};
+use super::output::{Output, print_usage, shorten, warn};
+use super::script::Script;
 use super::{perform, signals, words};
 use apexkv_client::input;
 use apexkv_client::{Client, Error};
@@ -52,22 +53,41 @@ fn grammar() -> clap::Command {
 /// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script,
 /// returns the exit code of the last failed command.
 pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
-    let interactive = io::stdin().is_terminal();
-    let mut editor = match editor(interactive) {
+    if io::stdin().is_terminal() {
+        return run_on_terminal(arguments, client);
+    }
+    run_script(arguments, client).unwrap_or_else(|error| report_error(arguments, error))
+}
+
+fn run_script(arguments: &Arguments, client: &mut Client) -> Result<Exit, CliError> {
+    let mut script = Script::open()?;
+    let mut last_failure = Exit::Success;
+    while let Some(line) = script.next()? {
+        match interpret(arguments, client, line) {
+            Some(Exit::Success) => {}
+            Some(failed) => last_failure = failed,
+            None => break,
+        }
+        if signals::take_interrupt().is_some() {
+            return Ok(Exit::Interrupted);
+        }
+    }
+    Ok(last_failure)
+}
+
+fn run_on_terminal(arguments: &Arguments, client: &mut Client) -> Exit {
+    let mut editor = match editor() {
         Ok(editor) => editor,
         Err(error) => {
             return report_error(arguments, CliError::LocalIo("set up the terminal", io::Error::other(error)));
         }
     };
-    let history = if interactive { history_file() } else { None };
+    let history = history_file();
     if let Some(path) = &history {
         // Ignore errors: the file does not exist before the first session.
         let _ = editor.load_history(path);
     }
-    if interactive {
-        let _ = Output::new(arguments.output).note(GREETING);
-    }
-    let mut last_failure = Exit::Success;
+    let _ = Output::new(arguments.output).note(GREETING);
     loop {
         let prompt = format!("{}> ", client.endpoint().unwrap_or("apexkv"));
         let line = match editor.readline(&prompt) {
@@ -75,7 +95,7 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             Err(ReadlineError::Interrupted) => continue,
             Err(ReadlineError::Eof) => break,
             Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                let reason = io::Error::other("a line is not UTF-8: save the script as UTF-8");
+                let reason = io::Error::other("a line is not UTF-8: set the terminal to UTF-8");
                 return report_error(arguments, CliError::LocalIo("read standard input", reason));
             }
             Err(error) => {
@@ -87,18 +107,16 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             // Ignore errors: the shell works without a history.
             let _ = editor.append_history(path);
         }
-        match interpret(arguments, client, &line) {
-            Some(Exit::Success) => {}
-            Some(failed) => last_failure = failed,
-            None => break,
+        if interpret(arguments, client, &line).is_none() {
+            break;
         }
         // On a terminal, Ctrl-C ends only a command that waits for it, such as `watch`.
         let interrupt = signals::take_interrupt();
-        if interrupt.is_some_and(|signal| !interactive || signal != Signal::SIGINT) {
+        if interrupt.is_some_and(|signal| signal != Signal::SIGINT) {
             return Exit::Interrupted;
         }
     }
-    if interactive { Exit::Success } else { last_failure }
+    Exit::Success
 }
 
 /// Runs one line. Returns `None` if the user exits the shell.
@@ -110,13 +128,14 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
     for warning in &warnings {
         warn(warning);
     }
-    let Some((name, rest)) = words.split_first() else { return Some(Exit::Success) };
-    let words: Vec<OsString> = [name.to_lowercase()].iter().chain(rest).map(OsString::from).collect();
-    let command = match parse(&words) {
+    let mut words = words.into_iter();
+    let Some(name) = words.next().map(|name| shorten(&name).to_lowercase()) else { return Some(Exit::Success) };
+    let parsed = parse(&[name].into_iter().chain(words).map(OsString::from).collect::<Vec<_>>());
+    let command = match parsed {
         Ok(ShellCommand::Command(command)) => command,
         Ok(ShellCommand::Exit) => return None,
         Err(error) => {
-            let _ = error.print();
+            print_usage(&error);
             return Some(if error.use_stderr() { Exit::Usage } else { Exit::Success });
         }
     };
@@ -127,11 +146,11 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
 }
 
 fn parse(words: &[OsString]) -> Result<ShellCommand, clap::Error> {
-    let (matches, warnings) = input::parse(&grammar(), words)?;
+    let (mut matches, warnings) = input::parse(&grammar(), words)?;
     for warning in &warnings {
         warn(warning);
     }
-    Ok(<ShellLine as clap::FromArgMatches>::from_arg_matches(&matches)?.word)
+    Ok(<ShellLine as clap::FromArgMatches>::from_arg_matches_mut(&mut matches)?.word)
 }
 
 /// Returns the reason if the command cannot run in the shell.
@@ -164,13 +183,11 @@ fn report_error(arguments: &Arguments, error: CliError) -> Exit {
     error.exit()
 }
 
-fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHistory>> {
+fn editor() -> rustyline::Result<Editor<ShellCompleter, FileHistory>> {
     let config =
         Config::builder().max_history_size(HISTORY_LINES_MAX)?.history_ignore_space(true).history_ignore_dups(true)?;
     let mut editor = Editor::with_config(config.completion_type(CompletionType::List).build())?;
-    if interactive {
-        editor.set_helper(Some(ShellCompleter(grammar())));
-    }
+    editor.set_helper(Some(ShellCompleter(grammar())));
     Ok(editor)
 }
 

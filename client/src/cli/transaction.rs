@@ -2,30 +2,29 @@
 
 use super::exit::{CliError, Exit};
 use super::json;
-use super::output::{Output, warn};
+use super::output::{Output, shorten, warn};
+use super::script::{LINE_BYTES_MAX, Script};
 use super::values::duration;
 use super::words;
 use apexkv_client::text::escape;
 use apexkv_client::{Client, Error, KeyState, Transacted, Transaction, input};
 use serde_json::json;
 use std::ffi::OsString;
-use std::io::{self, Read};
 
 const OPERATION_SYNTAX: &str = "check KEY VERSION, present KEY, set KEY VALUE [TTL], remove KEY, get KEY, or else KEY";
+/// The memory of an operation beside its text.
+const OPERATION_BYTES: usize = 256;
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) -> Result<Exit, CliError> {
-    let lines = if parts.is_empty() {
-        let text = read_standard_input().map_err(|error| CliError::LocalIo("read standard input", error))?;
-        text.lines().map(str::to_owned).collect()
-    } else {
-        let text = |part: &OsString| {
-            part.to_str().map(str::to_owned).ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")))
-        };
-        parts.iter().map(text).collect::<Result<Vec<_>, _>>()?
-    };
     let mut parsed = ParsedTransaction::default();
-    for line in lines.iter().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
-        parsed = parsed.add(line).map_err(|reason| Error::Usage(format!("{line:?}: {reason}")))?;
+    for part in parts {
+        parsed = parsed.add_line(part.to_str().ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")))?)?;
+    }
+    if parts.is_empty() {
+        let mut script = Script::open()?;
+        while let Some(line) = script.next()? {
+            parsed = parsed.add_line(line)?;
+        }
     }
     match client.transact(&parsed.transaction.reads_optional())? {
         Transacted::Done { version, keys } => {
@@ -49,27 +48,33 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
     }
 }
 
-fn read_standard_input() -> io::Result<String> {
-    let mut bytes = Vec::new();
-    io::stdin().read_to_end(&mut bytes)?;
-    input::decode(&bytes).map_err(io::Error::other)
-}
-
 /// A transaction, with the keys of its reads. The response does not repeat the keys.
 #[derive(Debug, Default)]
 struct ParsedTransaction {
     transaction: Transaction,
     reads: Vec<String>,
     otherwise: Vec<String>,
+    bytes: usize,
 }
 
 impl ParsedTransaction {
+    fn add_line(self, line: &str) -> Result<ParsedTransaction, Error> {
+        if line.trim().is_empty() || line.starts_with('#') {
+            return Ok(self);
+        }
+        self.add(line).map_err(|reason| Error::Usage(format!("{:?}: {}", shorten(line), shorten(&reason))))
+    }
+
     fn add(mut self, line: &str) -> Result<ParsedTransaction, String> {
         let (mut words, warnings) = words::split(line)?;
         for warning in &warnings {
             warn(warning);
         }
         let Some(name) = words.first_mut() else { return Ok(self) };
+        self.bytes += line.len() + OPERATION_BYTES;
+        if self.bytes > LINE_BYTES_MAX {
+            return Err("no cluster takes so large a transaction; split it, or use import".to_owned());
+        }
         name.make_ascii_lowercase();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let transaction = std::mem::take(&mut self.transaction);

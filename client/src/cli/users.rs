@@ -1,7 +1,7 @@
 //! The `user` command: manages users and their permissions.
 
 use super::exit::{CliError, Exit};
-use super::output::{Output, warn};
+use super::output::{Output, warn, warn_of_star};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
 use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, new_secret, read_secret};
@@ -93,7 +93,11 @@ fn grant(text: &str) -> Result<Grant, String> {
         Some(prefix) => {
             Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}"))
         }
-        None => parse_permission(text),
+        None => {
+            let grant = parse_permission(text)?;
+            warn_of_star(&grant.prefix);
+            Ok(grant)
+        }
     }
 }
 

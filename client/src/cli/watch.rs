@@ -4,7 +4,7 @@ use super::args::{WatchArguments, bytes};
 use super::exit::{CliError, Exit};
 use super::job::{self, Job};
 use super::json;
-use super::output::{Output, warn};
+use super::output::{Output, warn, warn_of_star};
 use super::signals::Interruptible;
 use apexkv_client::text::escape;
 use apexkv_client::{Cancel, Changes, Client, Error, Event, Watch, WatchOptions};
@@ -23,6 +23,9 @@ pub(crate) fn run(
     arguments: &WatchArguments,
     in_shell: bool,
 ) -> Result<Exit, CliError> {
+    if !arguments.exact {
+        warn_of_star(bytes(&arguments.prefix));
+    }
     // Otherwise there is nothing to clean up, and an interrupt also ends a blocked write.
     let interruptible = if in_shell || !arguments.command.is_empty() { Some(Interruptible::new()) } else { None };
     let cancel = interruptible.as_ref().map_or_else(Cancel::new, |interruptible| interruptible.cancel.clone());

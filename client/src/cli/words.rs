@@ -1,8 +1,12 @@
 //! Splits a line of `shell` or `txn` into words by the quoting rules of sh. Warns when these rules strip characters
 //! that were probably meant as part of a value.
 
+use super::output::shorten;
 use std::iter::Peekable;
 use std::str::CharIndices;
+
+/// More than the command line of a program holds. Parsing takes some hundred bytes for each.
+const WORDS_MAX: usize = 250_000;
 
 /// Returns the words of a line and any warnings. Fails on an unclosed quote or a trailing backslash.
 pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static str> {
@@ -10,7 +14,14 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
     let line = line.trim_start_matches('\u{feff}');
     let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of \
                     the other kind";
-    let words = shlex::split(line).ok_or(unclosed)?;
+    let mut lexer = shlex::Shlex::new(line);
+    let words: Vec<String> = lexer.by_ref().take(WORDS_MAX + 1).collect();
+    if lexer.had_error {
+        return Err(unclosed);
+    }
+    if words.len() > WORDS_MAX {
+        return Err("the line has too many words; put a value in quotes, or split the command into several");
+    }
     let mut chars = line.char_indices().peekable();
     let mut warnings = Vec::new();
     if line.trim_end().contains('\r') {
@@ -25,12 +36,14 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
         if let Some(lost) = scan_word(&mut chars, line[start..].starts_with("--")) {
             let typed = &line[start..chars.peek().map_or(line.len(), |(at, _)| *at)];
             let remedy = if typed.contains('\'') { "double" } else { "single" };
+            let typed = shorten(typed);
+            let word = shorten(word);
             warnings.push(format!(
                 "{typed} is read as {word}, without its {lost}, as in sh: put it in {remedy} quotes to keep them"
             ));
         }
     }
-    let comment: String = chars.map(|(_, ch)| ch).skip_while(|ch| is_blank(*ch)).collect();
+    let comment = chars.find(|(_, ch)| !is_blank(*ch)).map(|(at, _)| shorten(&line[at..])).unwrap_or_default();
     if !words.is_empty() && comment.chars().nth(1).is_some_and(|second| !is_blank(second)) {
         warnings.push(format!("{comment} is read as a comment, as in sh: put it in single quotes to keep it"));
     }

@@ -26,7 +26,7 @@ pub fn parse(command: &Command, arguments: &[OsString]) -> Result<(ArgMatches, V
         "APEXKV_TLS_DIR",
     ];
     let parsed = lenient_command(command.clone()).try_get_matches_from(arguments);
-    let parsed = parsed.map_err(|error| name_variable(error, command, arguments))?;
+    let parsed = parsed.map_err(|error| name_variable(hide_spellings(error), command, arguments))?;
     let mut warnings = Vec::new();
     let mut level = Some((command, &parsed));
     while let Some((command, matches)) = level {
@@ -69,6 +69,17 @@ pub fn name_variable(mut error: clap::Error, command: &Command, arguments: &[OsS
     {
         let tip = format!("the value comes from {} in the environment", name.display());
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// Reduces the subcommands that a tip lists to their usual spelling.
+fn hide_spellings(mut error: clap::Error) -> clap::Error {
+    if let Some(ContextValue::Strings(names)) = error.get(ContextKind::SuggestedSubcommand) {
+        let mut names: Vec<String> = names.iter().map(|name| name.to_lowercase()).collect();
+        names.sort();
+        names.dedup();
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
     }
     error
 }

@@ -8,12 +8,17 @@
 //! | `path` | paths with `~`, or with quotes and whitespace from an env file |
 //! | `secret` | secrets with a byte order mark, quotes or whitespace |
 //! | `text` | text files, environment variables and durations |
+//! | `file_kind`, `recipe` | files of other programs: what they are, and the commands that bring them in |
 //! | `command_line` | applies all this to a command line of `clap`; needs the cargo feature `clap` |
 
 mod address;
 #[cfg(feature = "clap")]
 mod command_line;
+#[cfg(feature = "clap")]
+mod file_kind;
 mod path;
+#[cfg(feature = "clap")]
+mod recipe;
 #[cfg(feature = "users")]
 mod secret;
 mod text;
@@ -22,6 +27,8 @@ pub use address::address;
 #[cfg(feature = "clap")]
 pub use command_line::{name_variable, parse};
 pub use path::{path, path_warning};
+#[cfg(feature = "clap")]
+pub use recipe::{FileReader, ForeignFile};
 #[cfg(feature = "users")]
-pub use secret::{clean_secret, login_secret, secret_warning};
+pub use secret::{clean_secret, login_secret, secret_forms, secret_variable, secret_warning};
 pub use text::{decode, duration_warning, misspelt_variables, variable};

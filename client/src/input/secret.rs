@@ -8,13 +8,30 @@ use crate::error::Error;
 use crate::protocol::{AUTH_LOGIN, Command, Status};
 use crate::user::SECRET_BYTES_MIN;
 
+/// Reads a variable that holds a secret or a password. Returns it as written, with a warning if it is empty.
+pub fn secret_variable(name: &str) -> Option<(Vec<u8>, Option<String>)> {
+    let written = std::env::var_os(name)?.into_encoded_bytes();
+    let warning = secret_forms(&written).is_empty().then(|| format!("{name} is set, but empty"));
+    Some((written, warning))
+}
+
+/// Returns the forms in which a server may know a secret: without what an editor or an env file has added, and as
+/// written. An empty secret has none.
+pub fn secret_forms(written: &[u8]) -> Vec<Vec<u8>> {
+    // Random bytes may begin like UTF-16.
+    let is_text = |text: &String| text.is_ascii() || std::str::from_utf8(written).is_ok();
+    let text = decode(written).ok().filter(is_text);
+    match text.as_deref().map(unquote) {
+        Some("") => Vec::new(),
+        Some(clean) if clean.as_bytes() != written => vec![clean.into(), written.to_vec()],
+        _ => vec![written.to_vec()],
+    }
+}
+
 /// Strips what an editor or an env file has added to a secret. Returns `None` if nothing was added, or if the remainder
-/// is not ASCII text long enough to be a secret.
+/// is not text long enough to be a secret.
 pub fn clean_secret(written: &[u8]) -> Option<Vec<u8>> {
-    let text = decode(written).ok()?;
-    let clean = unquote(&text);
-    let is_secret = clean.len() >= SECRET_BYTES_MIN && clean.is_ascii();
-    (is_secret && clean.as_bytes() != written).then(|| clean.as_bytes().to_vec())
+    secret_forms(written).into_iter().find(|form| form != written && form.len() >= SECRET_BYTES_MIN)
 }
 
 /// Describes what was added to the secret, as the start of a warning.
@@ -37,12 +54,9 @@ pub fn login_secret(
     user: &str,
     from_file: Option<Vec<u8>>,
 ) -> Result<(Vec<u8>, Option<String>), String> {
-    let written = from_file.or_else(|| std::env::var_os("APEXKV_SECRET").map(std::ffi::OsString::into_encoded_bytes));
-    let written = written.ok_or("--user needs the user's secret, in --secret-file or in APEXKV_SECRET")?;
-    let Some(clean) = clean_secret(&written) else {
-        let warning = written.is_empty().then(|| "APEXKV_SECRET is set, but empty".to_owned());
-        return Ok((written, warning));
-    };
+    let found = from_file.map(|written| (written, None)).or_else(|| secret_variable("APEXKV_SECRET"));
+    let (written, warning) = found.ok_or("--user needs the user's secret, in --secret-file or in APEXKV_SECRET")?;
+    let Some(clean) = clean_secret(&written) else { return Ok((written, warning)) };
     let login = |mut client: Client| {
         client.perform(Command::Auth, user.as_bytes(), &[&[AUTH_LOGIN], &clean], |_, _: &[u8]| Ok(()))
     };

@@ -33,7 +33,7 @@ fn a_value_that_loses_quotes_or_backslashes_is_stored_as_in_sh_with_a_warning() 
         {
             let output = with_input(command(&node.endpoint()).arg(reader), format!("set k {typed}\n").as_bytes());
             assert_eq!((code(&output), get(&node, "k").as_deref()), (0, Some(stored)), "{reader}: {typed}");
-            let warning = format!("apexkv-client: warning: {typed} is read as {stored}");
+            let warning = format!("apexkv-client: warning: line 1: {typed} is read as {stored}");
             assert!(
                 if warns { text(&output.stderr).starts_with(&warning) } else { output.stderr.is_empty() },
                 "{output:?}"
@@ -46,7 +46,9 @@ fn a_value_that_loses_quotes_or_backslashes_is_stored_as_in_sh_with_a_warning() 
 fn scripts_may_be_saved_on_windows_and_have_commands_in_capitals() {
     let script = "\u{feff}SET a 1\r\n\r\n  # a comment\r\nPut C 3\r\nDEL b\r\n";
     let utf16: Vec<u8> = script.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for (reader, bytes) in [("shell", script.as_bytes()), ("txn", script.as_bytes()), ("txn", &utf16)] {
+    for (reader, bytes) in
+        [("shell", script.as_bytes()), ("txn", script.as_bytes()), ("txn", &utf16), ("shell", &utf16)]
+    {
         let node = MemoryNode::start().expect("a free port");
         assert_eq!(code(&run(&node.endpoint(), &["set", "b", "2"])), 0);
         let output = with_input(command(&node.endpoint()).arg(reader), bytes);
@@ -58,8 +60,61 @@ fn scripts_may_be_saved_on_windows_and_have_commands_in_capitals() {
         );
     }
     let node = MemoryNode::start().expect("a free port");
-    let output = with_input(command(&node.endpoint()).arg("shell"), &utf16);
+    let output = with_input(command(&node.endpoint()).arg("shell"), b"set k caf\xe9\n");
     assert!(code(&output) == 7 && text(&output.stderr).contains("save the script as UTF-8"), "{output:?}");
+}
+
+#[test]
+fn errors_in_a_script_name_their_line() {
+    let node = MemoryNode::start().expect("a free port");
+    let too_many_words = "a ".repeat(250_001);
+    for line in [&b"hset h a 1"[..], b"set k 'v", b"set k \xff", too_many_words.as_bytes()] {
+        for reader in ["shell", "txn"] {
+            let output = with_input(command(&node.endpoint()).arg(reader), &[b"set a 1\n\n", line].concat());
+            let message = text(&output.stderr);
+            assert!(message.starts_with("apexkv-client: line 3: "), "{message}");
+            assert!(code(&output) != 0 && message.len() < 1_000 && !message.contains("'Set'"), "{message}");
+        }
+    }
+    let output = with_input(command(&node.endpoint()).args(["-o", "json", "shell"]), b"\nget absent\n");
+    assert!(text(&output.stdout).contains(r#""line":2"#), "{output:?}");
+    for reader in ["shell", "txn"] {
+        let endless = std::fs::File::open("/dev/zero").expect("it exists");
+        let output = command(&node.endpoint()).arg(reader).stdin(endless).output().expect("the binary starts");
+        assert!(code(&output) == 7 && text(&output.stderr).contains("longer than 80 MiB"), "{output:?}");
+    }
+}
+
+#[test]
+fn a_star_in_a_prefix_gets_a_hint_unless_keys_have_it() {
+    let node = MemoryNode::start().expect("a free port");
+    run(&node.endpoint(), &["set", "b*", "v"]);
+    let has_hint = |words: &[&str]| text(&run(&node.endpoint(), words).stderr).contains("* is no wildcard");
+    assert!(has_hint(&["watch", "b*", "--initial", "--limit", "1"]));
+    for words in [&["scan"][..], &["scan", "--ttl"], &["count"], &["del", "--yes", "--prefix"]] {
+        for (prefix, is_hinted) in [("a*", true), ("*:name", true), ("a", false), ("b*", false)] {
+            assert_eq!(has_hint(&[words, &[prefix]].concat()), is_hinted, "{words:?} {prefix}");
+        }
+    }
+}
+
+#[test]
+fn import_names_other_files_and_its_advice_keeps_the_cluster_and_the_prefix() {
+    let node = MemoryNode::start().expect("a free port");
+    let snapshot = [&[0; 16][..], b"\xed\xda\x0c\xed"].concat();
+    for (start, advice) in [
+        (&b"REDIS0010\xfa"[..], "an RDB file"),
+        (b"VALKEY080\xfa\nvalkey-ver", "valkey-server --bind"),
+        (b"REDIS0009\xfa\nredis-bits\xc0@\xfa\x0caof-preamble\xc0\x01", "--appendonly yes"),
+        (b"*2\r\n$6\r\nSELECT\r\n", "(AOF)"),
+        (&snapshot, "an etcd snapshot"),
+        (b"\xfd7zXZ\0", "xz -dc FILE |"),
+    ] {
+        let output = with_input(command(&node.endpoint()).args(["import", "-", "--prefix", "a b"]), start);
+        let message = text(&output.stderr);
+        let again = format!("--endpoints {} --timeout 20s import '--prefix=a b' -", node.endpoint());
+        assert!(code(&output) == 1 && message.contains(advice) && message.contains(&again), "{message}");
+    }
 }
 
 #[test]

@@ -67,7 +67,7 @@ pub(crate) fn copy_a_vanishing_stream(cluster: &Cluster, source: &str) {
     wait_for("the late removal has run", TIMEOUT, || {
         (node.redis().run("DEL arrived") == Reply::Number(1)).then_some(())
     });
-    assert_eq!(node.redis().run("XLEN s"), Reply::Number(1));
+    assert_eq!(node.redis().run("XLEN s"), Reply::Number(1_001));
 }
 
 pub(crate) fn copy_etcd(cluster: &Cluster, source: &str) {

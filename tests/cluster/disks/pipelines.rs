@@ -103,7 +103,7 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     let report: Value = serde_json::from_str(&succeeds(&cluster, "apexkv check file -o json").out).expect("one object");
     assert_eq!((&report["ok"], &report["keys"], &report["sha256"]), (&true.into(), &5.into(), &sum.as_str().into()));
     for (input, cause) in [
-        ("gzip < file", "is not an ApexKV backup: it is compressed with gzip; pipe `gzip -dc FILE`"),
+        ("gzip < file", "is not an ApexKV backup: it is compressed with gzip"),
         ("tar -c file", "is not an ApexKV backup: it is a tar archive"),
         ("echo REDIS0011", "is not an ApexKV backup: it is an RDB file"),
         ("cat old/00000001.log", "is not an ApexKV backup: it is a log segment"),

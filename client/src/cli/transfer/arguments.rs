@@ -53,6 +53,9 @@ pub(crate) struct ImportArguments {
     /// Accept a node of a Redis Cluster, which has only its own share of the keys; run the import for each master
     #[arg(long, conflicts_with = "file", help_heading = SOURCE)]
     pub(super) one_shard: bool,
+    /// Go on if a Redis evicts keys during the import, as a full cache does; the copy may lack them
+    #[arg(long, conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) allow_evictions: bool,
 }
 
 impl ImportArguments {

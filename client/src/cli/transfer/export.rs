@@ -6,7 +6,7 @@ use super::target::find_leader;
 use crate::cli::cluster::ConnectionOptions;
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
-use crate::cli::output::{Output, warn};
+use crate::cli::output::{Output, warn, warn_of_star};
 use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Client, Connection, Error};
@@ -37,6 +37,9 @@ pub(crate) fn export(
         warn(&format!("this user may read only the keys with these prefixes, and any others are left out: {readable}"));
     }
     let (count, bytes) = copy(&mut connection, options.timeout.max(CHUNK_TIMEOUT_MIN), output)?;
+    if count == 0 {
+        warn_of_star(arguments.prefix.as_bytes());
+    }
     let index = u64::from_le_bytes(*index);
     if output.is_json() {
         let mut object = json::object(true, "OK");

@@ -2,17 +2,18 @@
 //! end.
 
 use super::format::{self, Line};
-use super::lines::{LineError, Lines};
 use super::loader::Loader;
 use super::progress::keys;
 use super::record::{Bytes, Contents, Kind, Origin, Record, quote};
 use super::stop::Stop;
 use crate::cli::exit::CliError;
+use crate::cli::lines::{LineError, Lines, trim};
 use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
 use std::path::Path;
 
+/// The longest value, in base64 or with every byte escaped, fits.
+const LINE_BYTES_MAX: usize = 256 << 20;
 /// The share of a file that is read is shown after so many lines.
 const PROGRESS_LINES: u64 = 256;
 
@@ -43,7 +44,7 @@ struct OpenExport {
     keys: u64,
 }
 
-pub(super) fn open(path: &Path) -> Result<File, Stop> {
+pub(super) fn open(path: &Path) -> Result<Lines, Stop> {
     if path.to_string_lossy().contains("://") {
         return Err(Stop::usage("a URL is not a file: write --from before it"));
     }
@@ -53,18 +54,19 @@ pub(super) fn open(path: &Path) -> Result<File, Stop> {
     })
 }
 
-fn open_file(path: &Path) -> io::Result<File> {
-    let file =
-        if path == Path::new("-") { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
+fn open_file(path: &Path) -> io::Result<Lines> {
+    if path == Path::new("-") {
+        return Lines::of_standard_input(LINE_BYTES_MAX);
+    }
+    let file = File::open(path)?;
     if file.metadata()?.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
-    Ok(file)
+    Ok(Lines::new(file, LINE_BYTES_MAX))
 }
 
-pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Result<(), Stop> {
-    let size = file.metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len().max(1));
-    let mut lines = Lines::new(file);
+pub(super) fn import(mut lines: Lines, prefix: &[u8], loader: &mut Loader<'_>) -> Result<(), Stop> {
+    let size = lines.file().metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len().max(1));
     let mut export: Option<OpenExport> = None;
     let mut next_part: Option<NextPart> = None;
     let mut is_empty = true;
@@ -72,22 +74,29 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
         if size.is_none() && lines.is_idle() {
             loader.flush()?;
         }
-        let parsed = match lines.next() {
+        let line_number = lines.number + 1;
+        let parsed = match lines.next().map(|line| line.map(trim)) {
             Ok(None) => break,
             Ok(Some("")) => continue,
             Ok(Some(text)) => format::parse(text),
-            Err(LineError::Invalid(reason)) => Err(reason),
+            Err(LineError::TooLong) => Err(format!(
+                "it is longer than {} MiB; give each key a line, and split a collection into parts",
+                LINE_BYTES_MAX >> 20
+            )),
+            Err(LineError::Encoding(reason)) => Err(format!("{reason}: save the file as UTF-8")),
             Err(LineError::Io(error)) => return Err(CliError::LocalIo("read the input", error).into()),
         };
-        let bad = |reason: String| Stop::failed(format!("line {}: {reason}", lines.number));
+        let bad = |reason: String| Stop::failed(format!("line {line_number}: {reason}"));
         let line = parsed.map_err(bad)?;
         is_empty = false;
         match (next_part.take(), &line) {
-            (Some(next), Line::Key(record, number)) if next == NextPart::of(record, *number) => {}
+            (Some(next), Line::Key { record, part: number, .. }) if next == NextPart::of(record, *number) => {}
             (Some(next), _) => {
                 return Err(bad(format!("{}; a line with \"more\" must be followed by the next part", next.missing())));
             }
-            (None, Line::Key(record, number @ 2..)) => return Err(bad(NextPart::of(record, number - 1).missing())),
+            (None, Line::Key { record, part: number @ 2.., .. }) => {
+                return Err(bad(NextPart::of(record, number - 1).missing()));
+            }
             (None, _) => {}
         }
         match line {
@@ -111,8 +120,8 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
                     ));
                 }
             }
-            Line::Key(record, number) => {
-                if record.is_first
+            Line::Key { record, part: number, long_value } => {
+                if number == 1
                     && let Some(export) = &mut export
                 {
                     export.keys += 1;
@@ -121,7 +130,18 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
                     next_part = Some(NextPart::of(&record, number + 1));
                 }
                 if record.key.starts_with(prefix) {
-                    loader.add(record, Origin::Line(lines.number))?;
+                    let origin = Origin::Line(line_number);
+                    if let Some(value) = long_value {
+                        let mut stored = Ok(());
+                        let store = |earlier| {
+                            if stored.is_ok() {
+                                stored = loader.add(earlier, origin);
+                            }
+                        };
+                        value.cut(record.database, &record.key, store).map_err(bad)?;
+                        stored?;
+                    }
+                    loader.add(record, origin)?;
                 }
             }
         }

@@ -1,41 +1,67 @@
 //! Parses one line of an export; `docs/migrating.md` specifies it. An unknown field is an error, so that a misspelt TTL
 //! is not lost.
 
-use super::record::{Bytes, Contents, DATABASES, Element, Kind, Record, StreamId};
-use apexkv_client::protocol::TXN_LIFE_MAX;
+use super::json::{self, WalkError, scalar};
+use super::parts::Parts;
+use super::record::{Bytes, Contents, DATABASES, Element, Kind, Record, StreamId, too_large};
+use apexkv_client::protocol::{LARGEST_KEY, LARGEST_VALUE, TXN_LIFE_MAX};
 use apexkv_client::text::from_base64;
-use serde_json::{Map, Value};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::borrow::Cow;
 
 /// The version of the format that this release reads.
 const FORMAT: u64 = 1;
+/// Far more than any object of the format has.
+const FIELDS_MAX: usize = 100;
 
-#[derive(Debug, PartialEq)]
-pub(super) enum Line {
+pub(super) enum Line<'a> {
     Header,
-    /// With the number of its part, from 1.
-    Key(Record, u64),
+    Key {
+        /// The whole line, or its last elements.
+        record: Record,
+        /// The number of the line among those of its key, from 1.
+        part: u64,
+        /// The value, if it has more elements than `record`.
+        long_value: Option<CollectionText<'a>>,
+    },
     /// With the number of keys in the export.
     End(Option<u64>),
 }
 
+/// Takes the elements of a collection.
+type Sink<'s> = &'s mut dyn FnMut(Element) -> Result<(), String>;
+
 /// An object whose fields are taken one by one. Null counts as absent.
-struct Fields {
-    object: Map<String, Value>,
+struct Fields<'a> {
+    members: Vec<(Cow<'a, str>, &'a RawValue)>,
     /// Whether its byte strings are in base64.
     is_base64: bool,
 }
 
-impl Fields {
-    fn new(value: Value, what: &str, is_base64: bool) -> Result<Fields, String> {
-        if let Value::Object(object) = value {
-            Ok(Fields { object, is_base64 })
-        } else {
-            Err(format!("{what} must be a JSON object"))
-        }
+impl<'a> Fields<'a> {
+    fn new(text: &'a str, what: &str, is_base64: bool) -> Result<Fields<'a>, String> {
+        let mut fields = Fields { members: Vec::new(), is_base64 };
+        each_member(text, what, |name, value| {
+            let name = json::text(name)?.unwrap_or_default();
+            // The last field of a name counts.
+            fields.take(&name);
+            if fields.members.len() == FIELDS_MAX {
+                return Err(format!(
+                    "an object has over {FIELDS_MAX} fields; jq -c 'to_entries[]' turns them into keys"
+                ));
+            }
+            if value.get() != "null" {
+                fields.members.push((name, value));
+            }
+            Ok(())
+        })?;
+        Ok(fields)
     }
 
-    fn take(&mut self, name: &str) -> Option<Value> {
-        if self.object.is_empty() { None } else { self.object.swap_remove(name).filter(|value| !value.is_null()) }
+    fn take(&mut self, name: &str) -> Option<&'a RawValue> {
+        let at = self.members.iter().position(|(other, _)| other == name)?;
+        Some(self.members.swap_remove(at).1)
     }
 
     fn optional<T>(
@@ -44,7 +70,9 @@ impl Fields {
         wanted: &str,
         convert: impl Fn(&Value) -> Option<T>,
     ) -> Result<Option<T>, String> {
-        self.take(name).map(|value| convert(&value).ok_or_else(|| format!("\"{name}\" must be {wanted}"))).transpose()
+        self.take(name)
+            .map(|value| convert(&scalar(value)).ok_or_else(|| format!("\"{name}\" must be {wanted}")))
+            .transpose()
     }
 
     fn integer(&mut self, name: &str) -> Result<Option<i64>, String> {
@@ -64,7 +92,7 @@ impl Fields {
     }
 
     /// Takes `name` or `name_base64`, and tells which it is.
-    fn encoded(&mut self, name: &str, base64_name: &str) -> Result<(Value, bool), String> {
+    fn encoded(&mut self, name: &str, base64_name: &str) -> Result<(&'a RawValue, bool), String> {
         match self.take(name) {
             Some(value) => Ok((value, false)),
             None => self.take(base64_name).map(|value| (value, true)).ok_or_else(|| missing(name)),
@@ -75,22 +103,21 @@ impl Fields {
     fn each(
         &mut self,
         name: &str,
-        out: &mut Vec<Element>,
-        convert: fn(&mut Fields) -> Result<Element, String>,
+        sink: Sink<'_>,
+        convert: fn(&mut Fields<'_>) -> Result<Element, String>,
     ) -> Result<(), String> {
         let Some(items) = self.take(name) else { return Ok(()) };
         let in_array = |reason: String| format!("in \"{name}\", {reason}");
-        for item in array(items, name)? {
-            let mut fields = Fields::new(item, "each item", self.is_base64).map_err(in_array)?;
+        each_item(items, name, |item| {
+            let mut fields = Fields::new(item.get(), "each item", self.is_base64).map_err(in_array)?;
             let element = convert(&mut fields).map_err(in_array)?;
             fields.finish().map_err(in_array)?;
-            out.push(element);
-        }
-        Ok(())
+            sink(element)
+        })
     }
 
     fn finish(self) -> Result<(), String> {
-        match self.object.iter().find(|(_, value)| !value.is_null()).map(|(name, _)| name.as_str()) {
+        match self.members.first().map(|(name, _)| &**name) {
             None => Ok(()),
             Some("ttl") => Err("there is no field \"ttl\"; give \"ttl_ms\", in milliseconds".to_owned()),
             Some(name @ ("key_base64" | "value_base64")) => {
@@ -112,23 +139,43 @@ fn missing(name: &str) -> String {
     format!("the field \"{name}\" is missing")
 }
 
-fn array(value: Value, name: &str) -> Result<Vec<Value>, String> {
-    if let Value::Array(items) = value { Ok(items) } else { Err(format!("\"{name}\" must be an array")) }
+fn each_member<'a>(
+    text: &'a str,
+    what: &str,
+    visit: impl FnMut(&'a RawValue, &'a RawValue) -> Result<(), String>,
+) -> Result<(), String> {
+    if !text.starts_with('{') {
+        return Err(format!("{what} must be a JSON object"));
+    }
+    json::walk(text, visit).map_err(|error| explain(text, error))
+}
+
+fn each_item<'a>(
+    value: &'a RawValue,
+    name: &str,
+    mut visit: impl FnMut(&'a RawValue) -> Result<(), String>,
+) -> Result<(), String> {
+    if !value.get().starts_with('[') {
+        return Err(format!("\"{name}\" must be an array"));
+    }
+    json::walk(value.get(), |_, item| visit(item)).map_err(|error| explain(value.get(), error))
 }
 
 /// Converts a byte string. An integer stands for its digits; any other number has several spellings.
-fn bytes(value: Value, name: &str, is_base64: bool) -> Result<Bytes, String> {
-    match value {
-        Value::String(text) if is_base64 => {
+fn bytes(value: &RawValue, name: &str, is_base64: bool) -> Result<Bytes, String> {
+    match json::text(value)? {
+        Some(text) if is_base64 => {
             from_base64(&text).ok_or_else(|| format!("\"{name}\" is not valid base64 with padding"))
         }
-        Value::String(text) => Ok(text.into_bytes()),
-        Value::Number(number) if !is_base64 && !number.is_f64() => Ok(number.to_string().into_bytes()),
-        Value::Array(_) | Value::Object(_) => Err(format!(
+        Some(text) => Ok(text.into_owned().into_bytes()),
+        None if value.get().starts_with(['[', '{']) => Err(format!(
             "\"{name}\" has an array or an object in place of a string: give the \"type\" of a collection, or use jq's \
              tojson"
         )),
-        other => Err(format!("\"{name}\" has {other} in place of a string: put it in quotes")),
+        None => match scalar(value) {
+            Value::Number(number) if !is_base64 && !number.is_f64() => Ok(number.to_string().into_bytes()),
+            _ => Err(format!("\"{name}\" has {:.50} in place of a string: put it in quotes", value.get())),
+        },
     }
 }
 
@@ -139,16 +186,18 @@ fn score(value: &Value) -> Result<Bytes, String> {
         .ok_or_else(|| "a score must be a number, \"inf\" or \"-inf\"".to_owned())
 }
 
-pub(super) fn parse(text: &str) -> Result<Line, String> {
-    let value = serde_json::from_str(text).map_err(|error| explain(text, &error))?;
-    let mut fields = Fields::new(value, "each line", false)
-        .map_err(|reason| format!("{reason}; jq -c '.[]' splits an array into lines"))?;
-    let type_name = fields.take("type");
+/// Checks the whole line, so that nothing of a bad one is stored.
+pub(super) fn parse(text: &str) -> Result<Line<'_>, String> {
+    if text.starts_with('[') {
+        return Err("each line must be a JSON object; jq -c '.[]' splits an array into lines".to_owned());
+    }
+    let mut fields = Fields::new(text, "each line", false)?;
+    let type_name = fields.take("type").map(scalar);
     let kind = match type_name.as_ref().map(|name| name.as_str().unwrap_or_default()) {
         None | Some("string") => None,
         // Later releases may add fields to these two.
         Some("header") => {
-            let format = fields.take("format");
+            let format = fields.take("format").map(scalar);
             if format.is_none_or(|format| format != FORMAT) {
                 return Err(format!(
                     "this release reads only exports of format {FORMAT}: use the client that wrote it"
@@ -156,7 +205,7 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
             }
             return Ok(Line::Header);
         }
-        Some("end") => return Ok(Line::End(fields.take("keys").and_then(|keys| keys.as_u64()))),
+        Some("end") => return Ok(Line::End(fields.take("keys").and_then(|keys| scalar(keys).as_u64()))),
         Some(name) => Some(Kind::named(name).ok_or("\"type\" must be string, hash, list, set, zset or stream")?),
     };
     let (key, is_base64) = fields.encoded("key", "key_base64")?;
@@ -164,12 +213,11 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
     if key.is_empty() {
         return Err("the key is empty".to_owned());
     }
+    if key.len() > LARGEST_KEY {
+        return Err(format!("no cluster takes a key of more than {LARGEST_KEY} bytes"));
+    }
     let (value, is_base64) = fields.encoded("value", "value_base64")?;
     let name = if is_base64 { "value_base64" } else { "value" };
-    let contents = match kind {
-        None => Contents::String(bytes(value, name, is_base64)?),
-        Some(kind) => Contents::Collection(kind, elements(kind, value, name, is_base64)?),
-    };
     let is_ttl = |ttl_ms: &u64| (1..=TXN_LIFE_MAX).contains(ttl_ms);
     let ttl_ms = fields
         .optional("ttl_ms", "an integer from 1 to 2^62, or null for no TTL", |ttl_ms| whole(ttl_ms).filter(is_ttl))?;
@@ -185,14 +233,26 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
         return Err("a string cannot have parts".to_owned());
     }
     fields.finish()?;
-    Ok(Line::Key(Record { database, key, ttl_ms, is_first: part == 1, is_last: !has_more, contents }, part))
+    let Some(kind) = kind else {
+        let contents = Contents::String(bytes(value, name, is_base64)?);
+        let record = Record { database, key, ttl_ms, is_first: true, is_last: true, contents };
+        return Ok(Line::Key { record, part, long_value: None });
+    };
+    let collection = CollectionText { kind, value, name, is_base64, is_first: part == 1 };
+    let mut long_value = None;
+    let last = collection.cut(database, &key, |_| long_value = Some(collection))?;
+    Ok(Line::Key { record: Record { ttl_ms, is_last: !has_more, ..last }, part, long_value })
 }
 
-fn explain(text: &str, error: &serde_json::Error) -> String {
+fn explain(text: &str, error: WalkError<String>) -> String {
+    let error = match error {
+        WalkError::Syntax(error) => error,
+        WalkError::Visit(reason) => return reason,
+    };
     // The error's own line number is always 1.
     let reason = error.to_string();
     let reason = reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason);
-    let hint = if matches!(text, "{" | "[") {
+    let hint = if text == "{" {
         "; each key must be on one line, as jq -c writes it"
     } else if text.contains("}\r") {
         "; the lines end with CR alone: save the file with LF or CRLF"
@@ -204,56 +264,81 @@ fn explain(text: &str, error: &serde_json::Error) -> String {
     format!("invalid JSON at column {}: {reason}{hint}", error.column())
 }
 
-fn elements(kind: Kind, value: Value, name: &str, is_base64: bool) -> Result<Vec<Element>, String> {
-    let bytes = |value| bytes(value, name, is_base64);
-    if matches!(kind, Kind::List | Kind::Set) {
-        return array(value, name)?.into_iter().map(|item| bytes(item).map(Element::Plain)).collect();
-    }
-    let fields = Fields::new(value, "the value of a hash, a zset or a stream", is_base64)?;
-    if kind == Kind::Stream {
-        return stream(fields);
-    }
-    let mut pairs = Vec::new();
-    for (name, value) in fields.object {
-        let pair = match kind {
-            Kind::Hash => Element::Pair(bytes(Value::String(name))?, bytes(value)?),
-            _ => Element::Pair(score(&value)?, bytes(Value::String(name))?),
-        };
-        pairs.push(pair);
-    }
-    Ok(pairs)
+/// The value of a collection, as it stands in its line.
+#[derive(Clone, Copy)]
+pub(super) struct CollectionText<'a> {
+    kind: Kind,
+    value: &'a RawValue,
+    name: &'static str,
+    is_base64: bool,
+    is_first: bool,
 }
 
-fn stream(mut stream: Fields) -> Result<Vec<Element>, String> {
-    let mut elements = Vec::new();
-    stream.each("entries", &mut elements, |entry| {
-        let fields = array(entry.take("fields").ok_or_else(|| missing("fields"))?, "fields")?;
+impl CollectionText<'_> {
+    /// Cuts it into records. Returns the last, and passes the others to `take`.
+    pub(super) fn cut(self, database: u8, key: &[u8], mut take: impl FnMut(Record)) -> Result<Record, String> {
+        let mut parts = Parts::new(database, key, self.kind, self.is_first);
+        self.each_element(&mut |element| {
+            if element.bytes() > LARGEST_VALUE {
+                return Err(too_large());
+            }
+            if let Some(record) = parts.push(element) {
+                take(record);
+            }
+            Ok(())
+        })?;
+        Ok(parts.take())
+    }
+
+    fn each_element(self, sink: Sink<'_>) -> Result<(), String> {
+        let bytes = |value| bytes(value, self.name, self.is_base64);
+        let text = self.value.get();
+        let what = "the value of a hash, a zset or a stream";
+        match self.kind {
+            Kind::List | Kind::Set => each_item(self.value, self.name, |item| sink(Element::Plain(bytes(item)?))),
+            Kind::Hash => each_member(text, what, |field, value| sink(Element::Pair(bytes(field)?, bytes(value)?))),
+            Kind::SortedSet => {
+                each_member(text, what, |member, value| sink(Element::Pair(score(&scalar(value))?, bytes(member)?)))
+            }
+            Kind::Stream => stream(Fields::new(text, what, self.is_base64)?, sink),
+        }
+    }
+}
+
+fn stream(mut stream: Fields<'_>, sink: Sink<'_>) -> Result<(), String> {
+    stream.each("entries", sink, |entry| {
+        let mut fields = Vec::new();
+        let mut entry_bytes = 0;
+        each_item(entry.take("fields").ok_or_else(|| missing("fields"))?, "fields", |field| {
+            let field = bytes(field, "fields", entry.is_base64)?;
+            entry_bytes += field.len() + size_of::<Bytes>();
+            fields.push(field);
+            if entry_bytes > LARGEST_VALUE { Err(too_large()) } else { Ok(()) }
+        })?;
         if fields.is_empty() || !fields.len().is_multiple_of(2) {
             return Err("\"fields\" must have one or more names, each followed by its value".to_owned());
         }
-        let fields =
-            fields.into_iter().map(|field| bytes(field, "fields", entry.is_base64)).collect::<Result<_, _>>()?;
         Ok(Element::Entry { id: entry.required_id("id")?, fields })
     })?;
     let last_id = stream.id("last_id")?;
     let max_deleted_id = stream.id("max_deleted_id")?;
     let entries_added = stream.integer("entries_added")?;
     if let Some(last_id) = last_id {
-        elements.push(Element::Counters { last_id, max_deleted_id, entries_added });
+        sink(Element::Counters { last_id, max_deleted_id, entries_added })?;
     } else if max_deleted_id.is_some() || entries_added.is_some() {
         return Err(missing("last_id"));
     }
-    stream.each("groups", &mut elements, |group| {
+    stream.each("groups", sink, |group| {
         Ok(Element::Group {
             name: group.bytes("name")?,
             last_delivered_id: group.required_id("last_delivered_id")?,
             entries_read: group.integer("entries_read")?,
         })
     })?;
-    stream.each("consumers", &mut elements, |consumer| {
+    stream.each("consumers", sink, |consumer| {
         Ok(Element::Consumer { group: consumer.bytes("group")?, name: consumer.bytes("name")? })
     })?;
-    stream.each("pending", &mut elements, |pending| {
+    stream.each("pending", sink, |pending| {
         Ok(Element::Pending {
             group: pending.bytes("group")?,
             id: pending.required_id("id")?,
@@ -262,6 +347,5 @@ fn stream(mut stream: Fields) -> Result<Vec<Element>, String> {
             deliveries: pending.integer("deliveries")?,
         })
     })?;
-    stream.finish()?;
-    Ok(elements)
+    stream.finish()
 }

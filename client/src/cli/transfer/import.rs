@@ -10,16 +10,18 @@ use super::{etcd, file, redis};
 use crate::cli::cluster::ConnectionOptions;
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
-use crate::cli::output::{Output, complain, warn};
+use crate::cli::lines::Lines;
+use crate::cli::output::{Output, complain, warn, warn_of_star};
 use apexkv_client::Client;
+use apexkv_client::input::{FileReader, ForeignFile};
 use serde_json::json;
-use std::fs::File;
+use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 enum Input {
-    File(File),
+    File(Lines),
     Server(Source),
 }
 
@@ -29,6 +31,8 @@ struct ImportSummary {
     counts: Counts,
     /// The revision that was copied from an etcd.
     revision: Option<i64>,
+    /// The commands that bring in a file of another kind.
+    commands: Option<String>,
 }
 
 pub(crate) fn import(
@@ -39,7 +43,10 @@ pub(crate) fn import(
 ) -> Result<Exit, CliError> {
     let mut summary = ImportSummary::default();
     let result = load(options, client, arguments, &mut summary);
-    let ImportSummary { counts, revision } = summary;
+    let ImportSummary { counts, revision, commands } = summary;
+    if result.is_ok() && counts.keys + counts.skipped == 0 {
+        warn_of_star(arguments.prefix.as_bytes());
+    }
     if counts.dropped_pending > 0 {
         warn(&format!(
             "pending entries of streams that are left out, because their entries are deleted: {}",
@@ -51,6 +58,7 @@ pub(crate) fn import(
         Ok(()) => {
             Some(Stop::failed(format!("{} could not be copied; imported {}", keys(counts.skipped), keys(counts.keys))))
         }
+        Err(stop) if commands.is_some() => Some(stop),
         Err(stop) => Some(Stop { message: format!("{}{}", stop.message, so_far(&counts, stop.exit)), ..stop }),
     };
     if output.is_json() {
@@ -63,9 +71,16 @@ pub(crate) fn import(
         if let Some(stop) = &stop {
             object.insert("error".to_owned(), json!(stop.message));
         }
+        if let Some(commands) = commands {
+            object.insert("commands".to_owned(), json!(commands));
+        }
         output.object(object)?;
     } else if let Some(stop) = &stop {
         complain(&stop.message);
+        if let Some(commands) = commands {
+            // Ignore errors: a closed pipe must not turn the failure into a success.
+            let _ = output.note(&format!("\n{commands}"));
+        }
     } else {
         let state = revision.map(|revision| format!(" from revision {revision}")).unwrap_or_default();
         output.line(&format!("imported {}{state}", keys(counts.keys)))?;
@@ -79,11 +94,11 @@ fn load(
     arguments: &ImportArguments,
     summary: &mut ImportSummary,
 ) -> Result<(), Stop> {
-    let input = open(options, arguments)?;
-    let is_typed = matches!(&input, Input::File(file) if file.is_terminal());
+    let input = open(options, arguments, summary)?;
+    let is_typed = matches!(&input, Input::File(lines) if lines.file().is_terminal());
     let mut loader = Loader::new(Target::connect(options, client)?, progress::start(!is_typed));
     let read = match input {
-        Input::File(file) => file::import(file, arguments.prefix.as_bytes(), &mut loader).map(|()| None),
+        Input::File(lines) => file::import(lines, arguments.prefix.as_bytes(), &mut loader).map(|()| None),
         Input::Server(source) if source.product == Product::Redis => {
             redis::copy(&source, arguments, &mut loader).map(|()| None)
         }
@@ -100,11 +115,51 @@ fn load(
     Ok(())
 }
 
-fn open(options: &ConnectionOptions, arguments: &ImportArguments) -> Result<Input, Stop> {
-    match &arguments.from {
-        Some(url) => Source::new(url, arguments, options.timeout).map(Input::Server).map_err(Stop::usage),
-        None => file::open(arguments.file.as_deref().unwrap_or(Path::new("-"))).map(Input::File),
+fn open(options: &ConnectionOptions, arguments: &ImportArguments, summary: &mut ImportSummary) -> Result<Input, Stop> {
+    if let Some(url) = &arguments.from {
+        return Source::new(url, arguments, options.timeout).map(Input::Server).map_err(Stop::usage);
     }
+    let path = arguments.file.as_deref().unwrap_or(Path::new("-"));
+    let named = (!arguments.reads_standard_input()).then_some(path);
+    let reader = FileReader::import(&command_without_file(arguments));
+    let mut refuse = |foreign: ForeignFile| {
+        summary.commands.clone_from(&foreign.commands);
+        let name = named.map_or("standard input".into(), Path::to_string_lossy);
+        Stop::failed(format!("{name} is not an ApexKV export: {foreign}"))
+    };
+    if let Some(foreign) = named.and_then(|path| reader.foreign_directory(path)) {
+        return Err(refuse(foreign));
+    }
+    let mut lines = file::open(path)?;
+    if !lines.file().is_terminal() {
+        let start = lines.start(FileReader::START_BYTES).map_err(|error| CliError::LocalIo("read the input", error))?;
+        if let Some(foreign) = reader.foreign_file(named, &start) {
+            return Err(refuse(foreign));
+        }
+    }
+    Ok(Input::File(lines))
+}
+
+/// Returns a command that imports the same keys into the same cluster, also if this one runs in the shell.
+fn command_without_file(arguments: &ImportArguments) -> Vec<OsString> {
+    let connection = <ConnectionOptions as clap::Args>::augment_args(clap::Command::new(""));
+    let mut given = std::env::args_os();
+    let mut words = Vec::from_iter(given.next());
+    while let Some(word) = given.next() {
+        let text = word.to_string_lossy();
+        let name = text.strip_prefix("--").and_then(|flag| flag.split('=').next());
+        let Some(flag) = connection.get_arguments().find(|flag| flag.get_long() == name) else { continue };
+        let value = if flag.get_action().takes_values() && !text.contains('=') { given.next() } else { None };
+        words.push(word);
+        words.extend(value);
+    }
+    words.push("import".into());
+    if !arguments.prefix.is_empty() {
+        let mut flag = OsString::from("--prefix=");
+        flag.push(&arguments.prefix);
+        words.push(flag);
+    }
+    words
 }
 
 /// Says what an import that has stopped leaves behind.

@@ -4,17 +4,13 @@
 //! can be unknown.
 
 use super::batch::{Batch, Part, Write};
-use super::record::{Bytes, Contents, Element, Kind, Origin, Record, quote};
+use super::record::{Bytes, Contents, Element, Origin, Record, quote};
 use super::stop::Stop;
 use super::target::{Outcome, Target};
 use crate::cli::output::warn;
 use apexkv_client::protocol::{LARGEST_KEY, LARGEST_VALUE};
 use indicatif::ProgressBar;
 
-/// One transaction ends with the element that reaches one of these. It holds up the other transactions of the cluster
-/// only briefly.
-const PART_ELEMENTS: usize = 1_000;
-const PART_BYTES: usize = 1 << 20;
 /// Further skipped keys are only counted.
 const NAMED_SKIPS_MAX: u64 = 100;
 const NEEDS_UPGRADE: &str = "collections and databases other than 0 need feature level 2, and this cluster is at level \
@@ -76,7 +72,7 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Stores a record.
+    /// Stores a record, in one transaction.
     pub(super) fn add(&mut self, record: Record, origin: Origin) -> Result<(), Stop> {
         let Record { database, key, ttl_ms, is_first, is_last, contents } = record;
         if self.target.level < 2 && (database > 0 || matches!(contents, Contents::Collection(..))) {
@@ -96,26 +92,15 @@ impl<'a> Loader<'a> {
         match contents {
             Contents::String(value) => self.next.add_string(key, &value, ttl_ms, origin),
             Contents::Collection(kind, elements) => {
-                let mut rest = &elements[..];
-                let mut is_first = is_first;
-                loop {
-                    let (some, later) = rest.split_at(part_length(kind, &key, rest));
-                    let part = Part { is_first, is_last: is_last && later.is_empty(), offset: 0 };
-                    if !part.is_whole() {
-                        self.flush()?;
-                    }
-                    let offset = if is_first { Some(0) } else { self.offset };
-                    let Some(offset) = offset else { return Ok(()) };
-                    let next_offset = self.next.add_part(&key, kind, some, Part { offset, ..part }, ttl_ms, origin);
-                    self.offset = Some(next_offset);
-                    if !part.is_whole() {
-                        self.send()?;
-                    }
-                    if later.is_empty() {
-                        break;
-                    }
-                    rest = later;
-                    is_first = false;
+                let part = Part { is_first, is_last, offset: 0 };
+                if !part.is_whole() {
+                    self.flush()?;
+                }
+                let offset = if is_first { Some(0) } else { self.offset };
+                let Some(offset) = offset else { return Ok(()) };
+                self.offset = Some(self.next.add_part(&key, kind, &elements, Part { offset, ..part }, ttl_ms, origin));
+                if !part.is_whole() {
+                    self.send()?;
                 }
             }
         }
@@ -213,20 +198,6 @@ impl<'a> Loader<'a> {
         }
         Ok(())
     }
-}
-
-/// Returns how many of the elements go into one transaction.
-fn part_length(kind: Kind, key: &[u8], elements: &[Element]) -> usize {
-    // Each element of a stream is a command, which repeats the key.
-    let overhead = if kind == Kind::Stream { key.len() } else { 0 };
-    let mut bytes = 0;
-    for (count, element) in elements.iter().enumerate() {
-        if count == PART_ELEMENTS || bytes >= PART_BYTES {
-            return count;
-        }
-        bytes += overhead + element.bytes();
-    }
-    elements.len()
 }
 
 fn place(origin: Origin, database: u8, key: &[u8]) -> String {

@@ -5,8 +5,8 @@
 //! |---|---|
 //! | `arguments`, `source` | the flags; the URL, login and TLS files of a source |
 //! | `export`, `import` | run the commands |
-//! | `record` | what an import stores: a key, or a part of one |
-//! | `file`, `lines`, `format` | read a file: the order of its lines; their encoding; the JSON of one |
+//! | `record`, `parts` | what an import stores: a key, or a part of one; cuts a collection into these |
+//! | `file`, `format`, `json` | read a file: the order of its lines; the fields of one; its syntax |
 //! | `redis`, `etcd` | read a running server |
 //! | `loader`, `batch`, `target` | cut records into batches; turn them into commands; send these until they are acknowledged |
 //! | `resp`, `socket` | the Redis protocol; TCP and TLS |
@@ -19,8 +19,9 @@ mod export;
 mod file;
 mod format;
 mod import;
-mod lines;
+mod json;
 mod loader;
+mod parts;
 mod progress;
 mod record;
 mod redis;

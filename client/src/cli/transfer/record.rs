@@ -1,5 +1,6 @@
 //! What an import stores, wherever it comes from.
 
+use apexkv_client::protocol::LARGEST_VALUE;
 use apexkv_client::text::escape;
 use std::fmt;
 
@@ -134,4 +135,9 @@ pub(super) fn quote(database: impl Into<u64>, key: &[u8]) -> String {
         0 => name,
         database => format!("{name} of database {database}"),
     }
+}
+
+/// Says why a value cannot be imported.
+pub(super) fn too_large() -> String {
+    format!("no cluster takes a value of more than {LARGEST_VALUE} bytes")
 }

@@ -28,6 +28,10 @@ impl Reply {
         if let Reply::Bytes(bytes) = self { std::str::from_utf8(bytes).ok() } else { None }
     }
 
+    pub(super) fn error(&self) -> Option<&str> {
+        if let Reply::Error(error) = self { Some(error) } else { None }
+    }
+
     pub(super) fn bytes(self) -> Option<Bytes> {
         if let Reply::Bytes(bytes) = self { Some(bytes) } else { None }
     }

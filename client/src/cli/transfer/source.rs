@@ -4,6 +4,7 @@ use super::arguments::ImportArguments;
 use super::record::Bytes;
 use super::socket::{self, ConnectError, Socket, cause, describe};
 use super::stop::Stop;
+use crate::cli::output::warn;
 use apexkv_client::{check_endpoint, input, tls};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -11,10 +12,11 @@ use rustls::{CertificateError, ClientConfig, RootCertStore};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A source may be slow without being gone, and a copy that fails starts again.
 const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(30);
+const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// Where systems keep their CAs: Debian, Red Hat, SUSE, and Alpine and the BSDs.
 const SYSTEM_CAS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -36,7 +38,8 @@ pub(super) struct Source {
     /// `host:port`.
     pub(super) address: String,
     pub(super) user: Option<Bytes>,
-    pub(super) password: Option<Bytes>,
+    /// The forms of the password, in the order in which they are tried. Empty without a password.
+    pub(super) passwords: Vec<Bytes>,
     /// The only Redis database to copy.
     pub(super) database: Option<u32>,
     pub(super) tls: Option<Arc<ClientConfig>>,
@@ -78,13 +81,14 @@ impl Source {
         if product == Product::Redis && database.is_none() && arguments.into_db.is_some() {
             return Err("--into-db needs the source's database in the URL, as in redis://HOST:PORT/0".to_owned());
         }
-        let separate = password(arguments.from_password_file.as_deref())?;
-        let (user, password) = match login.split_once(':') {
-            Some((user, password)) => {
-                (user, Some(unescape(password)).filter(|password| !password.is_empty()).or(separate))
-            }
+        let separate = passwords(arguments.from_password_file.as_deref())?;
+        let (user, passwords) = match login.split_once(':') {
+            Some((user, "")) => (user, separate),
+            Some((user, password)) => (user, vec![unescape(password)]),
             // As for redis-cli, a single word is the password, unless that is given elsewhere.
-            None if product == Product::Redis && separate.is_none() && !login.is_empty() => ("", Some(unescape(login))),
+            None if product == Product::Redis && separate.is_empty() && !login.is_empty() => {
+                ("", vec![unescape(login)])
+            }
             None => (login, separate),
         };
         let user = match &arguments.from_user {
@@ -92,23 +96,32 @@ impl Source {
             None if user.is_empty() => None,
             None => Some(unescape(user)),
         };
-        if user.is_some() && password.is_none() {
+        if user.is_some() && passwords.is_empty() {
             return Err(
                 "the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned()
             );
         }
-        if product == Product::Etcd && user.is_none() && password.is_some() {
+        if product == Product::Etcd && user.is_none() && !passwords.is_empty() {
             return Err("a password for etcd needs --from-user".to_owned());
         }
         if !has_tls && (arguments.from_cacert.is_some() || arguments.from_cert.is_some()) {
             return Err("certificates need TLS: write rediss:// or etcds://".to_owned());
         }
         let tls = if has_tls { Some(Arc::new(tls_config(arguments, product)?)) } else { None };
-        Ok(Source { product, address, user, password, database, tls, timeout })
+        Ok(Source { product, address, user, passwords, database, tls, timeout })
     }
 
+    /// Waits up to `--timeout` for a server that is starting.
     pub(super) fn connect(&self) -> io::Result<Socket> {
-        socket::connect(&self.address, self.tls.as_ref(), self.timeout, self.timeout.max(REPLY_TIMEOUT_MIN))
+        let started = Instant::now();
+        loop {
+            match socket::connect(&self.address, self.tls.as_ref(), self.timeout, self.timeout.max(REPLY_TIMEOUT_MIN)) {
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && started.elapsed() < self.timeout => {
+                    std::thread::sleep(CONNECT_PAUSE);
+                }
+                result => return result,
+            }
+        }
     }
 
     /// Returns the error for a source that has never answered, with the likely remedy.
@@ -162,16 +175,20 @@ fn read_text(path: &Path) -> Result<String, String> {
     text.map_err(|reason| format!("{}: {reason}", path.display()))
 }
 
-fn password(file: Option<&Path>) -> Result<Option<Bytes>, String> {
-    let Some(file) = file else {
-        return Ok(std::env::var_os("APEXKV_FROM_PASSWORD")
-            .map(std::ffi::OsString::into_encoded_bytes)
-            .filter(|bytes| !bytes.is_empty()));
+fn passwords(file: Option<&Path>) -> Result<Vec<Bytes>, String> {
+    let written = if let Some(file) = file {
+        match read_text(file)?.trim_matches(['\r', '\n']) {
+            "" => return Err(format!("{}: the file is empty", file.display())),
+            password => password.into(),
+        }
+    } else {
+        let Some((written, warning)) = input::secret_variable("APEXKV_FROM_PASSWORD") else { return Ok(Vec::new()) };
+        if let Some(warning) = warning {
+            warn(&warning);
+        }
+        written
     };
-    match read_text(file)?.trim_matches(['\r', '\n']) {
-        "" => Err(format!("{}: the file is empty", file.display())),
-        password => Ok(Some(password.into())),
-    }
+    Ok(input::secret_forms(&written))
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {

@@ -57,6 +57,9 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
             page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>() / page.kvs.len().max(1);
         request.limit = ((PAGE_BYTES / average.max(1)) as i64).clamp(1, LIMIT_MAX.min(4 * request.limit));
         let next = if page.more { page.kvs.last().map(|last| [&last.key, OPEN].concat()) } else { None };
+        if page.more && next.as_ref().is_none_or(|next| *next <= request.key) {
+            return Err(Stop::failed("the source announces more keys, but does not send them in pages as etcd does"));
+        }
         let mut leases = HashMap::new();
         for KeyValue { key, value, lease } in page.kvs {
             if lease != 0 && !leases.contains_key(&lease) {

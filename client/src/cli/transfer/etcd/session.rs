@@ -26,13 +26,22 @@ pub(super) struct Session<'a> {
     channel: Option<Channel>,
     token: Option<String>,
     must_log_in: bool,
+    /// The forms of the password that the source has not refused.
+    passwords: &'a [Vec<u8>],
     /// Until the server has answered once, a failure to connect is taken for a wrong address or certificate.
     has_answered: bool,
 }
 
 impl<'a> Session<'a> {
     pub(super) fn new(source: &'a Source) -> Session<'a> {
-        Session { source, channel: None, token: None, must_log_in: source.user.is_some(), has_answered: false }
+        Session {
+            source,
+            channel: None,
+            token: None,
+            must_log_in: source.user.is_some(),
+            passwords: &source.passwords,
+            has_answered: false,
+        }
     }
 
     /// Makes a call. Returns `None` if its reply is longer than `bytes_max`.
@@ -68,7 +77,11 @@ impl<'a> Session<'a> {
                     } else if has("user name is empty") {
                         return Err(Stop::denied(format!("{text}; log in with --from-user, or with --from-cert")));
                     } else if has("authentication failed") {
-                        return Err(Stop::denied(text));
+                        if self.passwords.len() <= 1 {
+                            return Err(Stop::denied(text));
+                        }
+                        self.passwords = &self.passwords[1..];
+                        continue;
                     } else if code == PERMISSION_DENIED {
                         return Err(Stop::denied(format!(
                             "{text}; --prefix limits the copy to keys that the user may read"
@@ -90,7 +103,7 @@ impl<'a> Session<'a> {
             self.token = None;
             let request = AuthenticateRequest {
                 name: self.source.user.clone().unwrap_or_default(),
-                password: self.source.password.clone().unwrap_or_default(),
+                password: self.passwords.first().cloned().unwrap_or_default(),
             };
             match self.attempt("/etcdserverpb.Auth/Authenticate", &request, SMALL_REPLY_BYTES) {
                 Ok(AuthenticateResponse { token }) => self.token = Some(token),

@@ -1,32 +1,33 @@
 //! Copies the keys of a running Redis or Valkey, from version 5 on, with SCAN and the usual reading commands. Small
 //! keys are read many at a time, each with one command; `pieces` reads the others.
 
+mod cursor;
+mod databases;
+mod info;
 mod pieces;
 mod server;
+mod sizes;
 
 use super::arguments::ImportArguments;
 use super::loader::Loader;
-use super::record::{Bytes, Contents, DATABASES, Kind, Origin, Record, quote};
-use super::resp::{Reply, encode};
+use super::parts::Parts;
+use super::record::{Bytes, Contents, DATABASES, Kind, Origin, Record, quote, too_large};
+use super::resp::encode;
 use super::source::Source;
 use super::stop::Stop;
 use apexkv_client::protocol::LARGEST_VALUE;
-use pieces::{Pieces, elements};
+use cursor::{Cursor, next_count, scan_page};
+use databases::SourceDatabase;
+use pieces::{Pieces, elements, long_string};
 use server::{ReadError, Server, ttl};
+use sizes::{SizedKey, UNMEASURED_COUNT};
 use std::os::unix::ffi::OsStrExt;
 
-/// A key that takes at most this much memory in the source is read with one command.
-const SMALL_KEY_BYTES: i64 = 256 << 10;
-/// The small keys that are requested together. The source buffers their values.
-const PIPELINE_BYTES: i64 = 8 << 20;
-/// What a string is taken for if the source does not tell its size.
-const UNKNOWN_STRING_BYTES: i64 = 64 << 10;
 /// How often a key is read again because its type has changed.
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Loader<'_>) -> Result<(), Stop> {
-    let mut server = Server::connect(source)?;
-    let before = server.info()?;
+    let (mut server, before) = Server::connect(source)?;
     server.check_mode(&before, arguments.one_shard)?;
     if before.field("master_link_status") == Some("down") {
         loader.warn("the source is a replica without a link to its master, so its keys may be old or incomplete");
@@ -36,9 +37,12 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
             "fields of hashes have TTLs in the source, which ApexKV does not support: these fields will not expire",
         );
     }
-    let databases = server.databases()?;
+    let databases = databases::find(&mut server, source.database, &before, loader)?;
+    if !arguments.allow_evictions {
+        server.evicted_before = before.number("evicted_keys");
+    }
     let mut targets = Vec::new();
-    for (number, _) in &databases {
+    for SourceDatabase { number, .. } in &databases {
         let Some(target) = arguments.into_db.or(u8::try_from(*number).ok()).filter(|target| *target < DATABASES) else {
             let remedy = format!(
                 "copy one database at a time, and this one with --from redis://HOST:PORT/{number} --into-db DB"
@@ -49,17 +53,19 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
         };
         targets.push(target);
     }
-    if arguments.prefix.is_empty() {
-        loader
-            .bar
-            .set_message(format!(", of about {}", indicatif::HumanCount(databases.iter().map(|(_, keys)| keys).sum())));
+    let keys = databases.iter().map(|database| database.keys).fold(0, u64::saturating_add);
+    if arguments.prefix.is_empty() && keys > 0 {
+        loader.bar.set_message(format!(", of about {}", indicatif::HumanCount(keys)));
     }
     let pattern = prefix_pattern(arguments.prefix.as_bytes());
-    for ((number, _), target) in databases.into_iter().zip(targets) {
+    for (SourceDatabase { number, .. }, target) in databases.into_iter().zip(targets) {
         server.select(number)?;
         Copier { server: &mut server, loader: &mut *loader, number, target }.copy_database(&pattern)?;
     }
     let after = server.info()?;
+    if let Err(error) = before.0.as_ref().and(after.0.as_ref()) {
+        loader.warn(&format!("cannot tell whether the source has evicted or changed keys: it refused INFO: {error}"));
+    }
     // A save resets this count.
     let changes = "rdb_changes_since_last_save";
     if after.field(changes).is_some_and(|count| count != "0" && Some(count) != before.field(changes)) {
@@ -95,66 +101,40 @@ struct Copier<'a, 's, 't> {
 
 impl Copier<'_, '_, '_> {
     fn copy_database(&mut self, pattern: &[u8]) -> Result<(), Stop> {
-        let mut cursor = b"0".to_vec();
+        let mut cursor = Cursor::new();
+        let mut count = UNMEASURED_COUNT;
         loop {
-            let page = self.server.require(&[b"SCAN", &cursor, b"MATCH", pattern, b"COUNT", b"1000"])?;
-            let (next, keys) = server::scan_page(page).ok_or_else(|| self.server.malformed())?;
+            let count_text = count.to_string();
+            let page =
+                self.server.require(&[b"SCAN", &cursor.text, b"MATCH", pattern, b"COUNT", count_text.as_bytes()])?;
+            let (next, keys) = scan_page(page).ok_or_else(|| self.server.malformed(b"SCAN"))?;
+            let has_more = cursor.advance(next, keys.iter())?;
+            count = next_count(count, keys.iter().map(Vec::len).sum(), self.server.piece_bytes);
             self.copy_keys(keys)?;
-            if next == b"0" {
+            if !has_more {
                 return Ok(());
             }
-            cursor = next;
         }
     }
 
-    fn copy_keys(&mut self, keys: Vec<Bytes>) -> Result<(), Stop> {
-        let mut commands = Vec::new();
-        for key in &keys {
-            encode(&mut commands, &[b"TYPE", key]);
-            encode(&mut commands, &[b"MEMORY", b"USAGE", key]);
+    fn copy_keys(&mut self, names: Vec<Bytes>) -> Result<(), Stop> {
+        let piece_bytes = self.server.piece_bytes;
+        let is_small =
+            |key: &SizedKey| key.kind != Some(Kind::Stream) && key.bytes.is_some_and(|bytes| bytes <= piece_bytes);
+        let (small, mut others): (Vec<_>, Vec<_>) = sizes::measure(self.server, names)?.into_iter().partition(is_small);
+        for group in sizes::groups(small, piece_bytes, |key| key.bytes.unwrap_or(0)) {
+            self.copy_small(group, &mut others)?;
         }
-        self.server.send(&commands)?;
-        let mut small = Vec::new();
-        let mut others = Vec::new();
-        for key in keys {
-            let type_name = self.server.receive()?;
-            let bytes = self.server.receive()?.int();
-            let kind = type_name.text().and_then(Kind::named).filter(|kind| *kind != Kind::Stream);
-            match (type_name.text(), bytes) {
-                (Some("none"), _) => {}
-                (Some("string"), None | Some(..=PIPELINE_BYTES)) => {
-                    small.push((key, None, bytes.unwrap_or(UNKNOWN_STRING_BYTES)))
-                }
-                (_, Some(bytes @ ..=SMALL_KEY_BYTES)) if kind.is_some() => small.push((key, kind, bytes)),
-                _ => others.push((key, bytes)),
-            }
-        }
-        let mut group = Vec::new();
-        let mut group_bytes = 0;
-        for (key, kind, bytes) in small {
-            group.push((key, kind));
-            group_bytes += bytes;
-            if group_bytes >= PIPELINE_BYTES {
-                self.copy_small(group, &mut others)?;
-                group = Vec::new();
-                group_bytes = 0;
-            }
-        }
-        self.copy_small(group, &mut others)?;
-        for (key, bytes) in others {
-            self.copy_key(&key, bytes)?;
+        for key in others {
+            self.copy_key(key)?;
         }
         Ok(())
     }
 
     /// Adds the keys whose reads fail to `others`.
-    fn copy_small(
-        &mut self,
-        keys: Vec<(Bytes, Option<Kind>)>,
-        others: &mut Vec<(Bytes, Option<i64>)>,
-    ) -> Result<(), Stop> {
+    fn copy_small(&mut self, keys: Vec<SizedKey>, others: &mut Vec<SizedKey>) -> Result<(), Stop> {
         let mut commands = Vec::new();
-        for (key, kind) in &keys {
+        for SizedKey { name: key, kind, .. } in &keys {
             match kind {
                 None => encode(&mut commands, &[b"GET", key]),
                 Some(Kind::Hash) => encode(&mut commands, &[b"HGETALL", key]),
@@ -165,13 +145,9 @@ impl Copier<'_, '_, '_> {
             encode(&mut commands, &[b"PTTL", key]);
         }
         self.server.send(&commands)?;
-        for (key, kind) in keys {
+        for SizedKey { name: key, kind, .. } in keys {
             let value = self.server.receive()?;
             let time = self.server.receive()?;
-            if matches!(value, Reply::Error(_)) || matches!(time, Reply::Error(_)) {
-                others.push((key, None));
-                continue;
-            }
             let contents = match kind {
                 None => value.bytes().map(Contents::String),
                 Some(kind) => value
@@ -179,84 +155,101 @@ impl Copier<'_, '_, '_> {
                     .filter(|all| !all.is_empty())
                     .map(|all| Contents::Collection(kind, elements(kind, all))),
             };
-            // Otherwise the key has vanished meanwhile.
             if let Some(contents) = contents
                 && let Some(ttl_ms) = ttl(&time)
             {
                 let record = Record { database: self.target, key, ttl_ms, is_first: true, is_last: true, contents };
                 self.loader.add(record, Origin::Server)?;
+            } else {
+                others.push(SizedKey { name: key, ..SizedKey::default() });
             }
         }
         Ok(())
     }
 
-    /// Copies a key that may be large, or may not be readable. `bytes` is its memory use in the source, if that is
-    /// known.
-    fn copy_key(&mut self, key: &[u8], bytes: Option<i64>) -> Result<(), Stop> {
+    /// Copies a key that may be large, or may not be readable.
+    fn copy_key(&mut self, mut key: SizedKey) -> Result<(), Stop> {
+        let name = quote(self.number, &key.name);
+        let mut reason = None;
         for _ in 0..ATTEMPTS_MAX {
             let mut is_partial = false;
-            let result = self.try_copy_key(key, bytes, &mut is_partial);
+            let result = self.try_copy_key(&key, &mut is_partial);
             if is_partial && !matches!(result, Err(ReadError::Stop(_))) {
-                self.loader.remove(self.target, key)?;
+                self.loader.remove(self.target, &key.name)?;
             }
             match result {
                 Ok(()) => return Ok(()),
-                Err(ReadError::Changed) => {}
+                Err(ReadError::Changed(error)) => reason = error,
                 Err(ReadError::Stop(stop)) => return Err(stop),
-                Err(ReadError::Unreadable(reason)) => {
-                    self.loader.skip(&quote(self.number, key), &reason);
-                    return Ok(());
+                Err(ReadError::Unreadable(error)) => {
+                    reason = Some(error);
+                    break;
                 }
             }
+            key = SizedKey { name: key.name, ..SizedKey::default() };
         }
-        self.loader.skip(&quote(self.number, key), "it is replaced faster than it can be read");
+        self.loader.skip(&name, reason.as_deref().unwrap_or("it is replaced faster than it can be read"));
         Ok(())
     }
 
     /// `is_partial` tells whether some parts of the key are stored, but not the last.
-    fn try_copy_key(&mut self, key: &[u8], bytes: Option<i64>, is_partial: &mut bool) -> Result<(), ReadError> {
-        let database = self.target;
-        let record = |contents, is_first, is_last, ttl_ms| Record {
-            database,
-            key: key.to_vec(),
-            ttl_ms,
-            is_first,
-            is_last,
-            contents,
+    fn try_copy_key(&mut self, sized: &SizedKey, is_partial: &mut bool) -> Result<(), ReadError> {
+        let key = &sized.name[..];
+        let kind = match sized.kind {
+            Some(kind) => kind,
+            None => match &*self.server.read(&[b"TYPE", key], |name| name.text().map(str::to_owned))? {
+                "none" => return Ok(()),
+                // Kvrocks has a type for bitmaps.
+                "string" | "bitmap" => return self.copy_string(key),
+                name => Kind::named(name)
+                    .ok_or_else(|| ReadError::Unreadable(format!("ApexKV does not have the type {name}")))?,
+            },
         };
-        let type_name = self.server.read(&[b"TYPE", key], |name| name.text().map(str::to_owned))?;
-        if type_name == "none" {
-            return Ok(());
-        }
-        if type_name == "string" {
-            let length = self.server.read(&[b"STRLEN", key], |length| length.int())?;
-            if length > LARGEST_VALUE as i64 {
-                return Err(ReadError::Unreadable(format!(
-                    "no cluster takes a value of more than {LARGEST_VALUE} bytes"
-                )));
-            }
-            let value = self.server.read(&[b"GET", key], Some)?.bytes().ok_or(ReadError::Changed)?;
-            let ttl_ms = self.server.ttl(key)?;
-            self.loader.add(record(Contents::String(value), true, true, ttl_ms), Origin::Server)?;
-            return Ok(());
-        }
-        let Some(kind) = Kind::named(&type_name) else {
-            return Err(ReadError::Unreadable(format!("ApexKV does not have the type {type_name}")));
-        };
-        let mut pieces = Pieces::new(self.server, key, kind, bytes)?;
+        let mut pieces = Pieces::new(self.server, sized, kind)?;
+        let mut parts = Parts::new(self.target, key, kind, true);
+        let mut is_empty = true;
         while let Some(elements) = pieces.next(self.server)? {
-            if !elements.is_empty() {
-                self.loader
-                    .add(record(Contents::Collection(kind, elements), !*is_partial, false, None), Origin::Server)?;
-                *is_partial = true;
+            if let Some(error) = self.server.script_refusal.take() {
+                self.loader.warn(&format!(
+                    "long lists and streams are read slowly, {UNMEASURED_COUNT} elements at a time, because the source \
+                     refused the script that measures them (EVAL_RO or EVAL): {error}"
+                ));
+            }
+            for element in elements {
+                is_empty = false;
+                if let Some(record) = parts.push(element) {
+                    self.loader.add(record, Origin::Server)?;
+                    *is_partial = true;
+                }
             }
         }
         let ttl_ms = self.server.ttl(key)?;
-        if !*is_partial {
-            return Err(ReadError::Changed);
+        if is_empty {
+            return Err(ReadError::Changed(None));
         }
-        self.loader.add(record(Contents::Collection(kind, Vec::new()), false, true, ttl_ms), Origin::Server)?;
+        self.loader.add(Record { ttl_ms, is_last: true, ..parts.take() }, Origin::Server)?;
         *is_partial = false;
         Ok(())
+    }
+
+    fn copy_string(&mut self, key: &[u8]) -> Result<(), ReadError> {
+        let length = self.server.call(&[b"STRLEN", key])?.int().unwrap_or(0).unsigned_abs() as usize;
+        if length > LARGEST_VALUE {
+            return Err(ReadError::Unreadable(too_large()));
+        }
+        let joined = if length > self.server.piece_bytes { long_string(self.server, key, length)? } else { None };
+        let value = match joined {
+            Some(value) => value,
+            None => self.server.read(&[b"GET", key], Some)?.bytes().ok_or(ReadError::Changed(None))?,
+        };
+        let record = Record {
+            database: self.target,
+            key: key.to_vec(),
+            ttl_ms: self.server.ttl(key)?,
+            is_first: true,
+            is_last: true,
+            contents: Contents::String(value),
+        };
+        Ok(self.loader.add(record, Origin::Server)?)
     }
 }

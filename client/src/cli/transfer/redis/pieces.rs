@@ -1,14 +1,42 @@
-//! Reads a collection of a Redis in pieces of about a megabyte.
+//! Reads a large key of a Redis in pieces of about a megabyte. Redis limits a reply only by its number of elements. In
+//! a list or a stream, large ones may follow small ones without warning, so a script measures them first.
 
-use super::server::{ReadError, Server, scan_page};
+use super::cursor::{COUNT_MAX, Cursor, FIRST_COUNT, next_count, scan_page};
+use super::server::{ReadError, Server};
+use super::sizes::{SizedKey, UNMEASURED_COUNT};
 use crate::cli::transfer::record::{Bytes, Element, Kind, StreamId};
 use crate::cli::transfer::resp::Reply;
+use crate::cli::transfer::stop::Stop;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const PIECE_BYTES: usize = 1 << 20;
-const COUNT_MAX: usize = 1_000;
-/// The size of the first piece, if the size of the key is unknown.
-const FIRST_COUNT: usize = 16;
+const MEASURE: &str = include_str!("measure.lua");
+/// The script reads a piece in so many steps, to need little memory itself.
+const STEPS: usize = 64;
+/// Each step walks through a list from one end. So a step has an element for each of so many bytes of the list.
+const WALKED_BYTES: usize = 8 << 20;
+
+/// Reads a long string, and then compares it, so that it is never a mix of two values. Returns `None` if it has
+/// changed, or if the source refuses.
+pub(super) fn long_string(server: &mut Server<'_>, key: &[u8], length: usize) -> Result<Option<Bytes>, Stop> {
+    let piece_bytes = server.piece_bytes;
+    let mut read = |start: usize| {
+        let last = (start + piece_bytes - 1).to_string();
+        server.call(&[b"GETRANGE", key, start.to_string().as_bytes(), last.as_bytes()]).map(Reply::bytes)
+    };
+    let mut value = Vec::with_capacity(length);
+    for start in (0..=length).step_by(piece_bytes) {
+        match read(start)? {
+            Some(piece) if piece.len() == piece_bytes.min(length - start) => value.extend(piece),
+            _ => return Ok(None),
+        }
+    }
+    for (number, piece) in value.chunks(piece_bytes).enumerate() {
+        if read(number * piece_bytes)?.as_deref() != Some(piece) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(value))
+}
 
 /// Converts the strings of a reply, in which a score follows its member.
 pub(super) fn elements(kind: Kind, strings: Vec<Bytes>) -> Vec<Element> {
@@ -23,7 +51,7 @@ pub(super) fn elements(kind: Kind, strings: Vec<Bytes>) -> Vec<Element> {
 
 /// Where the next piece starts.
 enum Position {
-    Cursor(Bytes),
+    Cursor(Cursor),
     Index(usize),
     /// The entries from the first id to the second, and the counters that follow them. They are read first, so that
     /// they fit the entries.
@@ -39,6 +67,12 @@ pub(super) struct Pieces<'a> {
     position: Option<Position>,
     /// The number of elements to ask for.
     count: usize,
+    /// The number of elements before the first piece, if that is known.
+    length: Option<usize>,
+    /// The average size of the elements in the last piece.
+    element_bytes: usize,
+    /// Whether the whole key fits into a piece.
+    is_small: bool,
 }
 
 fn id(reply: &Reply) -> Option<StreamId> {
@@ -46,13 +80,8 @@ fn id(reply: &Reply) -> Option<StreamId> {
 }
 
 impl<'a> Pieces<'a> {
-    /// `bytes` is the key's memory use in the source, if that is known.
-    pub(super) fn new(
-        server: &mut Server<'_>,
-        key: &'a [u8],
-        kind: Kind,
-        bytes: Option<i64>,
-    ) -> Result<Pieces<'a>, ReadError> {
+    pub(super) fn new(server: &mut Server<'_>, sized: &'a SizedKey, kind: Kind) -> Result<Pieces<'a>, ReadError> {
+        let key = &sized.name[..];
         let position = match kind {
             Kind::List => Position::Index(0),
             Kind::Stream => server.read(&[b"XINFO", b"STREAM", key], |mut info| {
@@ -62,26 +91,48 @@ impl<'a> Pieces<'a> {
                     Element::Counters { last_id, max_deleted_id, entries_added: info.take("entries-added").int() };
                 Some(Position::Entries(StreamId::default(), last_id, counters))
             })?,
-            _ => Position::Cursor(b"0".to_vec()),
+            _ => Position::Cursor(Cursor::new()),
         };
-        let count = if bytes.is_some_and(|bytes| bytes <= PIECE_BYTES as i64) { COUNT_MAX } else { FIRST_COUNT };
-        Ok(Pieces { key, kind, position: Some(position), count })
+        let is_small = sized.bytes.is_some_and(|bytes| bytes <= server.piece_bytes);
+        let count = if is_small { COUNT_MAX } else { FIRST_COUNT };
+        Ok(Pieces { key, kind, position: Some(position), count, length: sized.length, element_bytes: 0, is_small })
+    }
+
+    /// Returns how many elements of a list or a stream, from `position` on, fit into a piece; at least one.
+    fn fitting(&self, server: &mut Server<'_>, position: &Position) -> Result<usize, Stop> {
+        let mut step = self.count.div_ceil(STEPS);
+        let (kind, from) = match position {
+            _ if self.is_small || self.count == 1 => return Ok(self.count),
+            Position::Index(start) => {
+                let list_bytes = self.length.unwrap_or(0).saturating_mul(self.element_bytes);
+                step = (list_bytes / WALKED_BYTES).clamp(step, self.count);
+                ("list", start.to_string())
+            }
+            Position::Entries(start, ..) => ("stream", start.to_string()),
+            _ => return Ok(self.count),
+        };
+        let values = [kind.to_owned(), from, self.count.to_string(), step.to_string(), server.piece_bytes.to_string()];
+        let measured = server.run_script(MEASURE, self.key, &values)?.and_then(|count| usize::try_from(count).ok());
+        Ok(measured.unwrap_or(UNMEASURED_COUNT).clamp(1, self.count))
     }
 
     /// Returns the next elements, which may be none, or `None` at the end.
     pub(super) fn next(&mut self, server: &mut Server<'_>) -> Result<Option<Vec<Element>>, ReadError> {
         let Some(position) = self.position.take() else { return Ok(None) };
         let key = self.key;
+        self.count = self.fitting(server, &position)?;
         let count = self.count.to_string();
         let (piece, next_position) = match position {
-            Position::Cursor(cursor) => {
+            Position::Cursor(mut cursor) => {
                 let name = match self.kind {
                     Kind::Hash => b"HSCAN",
                     Kind::Set => b"SSCAN",
                     _ => b"ZSCAN",
                 };
-                let (cursor, strings) = server.read(&[name, key, &cursor, b"COUNT", count.as_bytes()], scan_page)?;
-                (elements(self.kind, strings), (cursor != b"0").then_some(Position::Cursor(cursor)))
+                let (next, strings) = server.read(&[name, key, &cursor.text, b"COUNT", count.as_bytes()], scan_page)?;
+                let names = strings.iter().step_by(if self.kind == Kind::Set { 1 } else { 2 });
+                let has_more = cursor.advance(next, names)?;
+                (elements(self.kind, strings), has_more.then_some(Position::Cursor(cursor)))
             }
             Position::Index(start) => {
                 let end = start + self.count;
@@ -89,7 +140,13 @@ impl<'a> Pieces<'a> {
                     &[b"LRANGE", key, start.to_string().as_bytes(), (end - 1).to_string().as_bytes()],
                     Reply::strings,
                 )?;
-                let next = (items.len() == self.count).then_some(Position::Index(end));
+                if items.len() > self.count {
+                    return Err(server.malformed(b"LRANGE").into());
+                }
+                // The list may grow faster than it is read.
+                let end = start + items.len();
+                let has_more = !items.is_empty() && self.length.is_none_or(|length| end < length);
+                let next = has_more.then_some(Position::Index(end));
                 (elements(self.kind, items), next)
             }
             Position::Entries(start, end, counters) => {
@@ -98,6 +155,7 @@ impl<'a> Pieces<'a> {
                 let mut entries = server
                     .read(&[b"XRANGE", key, from.as_bytes(), to.as_bytes(), b"COUNT", count.as_bytes()], entries)?;
                 match entries.last() {
+                    Some(&Element::Entry { id, .. }) if id < start => return Err(server.malformed(b"XRANGE").into()),
                     Some(&Element::Entry { id, .. }) if id < end => {
                         (entries, Some(Position::Entries(StreamId(id.0 + 1), end, counters)))
                     }
@@ -116,6 +174,9 @@ impl<'a> Pieces<'a> {
                         pending(&group, all)
                     })?;
                 let next = match found.last() {
+                    Some(Element::Pending { id, .. }) if *id < start => {
+                        return Err(server.malformed(b"XPENDING").into());
+                    }
                     Some(Element::Pending { id, .. }) if found.len() == self.count => id.0.checked_add(1).map(StreamId),
                     _ => None,
                 };
@@ -126,8 +187,9 @@ impl<'a> Pieces<'a> {
             }
         };
         self.position = next_position;
-        let average = piece.iter().map(Element::bytes).sum::<usize>() / piece.len().max(1);
-        self.count = (PIECE_BYTES / average.max(1)).clamp(1, COUNT_MAX.min(4 * self.count));
+        let bytes = piece.iter().map(Element::bytes).sum::<usize>();
+        self.element_bytes = bytes / piece.len().max(1);
+        self.count = next_count(self.count, bytes, server.piece_bytes);
         Ok(Some(piece))
     }
 }
@@ -145,8 +207,8 @@ fn groups(server: &mut Server<'_>, key: &[u8]) -> Result<(Vec<Element>, Option<P
     let mut elements = Vec::new();
     let mut names = Vec::new();
     for mut group in server.read(&[b"XINFO", b"GROUPS", key], Reply::array)? {
-        let name = group.take("name").bytes().ok_or_else(|| server.malformed())?;
-        let last_delivered_id = id(&group.take("last-delivered-id")).ok_or_else(|| server.malformed())?;
+        let name = group.take("name").bytes().ok_or_else(|| server.malformed(b"XINFO"))?;
+        let last_delivered_id = id(&group.take("last-delivered-id")).ok_or_else(|| server.malformed(b"XINFO"))?;
         elements.push(Element::Group {
             name: name.clone(),
             last_delivered_id,

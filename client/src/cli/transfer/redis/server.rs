@@ -1,14 +1,23 @@
-//! The connection to a Redis that is copied, and what it tells about itself.
+//! The connection to a Redis that is copied.
 
-use crate::cli::transfer::record::Bytes;
-use crate::cli::transfer::resp::{Reply, RespConnection};
+use super::info::Info;
+use crate::cli::transfer::progress::keys;
+use crate::cli::transfer::resp::{Reply, RespConnection, encode};
 use crate::cli::transfer::source::Source;
 use crate::cli::transfer::stop::Stop;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+/// How long a source may load its files without progress, in multiples of `--timeout`.
+const LOADING_TIMEOUTS: u32 = 12;
+const LOADING_PAUSE: Duration = Duration::from_millis(100);
+/// The source is asked for its evictions after so many round trips.
+const EVICTION_CHECK_INTERVAL: u32 = 64;
 
 /// Why a key was not read.
 pub(super) enum ReadError {
-    /// It has vanished, or has changed its type.
-    Changed,
+    /// It has vanished, or has changed its type. With the error that says so, if there is one.
+    Changed(Option<String>),
     /// It cannot be copied, for this reason.
     Unreadable(String),
     Stop(Stop),
@@ -20,22 +29,6 @@ impl From<Stop> for ReadError {
     }
 }
 
-/// The reply to INFO. It is empty if the user may not ask.
-pub(super) struct Info(String);
-
-impl Info {
-    pub(super) fn field(&self, name: &str) -> Option<&str> {
-        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-    }
-
-    /// Whether a hash has fields that expire, which Redis 7.4 and Valkey 9 count for each database.
-    pub(super) fn has_field_ttls(&self) -> bool {
-        let databases = self.0.lines().filter(|line| line.starts_with("db"));
-        let mut counts = databases.flat_map(|line| line.split(',')).filter_map(|count| count.split_once('='));
-        counts.any(|(name, count)| matches!(name, "subexpiry" | "keys_with_volatile_items") && count != "0")
-    }
-}
-
 /// Converts the reply to PTTL; `None` if the key is absent.
 pub(super) fn ttl(reply: &Reply) -> Option<Option<u64>> {
     match reply.int()? {
@@ -44,57 +37,132 @@ pub(super) fn ttl(reply: &Reply) -> Option<Option<u64>> {
     }
 }
 
-/// Converts the reply of SCAN and its relatives into the next cursor and the strings.
-pub(super) fn scan_page(reply: Reply) -> Option<(Bytes, Vec<Bytes>)> {
-    let [cursor, strings] = reply.array()?.try_into().ok()?;
-    cursor.bytes().zip(strings.strings())
-}
-
 pub(super) struct Server<'a> {
     source: &'a Source,
     connection: RespConnection,
     selected: u32,
+    /// The last reply, if it was an error. It often tells why the connection ends.
+    last_error: Option<String>,
+    /// How many bytes to ask for at a time.
+    pub(super) piece_bytes: usize,
+    /// The keys that the source had evicted before the import, if further evictions are to stop it.
+    pub(super) evicted_before: Option<u64>,
+    unchecked_round_trips: u32,
+    /// The commands for a script that the source has not refused yet.
+    script_commands: &'static [&'static str],
+    /// The error with which it has refused the last of them, until that is reported.
+    pub(super) script_refusal: Option<String>,
 }
 
 impl<'a> Server<'a> {
-    pub(super) fn connect(source: &'a Source) -> Result<Server<'a>, Stop> {
+    /// Logs in, and waits until the source has loaded its keys.
+    pub(super) fn connect(source: &'a Source) -> Result<(Server<'a>, Info), Stop> {
         let mut connection = RespConnection::new(source.connect().map_err(|error| source.unreachable(&error))?);
         // A PING goes first, so that no password is sent to a server of another kind.
         let greeting = connection.call(&[b"PING"]).map_err(|error| source.unreachable(&error))?;
-        let mut server = Server { source, connection, selected: 0 };
-        let Some(password) = &source.password else {
-            return match greeting {
-                Reply::Error(error) if error.starts_with("NOAUTH") => Err(Stop::denied(
-                    "the source needs a password: give it in --from-password-file or in APEXKV_FROM_PASSWORD",
-                )),
-                _ => Ok(server),
-            };
+        let mut server = Server {
+            source,
+            connection,
+            selected: 0,
+            last_error: greeting.error().map(str::to_owned),
+            piece_bytes: 0,
+            evicted_before: None,
+            unchecked_round_trips: 0,
+            script_commands: &["EVAL_RO", "EVAL"],
+            script_refusal: None,
         };
-        let mut login: Vec<&[u8]> = vec![b"AUTH"];
-        login.extend(source.user.as_deref());
-        login.push(password);
-        match server.call(&login)? {
-            // Some errors quote the arguments.
-            Reply::Error(error)
-                if error.contains(&*String::from_utf8_lossy(password)) || error.contains("args beginning") =>
-            {
-                Err(Stop::denied("the source refused the login"))
+        if source.passwords.is_empty()
+            && let Some(error) = greeting.error().filter(|error| error.starts_with("NOAUTH"))
+        {
+            return Err(Stop::denied(format!(
+                "the source needs a password ({error}): give it in --from-password-file or in APEXKV_FROM_PASSWORD"
+            )));
+        }
+        server.log_in()?;
+        let info = server.wait_until_loaded()?;
+        server.piece_bytes = info.piece_bytes();
+        Ok((server, info))
+    }
+
+    fn log_in(&mut self) -> Result<(), Stop> {
+        let source = self.source;
+        let mut result = Ok(());
+        for password in &source.passwords {
+            let mut login: Vec<&[u8]> = vec![b"AUTH"];
+            login.extend(source.user.as_deref());
+            login.push(password);
+            let Reply::Error(error) = self.call(&login)? else { return Ok(()) };
+            let error = without_password(&error, &source.passwords[0]);
+            self.last_error = Some(error.to_owned());
+            result = Err(Stop::denied(format!("the source refused the login: {error}")));
+        }
+        result
+    }
+
+    /// Gives up without an error, because the next command gets the source's own.
+    fn wait_until_loaded(&mut self) -> Result<Info, Stop> {
+        let patience = self.source.timeout.saturating_mul(LOADING_TIMEOUTS);
+        let mut loaded = None;
+        let mut progressed_at = Instant::now();
+        loop {
+            let info = self.info()?;
+            if info.number("loading_loaded_bytes") > loaded {
+                loaded = info.number("loading_loaded_bytes");
+                progressed_at = Instant::now();
             }
-            Reply::Error(error) => Err(Stop::denied(format!("the source refused the login: {error}"))),
-            _ => Ok(server),
+            if info.field("loading") != Some("1") || progressed_at.elapsed() > patience {
+                return Ok(info);
+            }
+            thread::sleep(LOADING_PAUSE);
         }
     }
 
+    fn lost(&self, error: &io::Error) -> Stop {
+        let mut stop = self.source.lost(error);
+        if let Some(reply) = &self.last_error {
+            stop.message += &format!("; its last reply was: {reply}");
+        }
+        stop
+    }
+
+    /// Sends commands. All earlier ones must be answered.
     pub(super) fn send(&mut self, commands: &[u8]) -> Result<(), Stop> {
-        self.connection.send(commands).map_err(|error| self.source.lost(&error))
+        if self.evicted_before.is_some() {
+            self.unchecked_round_trips += 1;
+        }
+        if self.unchecked_round_trips == EVICTION_CHECK_INTERVAL {
+            self.info()?;
+        }
+        self.connection.send(commands).map_err(|error| self.lost(&error))
     }
 
     pub(super) fn receive(&mut self) -> Result<Reply, Stop> {
-        self.connection.receive().map_err(|error| self.source.lost(&error))
+        let reply = self.connection.receive().map_err(|error| self.lost(&error))?;
+        self.last_error = reply.error().map(str::to_owned);
+        Ok(reply)
     }
 
-    fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
-        self.connection.call(args).map_err(|error| self.source.lost(&error))
+    pub(super) fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
+        let mut command = Vec::new();
+        encode(&mut command, args);
+        self.send(&command)?;
+        self.receive()
+    }
+
+    /// Runs a script that reads a key and returns a number. Returns `None` if the source does not run it.
+    pub(super) fn run_script(&mut self, script: &str, key: &[u8], values: &[String]) -> Result<Option<i64>, Stop> {
+        while let [command, others @ ..] = self.script_commands {
+            let mut args = vec![command.as_bytes(), script.as_bytes(), b"1", key];
+            args.extend(values.iter().map(String::as_bytes));
+            match self.call(&args)? {
+                Reply::Error(error) if !error.starts_with("WRONGTYPE") => {
+                    self.script_commands = others;
+                    self.script_refusal = others.is_empty().then(|| without_arguments(&error).to_owned());
+                }
+                reply => return Ok(reply.int()),
+            }
+        }
+        Ok(None)
     }
 
     /// Runs a command without which nothing can be copied.
@@ -105,8 +173,9 @@ impl<'a> Server<'a> {
         }
     }
 
-    pub(super) fn malformed(&self) -> Stop {
-        Stop::failed(format!("the source {} has sent a reply that Redis does not send", self.source.address))
+    pub(super) fn malformed(&self, command: &[u8]) -> Stop {
+        let command = String::from_utf8_lossy(command);
+        Stop::failed(format!("the source {} does not reply to {command} as Redis does", self.source.address))
     }
 
     /// Runs a command that reads a key, and converts its reply.
@@ -115,24 +184,39 @@ impl<'a> Server<'a> {
             Reply::Error(error)
                 if ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|start| error.starts_with(start)) =>
             {
-                Err(ReadError::Changed)
+                Err(ReadError::Changed(Some(error)))
             }
             // The user may not read this key, as opposed to running this command.
             Reply::Error(error) if error.starts_with("NOPERM") && error.contains("access") => {
                 Err(ReadError::Unreadable(error))
             }
             Reply::Error(error) => Err(refused(args[0], &error).into()),
-            reply => convert(reply).ok_or_else(|| self.malformed().into()),
+            reply => convert(reply).ok_or_else(|| self.malformed(args[0]).into()),
         }
     }
 
     pub(super) fn ttl(&mut self, key: &[u8]) -> Result<Option<u64>, ReadError> {
-        ttl(&self.read(&[b"PTTL", key], Some)?).ok_or(ReadError::Changed)
+        ttl(&self.read(&[b"PTTL", key], Some)?).ok_or(ReadError::Changed(None))
     }
 
+    /// Fails if the source has evicted keys.
     pub(super) fn info(&mut self) -> Result<Info, Stop> {
-        let text = self.call(&[b"INFO"])?.bytes().unwrap_or_default();
-        Ok(Info(String::from_utf8_lossy(&text).into_owned()))
+        self.unchecked_round_trips = 0;
+        let info = Info(match self.call(&[b"INFO"])? {
+            Reply::Error(error) => Err(error),
+            reply => Ok(String::from_utf8_lossy(&reply.bytes().unwrap_or_default()).into_owned()),
+        });
+        if let Some(before) = self.evicted_before
+            && let Some(now) = info.number("evicted_keys")
+            && now > before
+        {
+            return Err(Stop::failed(format!(
+                "the source has evicted {} during the import, so the copy is incomplete: stop its writers and raise \
+                 its maxmemory, or pass --allow-evictions if it is a cache",
+                keys(now - before)
+            )));
+        }
+        Ok(info)
     }
 
     /// Refuses a server that does not have all keys.
@@ -159,49 +243,39 @@ impl<'a> Server<'a> {
     }
 
     pub(super) fn select(&mut self, number: u32) -> Result<(), Stop> {
-        if number != self.selected {
-            self.require(&[b"SELECT", number.to_string().as_bytes()])?;
-            self.selected = number;
+        match self.try_select(number)? {
+            Some(error) => Err(refused(b"SELECT", &error)),
+            None => Ok(()),
         }
-        Ok(())
     }
 
-    /// Returns the databases to copy, each with its number of keys; 0 if that is unknown.
-    pub(super) fn databases(&mut self) -> Result<Vec<(u32, u64)>, Stop> {
-        let mut databases = Vec::new();
-        for number in self.source.database.map_or(0..=u32::MAX, |number| number..=number) {
-            match self.select(number) {
-                Ok(()) => {}
-                Err(stop) if self.source.database.is_some() => return Err(stop),
-                // There are no further databases. Redis says so only in the text of its error.
-                Err(stop)
-                    if ["out of range", "not allowed in cluster", "unknown command"]
-                        .iter()
-                        .any(|end| stop.message.contains(end)) =>
-                {
-                    break;
-                }
-                Err(stop) => {
-                    return Err(Stop {
-                        message: format!("{}; to copy only one database, name it in the URL", stop.message),
-                        ..stop
-                    });
-                }
-            }
-            let keys = self.call(&[b"DBSIZE"])?.int();
-            let is_empty = match keys {
-                Some(keys) => keys == 0,
-                None => scan_page(self.require(&[b"SCAN", b"0"])?)
-                    .is_some_and(|(cursor, keys)| cursor == b"0" && keys.is_empty()),
-            };
-            if !is_empty {
-                databases.push((number, keys.unwrap_or(0).unsigned_abs()));
-            }
+    /// Returns the source's error, if it refuses.
+    pub(super) fn try_select(&mut self, number: u32) -> Result<Option<String>, Stop> {
+        if number != self.selected
+            && let Reply::Error(error) = self.call(&[b"SELECT", number.to_string().as_bytes()])?
+        {
+            return Ok(Some(error));
         }
-        Ok(databases)
+        self.selected = number;
+        Ok(None)
     }
 }
 
-fn refused(command: &[u8], error: &str) -> Stop {
+/// Cuts off the arguments that Redis quotes with an unknown command.
+fn without_arguments(error: &str) -> &str {
+    error.split("with args beginning").next().unwrap_or_default().trim_end_matches([',', ' '])
+}
+
+/// Returns only the code of an error that has the password in it.
+fn without_password<'e>(error: &'e str, password: &[u8]) -> &'e str {
+    let error = without_arguments(error);
+    if error.contains(&*String::from_utf8_lossy(password)) {
+        error.split(' ').next().unwrap_or_default()
+    } else {
+        error
+    }
+}
+
+pub(super) fn refused(command: &[u8], error: &str) -> Stop {
     Stop::from_reply(&format!("the source refused {}", String::from_utf8_lossy(command)), error)
 }
