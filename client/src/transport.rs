@@ -42,6 +42,8 @@ pub(crate) struct Operation {
     pub(crate) deadline: Instant,
     reserve: Duration,
     attempts: Vec<FailedAttempt>,
+    /// It needs no leader, so it does not wait for a node that is busy.
+    suits_any_node: bool,
     /// The buffer for its requests.
     pub(crate) frame: Vec<u8>,
 }
@@ -97,6 +99,7 @@ impl Transport {
     pub(crate) fn perform<T>(&mut self, request: &Request<'_>, decode: impl DecodeResponse<T>) -> Result<T, Error> {
         let mut operation = self.begin();
         request.encode(&mut operation.frame);
+        operation.suits_any_node = request.kind.command == Command::Peek as u8;
         let effect = request.kind.effect;
         let mut idle_timeout = self.settings.read_attempt;
         let mut unknown = None;
@@ -153,6 +156,7 @@ impl Transport {
             deadline: started + timeout,
             reserve: (timeout / 10).min(RESERVE_MAX),
             attempts: Vec::new(),
+            suits_any_node: false,
             frame,
         }
     }
@@ -168,6 +172,7 @@ impl Transport {
     pub(crate) fn back_off(&mut self, operation: &mut Operation, endpoint: String, failure: Failure) -> bool {
         let pause = match &failure {
             Failure::NotLeader { leader } => self.route.redirected(leader.as_deref()),
+            Failure::Busy(_) if operation.suits_any_node => self.route.failed(),
             Failure::Busy(_) => self.route.busy(),
             Failure::NotConnected(_) | Failure::NoAnswer(_) | Failure::Malformed(_) => self.route.failed(),
         };

@@ -131,6 +131,14 @@ fn a_transaction_without_writes_leaves_a_silent_node_like_any_read() {
 }
 
 #[test]
+fn a_stale_read_leaves_a_node_without_data_at_once() {
+    let loading = FakeNode::always(response(Status::Busy, b"no data yet"));
+    let healthy = FakeNode::always(response(Status::NotFound, &[0; 12]));
+    assert_eq!(client([&loading.endpoint, &healthy.endpoint]).get_recent(b"k", Duration::from_secs(1)), Ok(None));
+    assert_eq!(loading.frames().len(), 1);
+}
+
+#[test]
 fn stale_reads_require_the_highest_version_the_client_has_seen() {
     let node = FakeNode::start(|frame, _| {
         Act::Send(match frame[0] {
