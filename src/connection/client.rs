@@ -121,6 +121,9 @@ pub(crate) struct ConnectedClient {
     forwarded: Option<(ForwardedBatch, Arc<Principal>)>,
     history: BatchHistory,
     backoff: Duration,
+    /// A request has failed because this node has withdrawn. The connection is closed once the requests that have
+    /// arrived are answered: only that makes a Redis client look for another node.
+    pub(crate) is_turned_away: bool,
 }
 
 impl ConnectedClient {
@@ -133,6 +136,7 @@ impl ConnectedClient {
             forwarded: None,
             history: BatchHistory::default(),
             backoff: BACKOFF_MIN,
+            is_turned_away: false,
         }
     }
 
@@ -143,6 +147,11 @@ impl ConnectedClient {
     /// Whether this client's requests currently run on another node.
     pub(crate) fn is_remote(&self) -> bool {
         self.pipeline.scope == Scope::Forwardable && self.node().serving() == 0
+    }
+
+    /// Whether this client relies on forwarding, and would be better off at another node.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.pipeline.scope == Scope::Forwardable && self.node().shared.standing.is_withdrawn()
     }
 
     /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the
@@ -259,8 +268,12 @@ impl ConnectedClient {
                 },
                 Route::None => {}
             }
+            if self.is_withdrawn() {
+                break;
+            }
             self.back_off(first.timeout_ms);
         }
+        self.is_turned_away |= self.is_withdrawn();
         let is_congested = self.history.is_congested && matches!(self.host.route(), Route::Link(..));
         Ok(self
             .pipeline
@@ -319,7 +332,7 @@ impl ConnectedClient {
                 Route::None => {}
                 route => return route,
             }
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline || self.is_withdrawn() {
                 return Route::None;
             }
             std::thread::sleep(BACKOFF_MAX);

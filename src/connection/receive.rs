@@ -171,6 +171,10 @@ impl ReceiveLoop<'_> {
                     self.client.pipeline.wait_for_capacity()?;
                 }
                 Pause::Last(format, reply) => return self.close_with(format, reply),
+                Pause::Incomplete { .. } if self.client.is_turned_away => {
+                    self.client.settle(self.protocol.forwarding())?;
+                    return self.close_gracefully();
+                }
                 Pause::Incomplete { bytes, is_oversized } => match self.receive(bytes, is_oversized)? {
                     ReceiveResult::Bytes => {}
                     ReceiveResult::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
@@ -281,6 +285,10 @@ impl ReceiveLoop<'_> {
                     return Ok(ReceiveResult::Bytes);
                 }
                 Err(Errno::AGAIN) if self.client.has_forwarded() => self.client.settle(self.protocol.forwarding())?,
+                // A subscriber, also of the Sentinel port, would wait here in vain.
+                Err(Errno::AGAIN) if poll_interval.is_some() && self.client.is_withdrawn() => {
+                    return Ok(ReceiveResult::End);
+                }
                 Err(Errno::AGAIN) if self.input.bytes().is_empty() => self.enter_idle()?,
                 Err(Errno::AGAIN | Errno::INTR) => {}
                 Err(error) => {

@@ -62,7 +62,8 @@ impl Port {
                     serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session))
                 }
                 Listener::Etcd => {
-                    etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |caller| port.etcd.connect(caller))
+                    let connect = |caller| port.etcd.connect(caller, connection.socket().address());
+                    etcd::serve(&connection, &port.host.node, &port.etcd_metrics, connect)
                 }
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());

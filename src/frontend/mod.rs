@@ -4,12 +4,14 @@
 //! |---|---|
 //! | this file | starts and stops the request path |
 //! | `accept` | connection slots: admits, evicts or refuses |
+//! | `monitor` | decides whether clients are sent to other nodes |
 //! | `overflow` | sends refused clients an error |
 //! | `protocols` | the list of protocols |
 
 mod accept;
 #[cfg(test)]
 mod fixture;
+mod monitor;
 mod overflow;
 mod protocols;
 
@@ -20,6 +22,7 @@ use crate::executor::inbox::{Message, RaftInbox};
 use crate::executor::thread::Executor;
 use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
+use crate::frontend::monitor::{Monitor, MonitoredNode};
 use crate::frontend::protocols::Listener;
 use crate::net::accept::{Acceptor, Connections};
 use crate::net::tls::Tls;
@@ -94,6 +97,7 @@ pub(crate) struct Frontend {
     port: Arc<Port>,
     acceptors: Vec<Acceptor>,
     member_threads: Option<MemberThreads>,
+    monitor: Option<Monitor>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -136,8 +140,13 @@ impl Frontend {
             connections: Connections::new(),
         });
         // From here on, an error drops the frontend, which stops the threads that have started.
-        let mut frontend =
-            Frontend { port: Arc::clone(&port), acceptors: Vec::new(), member_threads: None, threads: Vec::new() };
+        let mut frontend = Frontend {
+            port: Arc::clone(&port),
+            acceptors: Vec::new(),
+            member_threads: None,
+            monitor: None,
+            threads: Vec::new(),
+        };
         let stall_time = limits.stall_time;
         let flush = move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted());
         frontend.threads.push(spawn("client-flusher", flush)?);
@@ -167,6 +176,12 @@ impl Frontend {
 
     pub(crate) fn etcd_metrics(&self) -> Arc<EtcdMetrics> {
         Arc::clone(&self.port.etcd_metrics)
+    }
+
+    /// From now on, sends clients to other nodes while this one cannot serve them. `others` are the ids of those nodes.
+    pub(crate) fn monitor(&mut self, position: Arc<PublishedPosition>, others: Vec<String>) -> Result<()> {
+        self.monitor = Some(Monitor::start(MonitoredNode { host: Arc::clone(&self.port.host), position, others })?);
+        Ok(())
     }
 
     /// Serves all requests of a cluster member: reads and writes, backups, watches, and forwarding to and from other
@@ -236,6 +251,7 @@ impl Frontend {
         let node = &host.node;
         let timeout = host.node.shared.limits.stop_time;
         node.is_stopping.store(true, SeqCst);
+        self.monitor = None;
         node.outlet.memory.input.close();
         for acceptor in self.acceptors.drain(..) {
             acceptor.stop();

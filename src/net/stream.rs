@@ -1,6 +1,7 @@
 //! Blocking connections, used between nodes and on the admin port.
 
-use crate::net::sockets::{NonBlocking, Timing, WithDeadline, connect, describe};
+use crate::net::closed_ports;
+use crate::net::sockets::{NonBlocking, Timing, WithDeadline, connect_by_name, describe};
 use crate::net::tls::{Callers, HANDSHAKE_BYTE, Mode, Tls, names};
 use apexkv_client::tls::session::{TlsSession, invalid};
 use parking_lot::Mutex;
@@ -69,7 +70,9 @@ impl Stream {
         begin: impl Fn(&Arc<Stream>) -> Result<(), String>,
     ) -> Result<Arc<Stream>, String> {
         let open = || {
-            let stream = Arc::new(Stream::from(connect(address, timing)?));
+            let socket = connect_by_name(address, timing);
+            closed_ports::note(id, socket.as_ref().is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused));
+            let stream = Arc::new(Stream::from(socket.map_err(|error| describe(&error))?));
             begin(&stream)?;
             Ok(stream)
         };

@@ -126,8 +126,12 @@ pub(crate) const ETCD_FIELDS_MAX: usize = ETCD_JSON_VALUES_MAX;
 
 // HTTP on the etcd port.
 
-/// Streams of a connection, and its calls. A call whose stream was reset counts until its work has ended.
+/// Streams of a connection, and its calls. A call whose stream was reset counts until its work has ended. Clients queue
+/// further calls until one ends.
 pub(crate) const ETCD_CALLS_MAX: usize = 1_000;
+/// Calls of Watch and LeaseKeepAlive on a connection; jetcd makes one for each watcher. They need not ever end, so no
+/// call may be queued behind them: a connection with many gets this number on top of [`ETCD_CALLS_MAX`].
+pub(crate) const ETCD_STREAMING_CALLS_MAX: usize = 10_000;
 /// Streams that an unauthenticated client may leave open. No memory budget covers them.
 pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
 /// Bytes of the headers of a request, when decoded.
@@ -247,10 +251,12 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
-/// Open exports of a node. Any user may open one, so they do not count as backups.
+/// Open exports of a node: this many of admins, and as many of other users.
 pub(crate) const EXPORTS_MAX: usize = 4;
+/// A user who has no open export may exceed that, up to this many.
+pub(crate) const USER_EXPORTS_MAX: usize = 8;
 /// Memory in which an export keeps the old locations of keys that change before it reads them: the index's size divided
-/// by the share, or the minimum, which holds about 400,000 keys. All exports together at most double a large index.
+/// by the share, or the minimum, which holds about 400,000 keys.
 pub(crate) const EXPORT_UNDO_SHARE: u64 = EXPORTS_MAX as u64;
 pub(crate) const EXPORT_UNDO_BYTES_MIN: u64 = 64 << 20;
 

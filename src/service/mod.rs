@@ -7,6 +7,8 @@
 //! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
+//! | `export_slots` | who may open an export |
+//! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 
@@ -14,6 +16,7 @@ pub(crate) mod clock;
 pub(crate) mod cluster;
 pub(crate) mod cursors;
 pub(crate) mod etcd_urls;
+pub(crate) mod export_slots;
 pub(crate) mod fault;
 pub(crate) mod flusher;
 pub(crate) mod format;
@@ -28,6 +31,7 @@ pub(crate) mod reply_queue;
 pub(crate) mod script_cache;
 pub(crate) mod session;
 pub(crate) mod slots;
+pub(crate) mod standing;
 pub(crate) mod topology;
 pub(crate) mod users;
 pub(crate) mod values;

@@ -3,11 +3,13 @@
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
+use crate::service::export_slots::ExportSlots;
 use crate::service::limits::Limits;
 use crate::service::lookups::LookupCounts;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::script_cache::ScriptCache;
+use crate::service::standing::PublishedStanding;
 use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -42,6 +44,8 @@ pub(crate) struct SharedState {
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) cursors: Cursors,
+    pub(crate) standing: PublishedStanding,
+    pub(crate) exports: Arc<ExportSlots>,
     pub(crate) lookups: LookupCounts,
     pub(crate) collection_ids: CollectionIds,
     pub(crate) etcd_urls: EtcdUrls,

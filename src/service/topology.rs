@@ -17,6 +17,13 @@ pub(crate) struct Topology {
     pub(crate) nodes: Vec<NodeHealth>,
 }
 
+impl Topology {
+    /// Whether clients should avoid a follower: it is down, or still not ready long after an election.
+    pub(crate) fn is_unusable_replica(&self, node: &NodeHealth) -> bool {
+        node.is_down || (!node.is_replicating && self.leader_age >= DOWN_AFTER)
+    }
+}
+
 /// One member.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeHealth {

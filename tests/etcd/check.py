@@ -8,6 +8,7 @@ import base64
 import contextlib
 import json
 import os
+import shutil
 from pathlib import Path
 
 from apiserver import CONFIG_MAPS, ApiServer, config_map
@@ -172,6 +173,20 @@ def check_failover(etcdctl: Etcdctl, server: ApiServer) -> None:
     expect("all objects are there", listed, ["a", "after", "b", "before", "c", "e"])
 
 
+def check_waiting_node(etcdctl: Etcdctl, server: ApiServer, store: ApexKV) -> None:
+    """A node comes back with an empty disk, and waits to be admitted. Clients must not notice it."""
+    node = store.follower()
+    store.nodes[node].kill()
+    shutil.rmtree(store.folders[node])
+    store.nodes[node].start()
+    store.scratch.wait_for("the node to withdraw", lambda: "sent to other nodes" in store.nodes[node].log.read_text())
+    statuses = set()
+    for number in range(100):
+        etcdctl.put(f"/waiting/{number}", "value")
+        statuses.add(server.request("POST", CONFIG_MAPS, config_map(f"waiting-{number}"))[0])
+    expect("no write fails beside a node that waits for admission", statuses, {201})
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", type=Path, required=True, metavar="DIR", help="folder of apexkv and apexkv-client")
@@ -197,6 +212,8 @@ def main() -> None:
         server.wait_ready()
         check_objects(server)
         check_failover(etcdctl, server)
+        if isinstance(store, ApexKV):
+            check_waiting_node(etcdctl, server, store)
     print("All checks have passed.")
 
 

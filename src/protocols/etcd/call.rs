@@ -3,6 +3,7 @@
 
 use super::status::Status;
 use crate::runtime::promise::Waker;
+use crate::service::standing::Standing;
 use std::time::Instant;
 
 /// The methods that are served.
@@ -54,6 +55,17 @@ impl Method {
     }
 }
 
+/// The kind of a client, which decides how it can be sent to another node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Library {
+    /// gRPC for Go, on which etcd's own client is built.
+    Go,
+    /// Another library of the gRPC project. It repeats a call whose stream is refused, but only once.
+    Grpc,
+    #[default]
+    Other,
+}
+
 /// What a call starts with.
 pub(crate) struct Head {
     pub(crate) method: Method,
@@ -63,6 +75,9 @@ pub(crate) struct Head {
     pub(crate) token: Option<Vec<u8>>,
     /// From `hasleader`: the client prefers an error to waiting for a leader.
     pub(crate) requires_leader: bool,
+    /// From this standing of the node on, the call does not wait for a leader.
+    pub(crate) leaves_at: Standing,
+    pub(crate) is_grpc: bool,
     /// Makes the connection's thread poll this call, and none of its others.
     pub(crate) wake: Waker,
 }
@@ -81,8 +96,19 @@ pub(crate) trait Service {
     /// The body of `GET /version`.
     fn version(&self) -> String;
 
-    /// Whether `GET /health` succeeds, or why not.
-    fn health(&self) -> Result<(), String>;
+    /// Whether `GET /health` succeeds, or why not. If `is_serializable`, the other nodes do not matter.
+    fn health(&self, is_serializable: bool) -> Result<(), String>;
+
+    fn standing(&self) -> Standing;
+
+    /// Makes [`Service::is_shunned`] true for a moment, for all connections from this client's address.
+    fn shun(&self);
+
+    /// Whether a new connection should fail, so that its client tries the next node.
+    fn is_shunned(&self) -> bool;
+
+    /// Counts a call that has failed for lack of a login or a permission.
+    fn count_denial(&self);
 }
 
 /// One call, unary or streaming. Dropping it abandons the replies.

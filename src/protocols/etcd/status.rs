@@ -67,6 +67,15 @@ impl Status {
         Status::constant(Code::PermissionDenied, "etcdserver: permission denied");
     pub(crate) const USER_EMPTY: Status = Status::constant(Code::InvalidArgument, "etcdserver: user name is empty");
     pub(crate) const INVALID_TOKEN: Status = Status::constant(Code::Unauthenticated, "etcdserver: invalid auth token");
+    pub(crate) const WRONG_SECRET: Status =
+        Status::constant(Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password");
+
+    /// etcd gives two of its denials the code of a malformed request.
+    pub(crate) fn is_denial(&self) -> bool {
+        matches!(self.code, Code::PermissionDenied | Code::Unauthenticated)
+            || *self == Status::USER_EMPTY
+            || *self == Status::WRONG_SECRET
+    }
 
     /// The leader runs release 0.1.0, so the cluster is at the first feature level.
     pub(crate) fn old_leader() -> Status {

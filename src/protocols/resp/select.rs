@@ -61,7 +61,10 @@ pub(super) fn run(
         Status::Ok => {}
         // The leader could not be asked. Some libraries would go on in database 0 after an error, and the level is
         // checked again for each command, so this is a success.
-        Status::NotLeader if !is_transaction => client.reply(state.format(), Reply::OK),
+        Status::NotLeader if !is_transaction => {
+            client.is_turned_away = false;
+            client.reply(state.format(), Reply::OK);
+        }
         _ => return Ok(()),
     }
     state.database = database;

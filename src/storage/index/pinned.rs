@@ -31,9 +31,8 @@ pub(crate) struct PinnedIndex {
 }
 
 impl PinnedIndex {
-    /// Pins the applied state, with an undo map of up to `bytes_max`. Returns `None` if the store has `pins_max` pins
-    /// already.
-    pub(crate) fn new(store: &Arc<Store>, prefix: &[u8], bytes_max: u64, pins_max: usize) -> Option<PinnedIndex> {
+    /// Pins the applied state, with an undo map of up to `bytes_max`.
+    pub(crate) fn new(store: &Arc<Store>, prefix: &[u8], bytes_max: u64) -> PinnedIndex {
         loop {
             let mut state = store.write();
             if state.is_partial() {
@@ -42,11 +41,10 @@ impl PinnedIndex {
                 drop(store.index());
                 continue;
             }
-            let is_unused = |id: &u64| state.undos.iter().all(|undo| undo.id != *id);
-            let id = (0..pins_max as u64).find(is_unused)?;
+            let id = state.undos.iter().map(|undo| undo.id + 1).max().unwrap_or(0);
             let index = store.applied();
             state.undos.push(Undo::new(id, index, prefix, bytes_max));
-            return Some(PinnedIndex { store: Arc::clone(store), id, index });
+            return PinnedIndex { store: Arc::clone(store), id, index };
         }
     }
 

@@ -116,7 +116,7 @@ fn a_write_whose_link_breaks_is_not_sent_again() {
 
 #[test]
 fn without_a_majority_only_local_calls_succeed() {
-    let etcd = Etcd::started(3);
+    let mut etcd = Etcd::started(3);
     let [leader, followers @ ..] = etcd.roles();
     let written = call(&mut etcd.gateway(leader), "kv/put", &pair("key", "1"));
     followers.iter().for_each(|node| etcd.cluster.nodes[*node].signal(Signal::STOP));
@@ -138,6 +138,10 @@ fn without_a_majority_only_local_calls_succeed() {
         }
     });
     let mut client = impatient();
+    // Silent nodes could be serving behind a partition, but these are known to be down.
+    for node in followers {
+        etcd.cluster.nodes[node].kill();
+    }
     assert_eq!(attempt(&mut client, "kv/put", &pair("key", "2")), refusal(14, "no leader"));
     assert_eq!(value(&call(&mut client, "kv/range", &with(named("key"), "serializable", true))), "1");
     assert_eq!(list(&call(&mut client, "cluster/member/list", &json!({}))["members"]).len(), 3);
@@ -148,6 +152,8 @@ fn without_a_majority_only_local_calls_succeed() {
     // Any other client waits for the next leader.
     let mut patient = etcd.gateway(leader);
     let waiting = std::thread::spawn(move || call(&mut patient, "kv/put", &with(pair("key", "3"), "prev_kv", true)));
-    followers.iter().for_each(|node| etcd.cluster.nodes[*node].signal(Signal::CONT));
+    for node in followers {
+        etcd.cluster.nodes[node].start();
+    }
     assert_eq!(decode(&waiting.join().expect("the put succeeds")["prev_kv"]["value"]), b"1");
 }

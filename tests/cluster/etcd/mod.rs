@@ -8,6 +8,7 @@
 //! | `leases` | the Lease service |
 //! | `port` | sockets, TLS, the connection limit, stopping |
 //! | `users` | tokens, certificates and each permission |
+//! | `withdrawal` | all ports of a node that cannot serve |
 
 mod failover;
 mod forwarding;
@@ -15,6 +16,7 @@ mod kv;
 mod leases;
 mod port;
 mod users;
+mod withdrawal;
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};

@@ -25,6 +25,7 @@ const AGE_MAX_MS: u64 = 5_000;
 
 const STOPPING: Status = Status::constant(Code::Unavailable, "this node is stopping");
 const BEHIND: Status = Status::constant(Code::Unavailable, "this node has not caught up with the leader");
+const NO_DATA: Status = Status::constant(Code::Unavailable, "this node has not loaded its data; see its log");
 
 pub(super) fn version() -> String {
     serde_json::json!({ "etcdserver": VERSION, "etcdcluster": CLUSTER_VERSION, "storage": CLUSTER_VERSION }).to_string()
@@ -46,6 +47,15 @@ pub(super) fn health(services: &Services) -> Result<(), Status> {
         return Err(BEHIND);
     }
     Ok(Feature::Etcd.require(node.level())?)
+}
+
+/// Checks that this node has data to read, however old. Liveness probes ask for that.
+pub(super) fn local_health(services: &Services) -> Result<(), Status> {
+    if services.node().is_stopping.load(SeqCst) {
+        return Err(STOPPING);
+    }
+    let (_, headers) = services.member().ok_or(NO_DATA)?;
+    if headers.position.latest().without_state { Err(NO_DATA) } else { Ok(()) }
 }
 
 /// Whether the client is a user. Fails if it claims to be one and is not.

@@ -8,49 +8,63 @@ use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::protocols::etcd::watch::WatchCall;
-use crate::runtime::promise::Waker;
+use crate::service::standing::Standing;
 use crate::service::users::caller::{Caller, Principal};
+use crate::watch::notifier::refresh;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// Long enough for a client to reconnect, and shorter than the second that it waits after a failure.
+const SHUN_TIME: Duration = Duration::from_millis(500);
 
 const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
 
 impl Services {
     /// Returns the service for a new connection, whose `caller` is the user of its certificate. The service logs it in
     /// when a call has a valid token, because an unauthenticated connection gets little memory and is evicted first.
-    pub(crate) fn connect(self: &Arc<Self>, caller: Arc<Caller>) -> Box<dyn Service> {
-        Box::new(Connection::new(Arc::clone(self), caller))
+    pub(crate) fn connect(self: &Arc<Self>, caller: Arc<Caller>, address: IpAddr) -> Box<dyn Service> {
+        Box::new(Connection { services: Arc::clone(self), logins: Arc::new(Logins::new(caller)), address })
     }
 }
 
 struct Connection {
     services: Arc<Services>,
     logins: Arc<Logins>,
+    address: IpAddr,
 }
 
 impl Connection {
-    fn new(services: Arc<Services>, caller: Arc<Caller>) -> Connection {
-        Connection { services, logins: Arc::new(Logins::new(caller)) }
-    }
-
-    fn watch(&self, principal: Arc<Principal>, wake: Waker, requires_leader: bool) -> Result<Box<dyn Call>, Status> {
+    fn watch(&self, principal: Arc<Principal>, head: Head) -> Result<Box<dyn Call>, Status> {
         // The Go client resumes its watches after any error of this code but "no leader".
-        let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
-        let (watches, headers) = self.services.host.watches().zip(self.services.headers.get()).ok_or(unavailable)?;
-        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), wake, requires_leader)))
+        let unavailable = if head.requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
+        let Some((watches, headers)) = self.services.host.watches().zip(self.services.headers.get()) else {
+            // A member of etcd lets gRPC clients wait until it has started.
+            return Err(if head.is_grpc { Status::TIMED_OUT } else { unavailable });
+        };
+        if self.standing() == Standing::Withdrawn && !watches.may_serve(refresh(watches)) {
+            return Err(unavailable);
+        }
+        let metrics = Arc::clone(&self.services.node().outlet.metrics);
+        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), metrics, head)))
     }
 }
 
 impl Service for Connection {
-    fn open(&mut self, Head { method, deadline, token, requires_leader, wake }: Head) -> Result<Box<dyn Call>, Status> {
-        // A client that logs in again may still send its old token.
-        let token = if method == Method::Authenticate { None } else { token };
-        let principal = self.logins.principal(token)?;
-        if method == Method::Watch {
-            return self.watch(principal, wake, requires_leader);
+    fn open(&mut self, mut head: Head) -> Result<Box<dyn Call>, Status> {
+        // Without its data this node knows no users, and would deny a large request.
+        if head.method != Method::Watch && self.services.member().is_none() && self.standing() >= head.leaves_at {
+            return Err(Status::NO_LEADER);
         }
-        let origin = Origin::Client { deadline, requires_leader };
+        // A client that logs in again may still send its old token.
+        let token = if head.method == Method::Authenticate { None } else { head.token.take() };
+        let principal = self.logins.principal(token)?;
+        if head.method == Method::Watch {
+            return self.watch(principal, head);
+        }
+        let Head { method, deadline, requires_leader, leaves_at, wake, .. } = head;
+        let origin = Origin::Client { deadline, requires_leader, leaves_at };
         let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake };
         if method == Method::LeaseKeepAlive {
             return Ok(Box::new(KeepAlives::new(sender)));
@@ -71,8 +85,28 @@ impl Service for Connection {
         cluster::version()
     }
 
-    fn health(&self) -> Result<(), String> {
-        cluster::health(&self.services).map_err(|status| status.message.into_owned())
+    fn health(&self, is_serializable: bool) -> Result<(), String> {
+        let check = if is_serializable { cluster::local_health } else { cluster::health };
+        check(&self.services).map_err(|status| status.message.into_owned())
+    }
+
+    fn standing(&self) -> Standing {
+        self.services.standing()
+    }
+
+    fn shun(&self) {
+        let now = Instant::now();
+        let mut shunned = self.services.shunned.lock();
+        shunned.retain(|_, until| now < *until);
+        shunned.insert(self.address, now + SHUN_TIME);
+    }
+
+    fn is_shunned(&self) -> bool {
+        self.services.shunned.lock().get(&self.address).is_some_and(|until| Instant::now() < *until)
+    }
+
+    fn count_denial(&self) {
+        self.services.node().outlet.metrics.responses_denied.increment();
     }
 }
 

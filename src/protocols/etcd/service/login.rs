@@ -18,8 +18,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const NOT_ENABLED: Status = Status::constant(Code::FailedPrecondition, "etcdserver: authentication is not enabled");
-const FAILED: Status =
-    Status::constant(Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password");
 
 /// The logins of a connection.
 pub(super) struct Logins {
@@ -108,7 +106,7 @@ impl Logins {
     /// ones.
     fn candidate(&self, name: &[u8], secret: &[u8]) -> Result<Arc<Principal>, Status> {
         if self.has_failed_too_often() {
-            return Err(FAILED);
+            return Err(Status::WRONG_SECRET);
         }
         // A name that is too long stays too long.
         let name = String::from_utf8_lossy(&name[..name.len().min(NAME_BYTES_MAX + 1)]);
@@ -129,7 +127,7 @@ pub(super) fn verify(users: &Users, principal: &Principal, header: ResponseHeade
         return Err(NOT_ENABLED);
     }
     if !principal.permissions().include(Need::User) {
-        return Err(FAILED);
+        return Err(Status::WRONG_SECRET);
     }
     Ok(message(&AuthenticateResponse { header: Some(header), token: String::new() }))
 }

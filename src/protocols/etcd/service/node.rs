@@ -7,10 +7,15 @@ use crate::protocols::etcd::header::Headers;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::limits::{ETCD_LEASE_THREADS_MAX, ETCD_UNAUTHENTICATED_PART};
 use crate::service::memory::Share;
+use crate::service::standing::Standing;
 use crate::service::users::caller::Principal;
 use apexkv_client::user::Need;
+use parking_lot::Mutex;
+use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 /// The bounds of the number of threads that build large replies; between them, one for each CPU.
 const READERS_MIN: usize = 2;
@@ -27,6 +32,8 @@ pub(crate) struct Services {
     pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
     unauthenticated: Share,
+    /// Until when new gRPC connections from an address fail.
+    pub(super) shunned: Mutex<HashMap<IpAddr, Instant>>,
 }
 
 impl Services {
@@ -41,6 +48,7 @@ impl Services {
             waiting_readers: AtomicUsize::new(0),
             lease_workers: WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX),
             unauthenticated,
+            shunned: Mutex::default(),
         })
     }
 
@@ -56,6 +64,10 @@ impl Services {
 
     pub(super) fn node(&self) -> &Arc<NodeContext> {
         &self.host.node
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        self.node().shared.standing.get()
     }
 
     /// Returns the memory that holds the requests of `principal`.

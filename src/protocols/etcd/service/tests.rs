@@ -16,6 +16,7 @@ use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::NoCluster;
+use crate::service::standing::Standing;
 use crate::service::users::Users;
 use crate::service::users::caller::Principal;
 use crate::service::values::Values;
@@ -29,7 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false };
+const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false, leaves_at: Standing::Withdrawn };
 /// Longer than any test takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -87,7 +88,11 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
     let second = Duration::from_secs(1);
     let timeout = services.node().shared.limits.request_timeout;
     let began = Instant::now();
-    let until = |deadline| Origin::Client { deadline: Some(began + deadline), requires_leader: false };
+    let until = |deadline| Origin::Client {
+        deadline: Some(began + deadline),
+        requires_leader: false,
+        leaves_at: Standing::Withdrawn,
+    };
     let (times, error) = polls(put(&services, until(timeout - second), 1).expect("it fits"), began);
     assert_eq!((times.last(), error), (Some(&(timeout - second)), Some(Status::NO_LEADER)));
     assert!(

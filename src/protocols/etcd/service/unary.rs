@@ -14,6 +14,7 @@ use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::limits::ETCD_CALL_OVERHEAD;
+use crate::service::standing::Standing;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use std::sync::Arc;
@@ -39,7 +40,7 @@ const GRACE: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
     /// A client of this node, with its own deadline.
-    Client { deadline: Option<Instant>, requires_leader: bool },
+    Client { deadline: Option<Instant>, requires_leader: bool, leaves_at: Standing },
     /// Another node. The call runs only in this term, and is returned with "no leader" if it cannot.
     Peer { peer: NodeId, term: u64, deadline: Instant },
 }
@@ -231,6 +232,7 @@ impl Unary {
     fn may_retry(&self, status: &Status, now: Instant) -> bool {
         let election_time = ELECTION_TIME + self.job.services.node().shared.time.election_delay();
         let waits_for_leader = match self.origin {
+            Origin::Client { leaves_at, .. } if self.job.services.standing() >= leaves_at => false,
             Origin::Client { requires_leader, .. } => !requires_leader || now < self.job.began + election_time,
             Origin::Peer { .. } => false,
         };

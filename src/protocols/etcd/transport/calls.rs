@@ -2,17 +2,21 @@
 //! ended.
 
 use super::memory::{Charge, ConnectionMemory};
+use super::steering::Handshake;
 use super::wakeups::Wakeups;
 use crate::protocols::etcd::call::{Call, Head, Method, Service};
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_CALLS_MAX, Limits};
+use crate::service::limits::{ETCD_CALLS_MAX, ETCD_STREAMING_CALLS_MAX, Limits};
 use crate::service::memory::{ClientMemory, Share};
 use crate::service::users::caller::Caller;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// A client's deadline passes a little before the server's, and it then cancels the call. That counts as a timeout.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 
 /// What all exchanges of a connection share.
 pub(super) struct Calls {
@@ -25,6 +29,11 @@ pub(super) struct Calls {
     counts: Rc<Counts>,
     /// No further call is accepted. Calls that have their request are still answered, and all others end.
     pub(super) is_stopping: bool,
+    pub(super) handshake: Handshake,
+    /// The client was told to use another node.
+    pub(super) is_dismissed: bool,
+    /// How many calls may be open. It never falls.
+    pub(super) open_max: usize,
     /// When an exchange was last at work.
     pub(super) last_active: Instant,
 }
@@ -33,6 +42,7 @@ struct Counts {
     /// Includes the cancelled calls that are still at work. Otherwise a client could start any amount of work by
     /// resetting its streams.
     open: Cell<usize>,
+    streaming: Cell<usize>,
     metrics: Arc<EtcdMetrics>,
 }
 
@@ -42,6 +52,7 @@ pub(super) struct OpenCall {
     pub(super) method: Method,
     pub(super) charge: Charge,
     began: Instant,
+    deadline: Option<Instant>,
     outcome: Code,
     counts: Rc<Counts>,
 }
@@ -62,8 +73,11 @@ impl Calls {
             limits: limits.clone(),
             output: memory.output.clone(),
             memory: ConnectionMemory::new(caller, memory, limits),
-            counts: Rc::new(Counts { open: Cell::new(0), metrics }),
+            counts: Rc::new(Counts { open: Cell::new(0), streaming: Cell::new(0), metrics }),
             is_stopping: false,
+            handshake: Handshake::New,
+            is_dismissed: false,
+            open_max: ETCD_CALLS_MAX,
             last_active: Instant::now(),
         }
     }
@@ -73,20 +87,32 @@ impl Calls {
     }
 
     pub(super) fn open(&mut self, head: Head, now: Instant) -> Result<OpenCall, Status> {
-        if self.counts.open.get() >= ETCD_CALLS_MAX {
+        if self.counts.open.get() >= self.open_max {
             return Err(Status::TOO_MANY_REQUESTS);
         }
-        let method = head.method;
+        let Head { method, deadline, .. } = head;
+        if method.is_streaming() && self.counts.streaming.get() >= ETCD_STREAMING_CALLS_MAX {
+            let text = format!(
+                "a connection may have {ETCD_STREAMING_CALLS_MAX} streams of watches and keep-alives; close some, or \
+                 open another connection"
+            );
+            return Err(Status::new(Code::ResourceExhausted, text));
+        }
         let call = self.service.open(head)?;
         self.counts.open.update(|open| open + 1);
         if method.is_streaming() {
             self.counts.metrics.streams.raise();
+            self.counts.streaming.update(|streaming| streaming + 1);
+            if self.counts.streaming.get() > ETCD_CALLS_MAX / 2 {
+                self.open_max = ETCD_CALLS_MAX + ETCD_STREAMING_CALLS_MAX;
+            }
         }
         Ok(OpenCall {
             call,
             method,
             charge: Charge::new(&self.memory),
             began: now,
+            deadline,
             outcome: Code::Cancelled,
             counts: Rc::clone(&self.counts),
         })
@@ -126,9 +152,14 @@ impl OpenCall {
 impl Drop for OpenCall {
     fn drop(&mut self) {
         self.counts.open.update(|open| open - 1);
+        let is_due = |deadline| Instant::now() + DEADLINE_MARGIN >= deadline;
+        if self.outcome == Code::Cancelled && !self.method.is_streaming() && self.deadline.is_some_and(is_due) {
+            self.outcome = Code::DeadlineExceeded;
+        }
         self.counts.metrics.count(Some(self.method), self.outcome);
         if self.method.is_streaming() {
             self.counts.metrics.streams.lower();
+            self.counts.streaming.update(|streaming| streaming - 1);
         }
     }
 }

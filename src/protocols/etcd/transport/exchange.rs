@@ -9,6 +9,7 @@ use super::memory::Shortage;
 use super::requests::{Next, Requests};
 use super::response::{Body, ResponseHead, http_status};
 use super::routes::{Encoding, Page, Route};
+use super::steering::{Dismissal, NOT_SENT, Steering};
 use super::wakeups::ExchangeId;
 use crate::protocols::etcd::call::{Head, Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::JsonReply;
@@ -16,6 +17,7 @@ use crate::protocols::etcd::status::{Code, Status};
 use crate::service::input_budget::FREE_BYTES;
 use crate::service::limits::{Limits, REQUEST_EXTRA_BYTES};
 use crate::service::memory::Reservation;
+use crate::service::standing::Standing;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -43,8 +45,10 @@ pub(super) enum ExchangeStep {
     Trailers { head: Option<ResponseHead>, status: Status },
     /// The response is complete.
     Done,
-    /// The client does not take its reply, and the response must be cut off.
+    /// The response must be cut off, usually because the client does not take it.
     Abort,
+    /// Refuse the gRPC stream. The call has had no effect, and the client may repeat it.
+    Refuse,
 }
 
 pub(super) struct Exchange {
@@ -54,6 +58,7 @@ pub(super) struct Exchange {
     /// Whether the input should pause, because the call or the memory for the next message is not ready.
     is_held: bool,
     form: Form,
+    steering: Steering,
     has_head: bool,
     sending: Option<Sending>,
 }
@@ -126,6 +131,7 @@ impl Exchange {
             requests: Requests::default(),
             is_held: false,
             form,
+            steering: Steering::default(),
             has_head: false,
             sending: None,
         }
@@ -243,13 +249,16 @@ impl Exchange {
             let body = Body::new(if head.verb == Verb::Head { String::new() } else { text });
             return Some(self.send(response, body, true, None, calls, now));
         }
+        self.steering = Steering::new(&head, calls.handshake.was_awaited(now));
         let method = if let Route::Call(method, _) = head.route { Some(method) } else { None };
         let opened = match (head.refusal.take(), head.route) {
             (Some(refusal), _) => Err(refusal),
-            (None, Route::Call(method, encoding)) => Running::open(self.id, method, encoding, head, calls, now),
+            (None, Route::Call(method, encoding)) => {
+                Running::open(self.id, method, encoding, head, self.steering.leaves_at(), calls, now)
+            }
             (None, Route::GrpcHealthCheck) => {
                 // The only field of a HealthCheckResponse is SERVING (1) or NOT_SERVING (2).
-                let bytes = vec![8, if calls.service.health().is_ok() { 1 } else { 2 }];
+                let bytes = vec![8, if calls.service.health(false).is_ok() { 1 } else { 2 }];
                 self.end_with(Stage::Ending(Status::OK), Code::Ok, calls);
                 return Body::grpc(bytes).map(|body| self.send(ResponseHead::GRPC, body, false, None, calls, now));
             }
@@ -321,7 +330,25 @@ impl Exchange {
         self.send(head, body, self.form == Form::Json, reservation, calls, now)
     }
 
-    fn end_response(&mut self, status: Status, calls: &Calls, now: Instant) -> ExchangeStep {
+    fn end_response(&mut self, mut status: Status, calls: &mut Calls, now: Instant) -> ExchangeStep {
+        if status.is_denial() {
+            calls.service.count_denial();
+        }
+        let was_dismissed = calls.is_dismissed;
+        let dismissal = self.steering.dismissal(&status, calls.service.standing());
+        calls.is_dismissed |= dismissal != Dismissal::None;
+        match dismissal {
+            // Some clients of the gateway repeat a call at the same node until their connection fails.
+            Dismissal::Plain if was_dismissed && self.form != Form::Grpc => return ExchangeStep::Abort,
+            Dismissal::None | Dismissal::Plain => {}
+            Dismissal::NotSent => status = NOT_SENT,
+            Dismissal::Refused => {
+                calls.service.shun();
+                if !self.has_head {
+                    return ExchangeStep::Refuse;
+                }
+            }
+        }
         let body = match self.form {
             Form::Grpc => return ExchangeStep::Trailers { head: self.first(ResponseHead::GRPC), status },
             Form::Json => Body::json_error(&status),
@@ -381,12 +408,12 @@ fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
     Some(match head.route {
         Route::Page(_) if !matches!(head.verb, Verb::Get | Verb::Head) => only("GET, HEAD"),
         Route::Page(Page::Version) => (ResponseHead::json(200), calls.service.version()),
-        Route::Page(Page::Health) => match calls.service.health() {
+        Route::Page(Page::Health { is_serializable }) => match calls.service.health(is_serializable) {
             Ok(()) => (ResponseHead::json(200), json!({"health": "true", "reason": ""}).to_string()),
             Err(reason) => (ResponseHead::json(503), json!({"health": "false", "reason": reason}).to_string()),
         },
         Route::Page(Page::Live) => text(200, "ok"),
-        Route::Page(Page::Ready) => match calls.service.health() {
+        Route::Page(Page::Ready) => match calls.service.health(false) {
             Ok(()) => text(200, "ok"),
             Err(reason) => text(503, &reason),
         },
@@ -408,6 +435,7 @@ impl Running {
         method: Method,
         encoding: Encoding,
         head: RequestHead,
+        leaves_at: Standing,
         calls: &mut Calls,
         now: Instant,
     ) -> Result<Running, Status> {
@@ -424,8 +452,9 @@ impl Running {
         let deadline = head.timeout.map(|timeout| now + timeout);
         let denial = if head.token.is_some() { Status::INVALID_TOKEN } else { Status::USER_EMPTY };
         let wake = calls.wakeups.waker(id);
-        let open = calls
-            .open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader, wake }, now)?;
+        let RequestHead { token, requires_leader, .. } = head;
+        let is_grpc = encoding == Encoding::Grpc;
+        let open = calls.open(Head { method, deadline, token, requires_leader, leaves_at, is_grpc, wake }, now)?;
         Ok(Running {
             open,
             encoding,

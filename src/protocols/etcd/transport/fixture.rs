@@ -9,8 +9,9 @@ use crate::protocols::etcd::call::{Call, Head, Method, ReplyMessage, Service, St
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::Status;
 use crate::runtime::wake::Wake;
-use crate::service::limits::{ETCD_CALLS_MAX, Limits};
+use crate::service::limits::{ETCD_CALLS_MAX, ETCD_STREAMING_CALLS_MAX, Limits};
 use crate::service::memory::ClientMemory;
+use crate::service::standing::Standing;
 use crate::service::users::caller::Caller;
 use std::cell::{RefCell, RefMut};
 use std::collections::VecDeque;
@@ -34,6 +35,9 @@ pub(crate) struct Script {
     pub(crate) sickness: Option<String>,
     pub(crate) must_close: bool,
     pub(crate) lacks_memory: bool,
+    pub(crate) standing: Standing,
+    pub(crate) is_shunned: bool,
+    pub(crate) denials: usize,
     open: usize,
 }
 
@@ -65,7 +69,7 @@ impl Service for ScriptedService {
             return Err(refusal.clone());
         }
         script.open += 1;
-        assert!(script.open <= ETCD_CALLS_MAX, "too many calls are open");
+        assert!(script.open <= ETCD_CALLS_MAX + ETCD_STREAMING_CALLS_MAX, "too many calls are open");
         script.calls.push(ScriptedCall {
             head,
             requests: Vec::new(),
@@ -93,8 +97,24 @@ impl Service for ScriptedService {
         r#"{"etcdserver":"3"}"#.to_owned()
     }
 
-    fn health(&self) -> Result<(), String> {
+    fn health(&self, _: bool) -> Result<(), String> {
         self.0.borrow().sickness.clone().map_or(Ok(()), Err)
+    }
+
+    fn standing(&self) -> Standing {
+        self.0.borrow().standing
+    }
+
+    fn shun(&self) {
+        self.0.borrow_mut().is_shunned = true;
+    }
+
+    fn is_shunned(&self) -> bool {
+        self.0.borrow().is_shunned
+    }
+
+    fn count_denial(&self) {
+        self.0.borrow_mut().denials += 1;
     }
 }
 

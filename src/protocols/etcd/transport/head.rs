@@ -2,6 +2,7 @@
 //! wire and kilobytes when decoded cost no memory. `:authority` and `Host` are ignored.
 
 use super::routes::{Route, route};
+use crate::protocols::etcd::call::Library;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_TOKEN_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub(super) struct RequestHead {
     pub(super) timeout: Option<Duration>,
     pub(super) token: Option<Vec<u8>>,
     pub(super) requires_leader: bool,
+    pub(super) library: Library,
     /// Why the request is refused, whatever its route.
     pub(super) refusal: Option<Status>,
     bytes: usize,
@@ -74,6 +76,7 @@ impl RequestHead {
             b"authorization" if self.token.is_none() => {
                 self.token = Some(value.strip_prefix(b"Bearer ").unwrap_or(value).to_vec())
             }
+            b"user-agent" => self.library = library(value),
             b"hasleader" => self.requires_leader = value == b"true",
             // Browsers send it with every POST. Without this check, any web page could write to a node on its visitor's
             // machine.
@@ -91,6 +94,15 @@ impl RequestHead {
 
 pub(super) fn head_too_large() -> Status {
     Status::new(Code::InvalidArgument, format!("the headers of a request may have at most {HTTP_HEAD_BYTES_MAX} bytes"))
+}
+
+/// Applications may put their own name before that of the library.
+fn library(user_agent: &[u8]) -> Library {
+    match user_agent.rsplit(|byte| *byte == b' ').find_map(|word| word.strip_prefix(b"grpc-")) {
+        Some(name) if name.starts_with(b"go/") => Library::Go,
+        Some(_) => Library::Grpc,
+        None => Library::Other,
+    }
 }
 
 /// Parses digits, without a sign.

@@ -196,7 +196,7 @@ impl Current {
                     }
                     break;
                 }
-                ExchangeStep::Trailers { .. } | ExchangeStep::Abort => break,
+                ExchangeStep::Trailers { .. } | ExchangeStep::Refuse | ExchangeStep::Abort => break,
             }
         }
         self.keeps_alive = false;

@@ -6,6 +6,7 @@ use super::exchange::{Exchange, ExchangeStep, earliest};
 use super::head::RequestHead;
 use super::nghttp2::{ErrorCode, Handler, Session, StreamId};
 use super::response::{ResponseHead, grpc_message};
+use super::steering::{HANDSHAKE_POLL, Handshake, REFUSAL_DELAY};
 use crate::protocols::etcd::status::Status;
 use crate::service::limits::HTTP2_UNAUTHENTICATED_STREAMS_MAX;
 use smallvec::SmallVec;
@@ -30,6 +31,12 @@ struct Streams {
     ready: Vec<StreamId>,
     /// The headers that are arriving.
     head: RequestHead,
+    /// The highest stream that has closed without being refused.
+    last_served: StreamId,
+    /// When the client is told about the refused streams.
+    refuse_at: Option<Instant>,
+    /// It has been told, by a GOAWAY.
+    has_refused: bool,
 }
 
 struct Stream {
@@ -39,6 +46,7 @@ struct Stream {
     /// Bytes that have arrived, and that the client may not replace yet.
     withheld_bytes: usize,
     has_wide_window: bool,
+    is_refused: bool,
     /// When the response was complete.
     answered: Option<Instant>,
 }
@@ -68,6 +76,12 @@ impl Carrier for Http2 {
         if session.is_finished() {
             return Turn::Close;
         }
+        calls.handshake.advance(&*calls.service, calls.is_stopping || !streams.open.is_empty(), now);
+        match calls.handshake {
+            Handshake::DelayedUntil(until) => return Turn::Wait(Some(until.min(now + HANDSHAKE_POLL))),
+            Handshake::Refused => return Turn::Close,
+            Handshake::New | Handshake::Prompt | Handshake::Late(_) => {}
+        }
         let begins_to_stop = calls.is_stopping && !*has_gone_away;
         if begins_to_stop {
             *has_gone_away = true;
@@ -94,9 +108,17 @@ impl Carrier for Http2 {
                 if let Some(stream) = streams.open.get_mut(&id) {
                     stream.due = stream.advance(id, session, calls, now);
                     stream.is_ready = false;
+                    if stream.is_refused {
+                        streams.refuse_at.get_or_insert(now + REFUSAL_DELAY);
+                    }
                     *due = earliest(*due, stream.due);
                 }
             }
+            if streams.refuse_at.is_some_and(|at| at <= now) {
+                streams.refuse(session);
+            }
+            *due = earliest(*due, streams.refuse_at);
+            session.allow_streams(calls.open_max);
             session.send(&mut Events { streams, calls }, out, OUTPUT_BYTES);
             if streams.ready.is_empty() {
                 break;
@@ -127,6 +149,21 @@ impl Carrier for Http2 {
 }
 
 impl Streams {
+    /// Tells the client that the refused streams have had no effect. Some libraries believe only a GOAWAY, which cannot
+    /// cover those below a stream that was served.
+    fn refuse(&mut self, session: &mut Session) {
+        self.refuse_at = None;
+        self.has_refused = true;
+        let served = self.open.iter().filter(|(_, stream)| !stream.is_refused).map(|(id, _)| *id);
+        let last = served.fold(self.last_served, StreamId::max);
+        session.go_away_after(last);
+        for (id, stream) in &self.open {
+            if stream.is_refused && *id < last {
+                session.reset(*id, ErrorCode::RefusedStream);
+            }
+        }
+    }
+
     /// Returns the stream, and has it advanced soon.
     fn touch(&mut self, id: StreamId) -> Option<&mut Stream> {
         let stream = self.open.get_mut(&id)?;
@@ -146,7 +183,12 @@ impl Stream {
     /// Submits what the exchange has to send, and returns when it is due again.
     fn advance(&mut self, id: StreamId, session: &mut Session, calls: &mut Calls, now: Instant) -> Option<Instant> {
         let due = loop {
-            match self.exchange.advance(calls, now) {
+            let step = self.exchange.advance(calls, now);
+            // Before the call's end, so that the client does not repeat it on this connection.
+            if calls.is_dismissed {
+                session.drain();
+            }
+            match step {
                 ExchangeStep::Wait(due) => break due,
                 ExchangeStep::Body { head, bytes, is_last } => {
                     if head.is_some() {
@@ -159,6 +201,7 @@ impl Stream {
                 // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its
                 // watches.
                 ExchangeStep::Abort => session.reset(id, ErrorCode::Internal),
+                ExchangeStep::Refuse => self.is_refused = true,
             }
         };
         if !self.exchange.has_all_input() && !self.exchange.is_held() {
@@ -244,12 +287,19 @@ impl Handler for Events<'_> {
     fn end_head(&mut self, id: StreamId) {
         // The library accepts streams until its GOAWAY is sent. The client resends them elsewhere, so they must not be
         // served.
-        if self.calls.is_stopping {
+        if self.calls.is_stopping || self.streams.has_refused {
             return;
         }
         let exchange = Exchange::new(id, std::mem::take(&mut self.streams.head));
-        let stream =
-            Stream { exchange, is_ready: true, due: None, withheld_bytes: 0, has_wide_window: false, answered: None };
+        let stream = Stream {
+            exchange,
+            is_ready: true,
+            due: None,
+            withheld_bytes: 0,
+            has_wide_window: false,
+            is_refused: false,
+            answered: None,
+        };
         self.streams.open.insert(id, Box::new(stream));
         self.streams.ready.push(id);
     }
@@ -270,6 +320,9 @@ impl Handler for Events<'_> {
     fn closed(&mut self, id: StreamId) {
         if let Some(mut stream) = self.streams.open.remove(&id) {
             stream.exchange.cancel(self.calls);
+            if !stream.is_refused {
+                self.streams.last_served = self.streams.last_served.max(id);
+            }
         }
     }
 

@@ -7,6 +7,7 @@
 //! | `carrier`, `http1`, `http2` | the two versions of HTTP, which carry exchanges |
 //! | `nghttp2` | the HTTP/2 library, with all `unsafe` code |
 //! | `exchange` | one HTTP request and its response, whichever version carries them |
+//! | `steering` | sends clients to other nodes while this one has no leader |
 //! | `head`, `routes` | the request's headers, and what its path means |
 //! | `requests`, `response` | the messages in the request's body, and the forms of the response |
 //! | `calls`, `memory`, `wakeups` | the open calls of a connection, what they hold of the node's memory, and which of them have news |
@@ -26,6 +27,7 @@ mod requests;
 mod response;
 mod routes;
 mod server;
+mod steering;
 mod thread;
 mod wakeups;
 

@@ -34,6 +34,7 @@ pub(super) type StreamId = i32;
 pub(super) enum ErrorCode {
     None = NGHTTP2_NO_ERROR,
     Internal = NGHTTP2_INTERNAL_ERROR,
+    RefusedStream = NGHTTP2_REFUSED_STREAM,
     EnhanceYourCalm = NGHTTP2_ENHANCE_YOUR_CALM,
 }
 
@@ -65,6 +66,8 @@ pub(super) struct Session {
     raw: NonNull<nghttp2_session>,
     /// After a fatal error the library allows nothing but deleting the session.
     has_failed: bool,
+    streams_max: usize,
+    is_draining: bool,
 }
 
 impl Session {
@@ -95,7 +98,12 @@ impl Session {
             nghttp2_option_del(options);
             nghttp2_session_callbacks_del(callbacks);
         }
-        let mut session = Session { raw: NonNull::new(raw).expect("the session was created"), has_failed: false };
+        let mut session = Session {
+            raw: NonNull::new(raw).expect("the session was created"),
+            has_failed: false,
+            streams_max: ETCD_CALLS_MAX,
+            is_draining: false,
+        };
         let settings = [
             (NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, ETCD_CALLS_MAX),
             (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HTTP_HEAD_BYTES_MAX),
@@ -246,10 +254,37 @@ impl Session {
     /// Tells the client to use another connection for further calls. The GOAWAY names the last stream that the handler
     /// has seen, because clients resend the calls above it. The handler must ignore later streams.
     pub(super) fn go_away(&mut self) {
+        // SAFETY: the session is valid.
+        let last = self.call(|raw| unsafe { nghttp2_session_get_last_proc_stream_id(raw) });
+        self.go_away_after(last as StreamId);
+    }
+
+    /// Like [`Session::go_away`]. No stream above `last` may have had an effect.
+    pub(super) fn go_away_after(&mut self, last: StreamId) {
         // SAFETY: the session is valid, and the frame has no data.
-        self.call(|raw| unsafe {
-            nghttp2_submit_goaway(raw, 0, nghttp2_session_get_last_proc_stream_id(raw), 0, ptr::null(), 0)
-        });
+        self.call(|raw| unsafe { nghttp2_submit_goaway(raw, 0, last, 0, ptr::null(), 0) });
+    }
+
+    /// Like [`Session::go_away`], but streams that are under way are still served, and the client closes the connection.
+    pub(super) fn drain(&mut self) {
+        if !self.is_draining {
+            self.is_draining = true;
+            // SAFETY: the session is valid.
+            self.call(|raw| unsafe { nghttp2_submit_shutdown_notice(raw) });
+        }
+    }
+
+    /// Raises the number of streams that the client may open.
+    pub(super) fn allow_streams(&mut self, count: usize) {
+        if count > self.streams_max {
+            self.streams_max = count;
+            let setting = nghttp2_settings_entry {
+                settings_id: NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS as i32,
+                value: count as u32,
+            };
+            // SAFETY: the library copies this one entry.
+            self.call(|raw| unsafe { nghttp2_submit_settings(raw, 0, &setting, 1) });
+        }
     }
 
     /// Ends the connection with a GOAWAY, whatever streams are open.

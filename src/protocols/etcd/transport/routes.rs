@@ -70,7 +70,9 @@ pub(super) enum Encoding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Page {
     Version,
-    Health,
+    Health {
+        is_serializable: bool,
+    },
     /// The probes of etcd 3.5.11 and later, which kubeadm configures.
     Live,
     Ready,
@@ -89,9 +91,9 @@ pub(super) enum Route {
     Unknown,
 }
 
-/// `target` may have a query, which is ignored.
+/// `target` may have a query.
 pub(super) fn route(target: &[u8]) -> Route {
-    let path = &target[..memchr::memchr(b'?', target).unwrap_or(target.len())];
+    let (path, query) = target.split_at(memchr::memchr(b'?', target).unwrap_or(target.len()));
     if let Some(rest) = GATEWAY_PREFIXES.iter().find_map(|prefix| path.strip_prefix(*prefix)) {
         if let Some((method, ..)) = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest))
         {
@@ -107,7 +109,10 @@ pub(super) fn route(target: &[u8]) -> Route {
     }
     match path {
         b"/version" => Route::Page(Page::Version),
-        b"/health" => Route::Page(Page::Health),
+        b"/health" => {
+            let value = query.split(|byte| b"?&".contains(byte)).find_map(|pair| pair.strip_prefix(b"serializable="));
+            Route::Page(Page::Health { is_serializable: value == Some(b"true") })
+        }
         b"/livez" => Route::Page(Page::Live),
         b"/readyz" => Route::Page(Page::Ready),
         b"/grpc.health.v1.Health/Check" => Route::GrpcHealthCheck,

@@ -12,11 +12,12 @@ mod cursor;
 pub(super) mod fixture;
 mod stream;
 
-use super::call::{Call, ReplyMessage, Step};
+use super::call::{Call, Head, ReplyMessage, Step};
 use super::header::Headers;
 use super::kv::may_read;
 use super::messages::ResponseHeader;
 use super::status::{Status, denial};
+use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
 use crate::service::clock::machine_time;
 use crate::service::memory::Reservation;
@@ -78,6 +79,7 @@ impl Drop for Unsent {
 struct Caller {
     principal: Arc<Principal>,
     headers: Arc<Headers>,
+    metrics: Arc<Metrics>,
 }
 
 impl Viewer for Caller {
@@ -92,12 +94,17 @@ impl Viewer for Caller {
     fn check(&self, range: &KeyRange) -> Result<(), Status> {
         if may_read(&self.principal.permissions(), range) { Ok(()) } else { Err(denial(&self.principal)) }
     }
+
+    fn count_denial(&self) {
+        self.metrics.responses_denied.increment();
+    }
 }
 
 /// A call of Watch.
 pub(super) struct WatchCall {
     watches: Arc<Watches>,
     stream: WatchStream<Caller>,
+    is_grpc: bool,
     signals: Arc<Signals>,
 }
 
@@ -106,13 +113,15 @@ impl WatchCall {
         watches: Arc<Watches>,
         principal: Arc<Principal>,
         headers: Arc<Headers>,
-        wake: Waker,
-        requires_leader: bool,
+        metrics: Arc<Metrics>,
+        head: Head,
     ) -> WatchCall {
+        let Head { wake, requires_leader, is_grpc, .. } = head;
         let signals = Arc::new(Signals { wake, queued_at: AtomicU64::new(0), is_evicted: AtomicBool::new(false) });
         let watcher = Arc::clone(&signals) as Arc<dyn Watcher>;
-        let stream = WatchStream::new(Arc::clone(&watches), watcher, Caller { principal, headers }, requires_leader);
-        WatchCall { watches, stream, signals }
+        let stream =
+            WatchStream::new(Arc::clone(&watches), watcher, Caller { principal, headers, metrics }, requires_leader);
+        WatchCall { watches, stream, is_grpc, signals }
     }
 }
 
@@ -125,8 +134,12 @@ impl Call for WatchCall {
         self.stream.receive(&message, machine_time());
     }
 
-    /// The watches go on: a client of the gateway sends all its requests first.
-    fn end_requests(&mut self) {}
+    /// A client of the gateway always sends its requests first, and its response stays open, as with etcd.
+    fn end_requests(&mut self) {
+        if self.is_grpc {
+            self.stream.end_requests();
+        }
+    }
 
     fn poll(&mut self, instant: Instant) -> Step {
         let now = refresh(&self.watches);

@@ -33,6 +33,8 @@ pub(super) const FRAGMENT_BYTES: usize = 3 << 19;
 /// The id in a refusal, and in the reply to a progress request.
 const NO_WATCH: i64 = -1;
 
+pub(super) const CANCELED: Status = Status::constant(Code::Cancelled, "etcdserver: watch canceled");
+
 /// What a stream needs to know about its client and its node.
 pub(super) trait Viewer {
     /// The latest revision of which the client may have heard from this node. It may not be applied yet.
@@ -42,6 +44,9 @@ pub(super) trait Viewer {
 
     /// Whether the client may read the range, according to the applied state.
     fn check(&self, range: &KeyRange) -> Result<(), Status>;
+
+    /// A watch was refused or cancelled after [`Viewer::check`].
+    fn count_denial(&self) {}
 }
 
 /// The result of [`WatchStream::next`].
@@ -73,6 +78,9 @@ pub(super) struct WatchStream<V> {
     mailbox: Arc<Mailbox>,
     /// The unanswered requests, each with the time of its arrival.
     requests: VecDeque<(u64, Result<WatchRequest, Status>)>,
+    has_all_requests: bool,
+    /// Whether the client has cancelled a watch.
+    has_cancelled: bool,
     open: BTreeMap<i64, Watch>,
     next_id: i64,
     queue: VecDeque<i64>,
@@ -107,6 +115,8 @@ impl<V: Viewer> WatchStream<V> {
             requires_leader,
             waits_until: None,
             requests: VecDeque::new(),
+            has_all_requests: false,
+            has_cancelled: false,
             open: BTreeMap::new(),
             next_id: 0,
             queue: VecDeque::new(),
@@ -129,10 +139,20 @@ impl<V: Viewer> WatchStream<V> {
         self.requests.push_back((now, decode(message)));
     }
 
+    /// The client has closed its side. Its watches go on, and the stream ends after the last one. etcd leaves the stream
+    /// open, and jetcd leaks one for each watcher that it closes.
+    pub(super) fn end_requests(&mut self) {
+        self.has_all_requests = true;
+    }
+
     /// Returns what to send next.
     pub(super) fn next(&mut self, now: u64) -> Next {
         if let Some((bytes, memory)) = self.unsent.pop_front() {
             return Next::Send(bytes, Some(memory));
+        }
+        if self.is_spent() {
+            // After OK, jetcd would tell the listener of a closed watcher a second time that it is complete.
+            return Next::End(if self.has_cancelled { CANCELED } else { Status::OK });
         }
         if !self.watches.may_serve(now) {
             let waits_until = *self.waits_until.get_or_insert(now + FIRST_WAIT_MS);
@@ -149,11 +169,19 @@ impl<V: Viewer> WatchStream<V> {
             self.retry_ms = 1;
             return next;
         }
+        if self.is_spent() {
+            return Next::Wait(Some(now));
+        }
         let owes_progress = self.progress_wanted_until.is_some() || self.barrier.is_some();
         if !self.retrying.is_empty() || !self.requests.is_empty() || owes_progress {
             self.retry_at.get_or_insert(now + self.retry_ms);
         }
         Next::Wait(self.retry_at.into_iter().chain(self.progress_at).min())
+    }
+
+    /// Whether it has no watch, and can get none.
+    fn is_spent(&self) -> bool {
+        self.has_all_requests && self.requests.is_empty() && self.open.is_empty()
     }
 
     /// Queues the watches that were marked, whose timer has expired, or whose permission may be gone.
@@ -224,6 +252,7 @@ impl<V: Viewer> WatchStream<V> {
                 }
                 Ok(Some(RequestUnion::CancelRequest(request))) if self.open.contains_key(&request.watch_id) => {
                     self.close(request.watch_id);
+                    self.has_cancelled = true;
                     return Some(send(&WatchResponse {
                         canceled: true,
                         ..self.reply(request.watch_id, self.viewer.revision())
@@ -280,7 +309,10 @@ impl<V: Viewer> WatchStream<V> {
         let revision = self.viewer.revision();
         let opened = match permission {
             Ok(()) => self.open(request, range, revision, compacted),
-            Err(status) => Err(reason(&status)),
+            Err(status) => {
+                self.viewer.count_denial();
+                Err(reason(&status))
+            }
         };
         let reply = match opened {
             Ok(id) => {
@@ -365,6 +397,7 @@ impl<V: Viewer> WatchStream<V> {
             let may_fragment = watch.may_fragment;
             // After the copy, so that nothing is sent that was written after a revocation.
             if let Err(status) = self.viewer.check(&watch.cursor.range) {
+                self.viewer.count_denial();
                 self.close(id);
                 return Some(send(&WatchResponse {
                     canceled: true,

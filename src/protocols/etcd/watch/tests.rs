@@ -525,3 +525,18 @@ fn a_stream_does_not_count_as_a_file_descriptor() {
     node.watches.disconnect(redis_client);
     assert_eq!(node.watches.descriptors(), 0);
 }
+
+#[test]
+fn a_half_closed_stream_ends_after_its_last_watch() {
+    let (mut node, mut client) = start();
+    client.create(range("a", "", 0)).stream.end_requests();
+    assert_eq!(client.replies(), ["0@2 created"]);
+    node.set(b"a", b"3");
+    assert_eq!(client.replies(), ["0@3 +a=3@3"]);
+
+    let mut client = Client::new(&node, false);
+    client.create(range("a", "", 0)).cancel(0).stream.end_requests();
+    assert!(client.next().is_some_and(|reply| reply.created));
+    assert!(client.next().is_some_and(|reply| reply.canceled));
+    assert!(matches!(client.stream.next(NOW), Next::End(status) if status == super::stream::CANCELED));
+}

@@ -10,10 +10,12 @@ use crate::dispatch::admin::pin_state;
 use crate::protocols::native::backup::{IDLE_MAX, RATE_MIN, TIME_MIN};
 use crate::protocols::native::export::reader::ExportReader;
 use crate::replica::permissions::Permissions;
+use crate::service::export_slots::{ExportSlot, Exporter};
 use crate::service::fault::Fault;
-use crate::service::limits::{EXPORT_UNDO_BYTES_MIN, EXPORT_UNDO_SHARE, EXPORTS_MAX};
+use crate::service::limits::{EXPORT_UNDO_BYTES_MIN, EXPORT_UNDO_SHARE};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::service::users::identity::DEFAULT;
 use crate::storage::index::pinned::PinnedIndex;
 use apexkv_client::protocol::BACKUP_PART_BYTES;
 use apexkv_client::text::escape;
@@ -37,6 +39,7 @@ pub(super) struct OpenExport {
     unsent_from: usize,
     used: Instant,
     deadline: Instant,
+    _slot: ExportSlot,
 }
 
 impl OpenExport {
@@ -119,12 +122,17 @@ fn open(
     if prefixes.is_empty() {
         return Err(client.session.caller.principal().denial());
     }
+    let owner = if permissions.include(Need::Admin) {
+        Exporter::Admin
+    } else {
+        Exporter::User(client.session.caller.principal().identity.name().unwrap_or(DEFAULT).to_owned())
+    };
+    let slot = node.shared.exports.take(owner)?;
     let values = attached.values.clone();
     let undo_bytes = EXPORT_UNDO_BYTES_MIN.max(values.store.index_bytes() / EXPORT_UNDO_SHARE);
     // The time is read first, so that no TTL is too short.
     let now = values.time.moment();
-    let index = PinnedIndex::new(&values.store, prefix, undo_bytes, EXPORTS_MAX)
-        .ok_or_else(|| Fault::overload("this node has as many open exports as it serves at a time; try again later"))?;
+    let index = PinnedIndex::new(&values.store, prefix, undo_bytes);
     let is_restricted = prefixes != [prefix];
     let mut reply = index.index.to_le_bytes().to_vec();
     let mut text = Vec::new();
@@ -138,6 +146,14 @@ fn open(
     let reader = ExportReader::new(PinnedData { index, values }, now, &prefixes);
     let used = Instant::now();
     let prefixes = prefixes.into_iter().map(<[u8]>::to_vec).collect();
-    *current = Some(Box::new(OpenExport { reader, prefixes, text, unsent_from: 0, used, deadline: used + TIME_MIN }));
+    *current = Some(Box::new(OpenExport {
+        reader,
+        prefixes,
+        text,
+        unsent_from: 0,
+        used,
+        deadline: used + TIME_MIN,
+        _slot: slot,
+    }));
     Ok(Reply::Bytes(reply.into()))
 }

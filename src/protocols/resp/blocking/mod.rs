@@ -48,8 +48,8 @@ const POSITION_BYTES: usize = 64;
 const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
 
-/// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed
-/// without a reply.
+/// Runs a blocking command. If the client disconnects while it waits, or the node stops or withdraws, the connection
+/// is closed without a reply.
 pub(super) fn run(
     mut attempts: Attempts<'_>,
     sleeper: &mut Option<Sleeper>,
@@ -89,6 +89,11 @@ fn delay_until(
 ) -> Option<Flow> {
     let began = Instant::now();
     while !is_possible(attempts) {
+        if attempts.client.is_withdrawn() && !matches!(attempts.client.host.route(), Route::Local(_) | Route::Link(..))
+        {
+            attempts.client.is_turned_away = true;
+            return Some(attempts.reply(refusal));
+        }
         if began.elapsed() >= attempts.timeout() {
             return Some(attempts.reply(refusal));
         }
@@ -144,7 +149,7 @@ fn serve(
     }
 }
 
-/// Waits, and returns what is left to reply, or `None` if the client has disconnected. `users` is the last change of a
+/// Waits, and returns what is left to reply, or `None` if the connection must close. `users` is the last change of a
 /// user that the attempts so far have seen.
 fn wait(
     attempts: &mut Attempts<'_>,
@@ -200,6 +205,9 @@ fn wait(
         }
         if outcome == Outcome::Answered {
             return Ok(Some(Reply::Silent));
+        }
+        if outcome == Outcome::Failed && attempts.client.is_withdrawn() {
+            return Ok(None);
         }
         must_probe = outcome == Outcome::Failed;
         let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };

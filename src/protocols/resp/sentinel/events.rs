@@ -25,8 +25,12 @@ impl KnownTopology {
             Some(leader) if !topology.is_leaderless => leader,
             _ => return events,
         };
-        let down: BTreeSet<String> =
-            topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
+        let down: BTreeSet<String> = topology
+            .nodes
+            .iter()
+            .filter(|node| topology.is_unusable_replica(node))
+            .map(|node| node.address.clone())
+            .collect();
         if let Some(old) = &self.leader {
             let (host, port) = host_and_port(&leader);
             if *old != leader {

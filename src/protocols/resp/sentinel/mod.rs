@@ -86,7 +86,8 @@ impl Monitor<'_> {
     /// Returns the fields that Sentinel reports for any node, followed by `more`.
     fn describe(&self, name: &str, node: &NodeHealth, role: &str, more: &[(&str, String)]) -> Reply<'static> {
         let (host, port) = host_and_port(&node.address);
-        let flags = [node.is_down.then_some("s_down"), Some(role), (!node.is_connected).then_some("disconnected")];
+        let is_down = if role == "slave" { self.topology.is_unusable_replica(node) } else { node.is_down };
+        let flags = [is_down.then_some("s_down"), Some(role), (!node.is_connected).then_some("disconnected")];
         let millis = |time: Duration| time.as_millis().to_string();
         let fields = [
             ("name", name.to_owned()),
@@ -137,7 +138,7 @@ impl Sentinel {
         // During an election, the client waits for the result.
         let timeout =
             if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.redis_timeout() };
-        let leader = cluster.leader(timeout);
+        let leader = cluster.leader(if context.shared.standing.is_withdrawn() { Duration::ZERO } else { timeout });
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
         let leader = if is_known && !monitor.topology.is_leaderless { leader } else { None };
         Some(Ok(match (&*subcommand, leader) {

@@ -60,7 +60,10 @@ impl Http2Client {
     }
 
     pub(super) fn with(memory: &ClientMemory, caller: Arc<Caller>) -> Http2Client {
-        let mut connection = MemoryConnection::new(memory, caller);
+        Http2Client::over(MemoryConnection::new(memory, caller))
+    }
+
+    pub(super) fn over(mut connection: MemoryConnection) -> Http2Client {
         connection.send(&[opening(), window_update(0, 1 << 30)].concat());
         Http2Client {
             connection,

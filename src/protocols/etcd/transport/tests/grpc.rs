@@ -320,3 +320,24 @@ fn each_call_is_counted_once_with_its_code() {
         "{counted:?}"
     );
 }
+
+#[test]
+fn a_call_that_is_cancelled_at_its_deadline_counts_as_timed_out() {
+    for (timeout, code) in [("50m", "DeadlineExceeded"), ("1H", "Canceled")] {
+        let mut client = Http2Client::new();
+        let put = client.open(PUT, &[("grpc-timeout", timeout)]);
+        client.send(&reset(put));
+        client.metrics.each(&mut |name, _, value| assert_eq!(value == MetricValue::Total(1), name.contains(code)));
+    }
+}
+
+#[test]
+fn denials_are_counted_whatever_their_code() {
+    let mut client = Http2Client::new();
+    let denials = [Status::PERMISSION_DENIED, Status::INVALID_TOKEN, Status::USER_EMPTY, Status::WRONG_SECRET];
+    for status in denials.iter().chain([&Status::EMPTY_KEY]) {
+        client.script().refusal = Some(status.clone());
+        client.unary(PUT, b"");
+    }
+    assert_eq!(client.script().denials, denials.len());
+}

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `client` | an HTTP/2 client that records what it gets |
 //! | `grpc` | calls, metadata, flow control, stopping |
+//! | `steering` | a node without a leader |
 //! | `threats` | floods, and clients that take memory or time |
 //! | `gateway` | HTTP/1.1 and JSON |
 
 mod client;
 mod gateway;
 mod grpc;
+mod steering;
 mod threats;
 
 use super::fixture::frames::*;

@@ -313,3 +313,17 @@ fn an_unauthenticated_client_gets_no_memory_from_the_budget() {
     client.listen();
     assert_eq!((client.goaway.map(|(_, code)| code), client.is_closed()), (Some(ENHANCE_YOUR_CALM), true));
 }
+
+#[test]
+fn no_call_is_queued_behind_watches() {
+    let mut client = Http2Client::echoed();
+    for number in 0..ETCD_STREAMING_CALLS_MAX {
+        if number == ETCD_CALLS_MAX {
+            client.send(&frame(SETTINGS, END_STREAM, 0, &[]));
+        }
+        client.open(WATCH, &[]);
+    }
+    let excess = client.open(WATCH, &[]);
+    let put = client.unary(PUT, b"");
+    assert_eq!([client.code(excess), client.code(put)], [Some(Code::ResourceExhausted as u8), Some(0)]);
+}

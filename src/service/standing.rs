@@ -1,0 +1,32 @@
+//! Whether a node's clients should wait for a leader or try another node. `src/frontend/monitor.rs` decides it.
+
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+
+/// In every standing, a node answers the requests that need no leader.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Standing {
+    /// It reaches a leader, or did so a moment ago.
+    #[default]
+    Serving,
+    /// It has just started, or no other node seems to have a leader either. Requests wait.
+    Leaderless,
+    /// It reaches no leader, but other nodes may. Requests fail at once, in a way that makes their clients move.
+    Withdrawn,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PublishedStanding(AtomicU8);
+
+impl PublishedStanding {
+    pub(crate) fn publish(&self, standing: Standing) {
+        self.0.store(standing as u8, Relaxed);
+    }
+
+    pub(crate) fn get(&self) -> Standing {
+        [Standing::Serving, Standing::Leaderless, Standing::Withdrawn][usize::from(self.0.load(Relaxed))]
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.get() == Standing::Withdrawn
+    }
+}
