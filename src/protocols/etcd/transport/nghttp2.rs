@@ -265,7 +265,7 @@ impl Session {
         self.call(|raw| unsafe { nghttp2_submit_goaway(raw, 0, last, 0, ptr::null(), 0) });
     }
 
-    /// Like [`Session::go_away`], but streams that are under way are still served, and the client closes the connection.
+    /// Like [`Session::go_away`], but streams that are under way are served, and the client closes the connection.
     pub(super) fn drain(&mut self) {
         if !self.is_draining {
             self.is_draining = true;

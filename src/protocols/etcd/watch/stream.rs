@@ -139,7 +139,7 @@ impl<V: Viewer> WatchStream<V> {
         self.requests.push_back((now, decode(message)));
     }
 
-    /// The client has closed its side. Its watches go on, and the stream ends after the last one. etcd leaves the stream
+    /// The client has closed its side. Its watches go on, and the stream ends after the last one. etcd leaves it
     /// open, and jetcd leaks one for each watcher that it closes.
     pub(super) fn end_requests(&mut self) {
         self.has_all_requests = true;
