@@ -24,12 +24,15 @@ pub(crate) fn run(
     command: &MemberCommand,
     timeout: Duration,
 ) -> Result<Exit, CliError> {
-    match execute(client, output, command, timeout) {
-        Err(error) if error.exit() == Exit::Unavailable => {
-            Err(lost_majority(&fetch_statuses(client)).map_or(error, CliError::Unavailable))
-        }
-        result => result,
+    execute(client, output, command, timeout).map_err(|error| explain(client, error))
+}
+
+/// Replaces a timeout by the advice of a node, if the cause is a lost majority.
+fn explain(client: &Client, error: CliError) -> CliError {
+    if error.exit() != Exit::Unavailable {
+        return error;
     }
+    lost_majority(&fetch_statuses(client)).map_or(error, CliError::Unavailable)
 }
 
 fn execute(
@@ -86,6 +89,7 @@ pub(crate) fn transfer(
         }
     };
     run_until_done(output, vec![MemberRequest::Transfer(number)], timeout, |request| client.member(request), confirm)
+        .map_err(|error| explain(client, error))
 }
 
 /// Runs `upgrade`.
@@ -97,6 +101,7 @@ pub(crate) fn upgrade(client: &mut Client, output: &mut Output, timeout: Duratio
         |()| client.upgrade(),
         |(), text| Err(CliError::WrongResult(text.to_owned())),
     )
+    .map_err(|error| explain(client, error))
 }
 
 /// Runs `read-leases on` or `read-leases off`.
@@ -111,6 +116,7 @@ pub(crate) fn switch_read_leases(
         ReadLeaseSwitch::Off => client.disable_read_leases(),
     };
     run_until_done(output, vec![()], timeout, send, |(), text| Err(CliError::WrongResult(text.to_owned())))
+        .map_err(|error| explain(client, error))
 }
 
 /// Runs `read-leases`.

@@ -214,7 +214,7 @@ pub(super) fn overload(node: &Observed<'_>) -> Diagnosis {
     } else if trends.quorum_backlog.is_lasting() {
         "It refuses writes, because the other nodes cannot keep up. Reduce the load, or check their disks and links."
     } else if trends.failures.is_lasting() {
-        "Requests to it keep failing with BUSY or UNKNOWN. Fix any problem of the leader; otherwise the clients' \
+        "Requests to it keep being refused, or time out. Fix any problem of the leader; otherwise the clients' \
          errors and /slow show what is short."
     } else {
         return None;

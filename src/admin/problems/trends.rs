@@ -11,7 +11,7 @@ const LASTING_SECONDS: u32 = 3;
 pub(crate) struct Trends {
     /// For how long this member has known no leader.
     pub(super) leaderless_seconds: u64,
-    /// BUSY and UNKNOWN, for whatever reason.
+    /// BUSY, UNKNOWN and their like in the etcd API, for whatever reason.
     pub(super) failures: RecentRises,
     pub(super) disk_backlog: RecentRises,
     pub(super) quorum_backlog: RecentRises,
@@ -28,8 +28,9 @@ impl Trends {
         let is_leaderless = status.member.get().is_some() && status.current().leader.is_none();
         self.leaderless_seconds = if is_leaderless { self.leaderless_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());
+        let etcd_failures = status.etcd.get().map_or(0, |etcd| etcd.overloads());
         let refusals = [
-            (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get()),
+            (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + etcd_failures),
             (&mut self.disk_backlog, metrics.busy_disk.get() + metrics.busy_room.get()),
             (&mut self.quorum_backlog, metrics.busy_quorum.get()),
             (&mut self.too_few_disks, metrics.busy_nodes.get()),

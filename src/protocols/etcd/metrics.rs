@@ -45,6 +45,13 @@ impl EtcdMetrics {
         self.durations[method as usize].observe(took);
     }
 
+    /// The number of unary calls that failed for lack of time, space or a leader.
+    pub(crate) fn overloads(&self) -> u64 {
+        let codes = [Code::Unavailable, Code::ResourceExhausted, Code::DeadlineExceeded];
+        let unary = Method::ALL.into_iter().filter(|method| !method.is_streaming());
+        unary.flat_map(|method| codes.map(|code| self.calls[method as usize][code as usize].get())).sum()
+    }
+
     /// Passes the name with labels, the help text and the value of each metric to `visit`. Omits errors that have not
     /// occurred, and the durations of methods other than Range that were not called.
     pub(crate) fn each(&self, visit: &mut dyn FnMut(&str, &'static str, MetricValue)) {
