@@ -2,7 +2,6 @@
 //! statistics. A lock is held only while a pointer is copied.
 
 use crate::admin::node_stats::{MemberStats, StatsBoard};
-use crate::admin::problems::Problems;
 use crate::admin::prometheus::{MetricsText, label};
 use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::{RoleName, quorum};
@@ -27,7 +26,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     let help = "Log segments that were started without fill, under bulk load.";
     text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
     add_position(&mut text, &position);
-    for (cause, urgency) in Problems::of(status).by_cause() {
+    for (cause, urgency) in status.problems().by_cause() {
         let help = "The problems of this node, by cause: 0 none, 1 notice, 2 warning, 3 critical.";
         let value = urgency.map_or(0, |urgency| urgency as u8);
         text.gauge(&format!("problem{{cause=\"{cause}\"}}"), help, f64::from(value));

@@ -99,10 +99,8 @@ impl StatsBoard {
             status.metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
             status.metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
         }
-        let problems = Problems::of(status);
-        let trends = *status.trends.lock();
-        let trends = trends.next(status, &problems);
-        *status.trends.lock() = trends;
+        let problems = status.problems();
+        status.advance_trends(&problems);
         problems
     }
 
@@ -240,7 +238,7 @@ impl StatsBoard {
         let read = at_leader.map_or([0, 0], |leader| leader.stats.read_us);
         let write = at_leader.map_or([0, 0], |leader| leader.stats.write_us);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let problems = Problems::of(&self.status);
+        let problems = self.status.problems();
         json!({
             "now_ms": now.as_millis() as u64,
             "cluster_id": member.map(|member| format!("{:032x}", member.cluster)),

@@ -1,10 +1,8 @@
 //! One function for each cause of a problem. Each says how urgent it is, what is wrong, and what helps.
 
-use super::Diagnosis;
-use super::Urgency::{Critical, Notice, Warning};
 use super::trends::Trends;
-use crate::admin::status::{ClusterHandles, StatusView};
 use crate::net::tls::reload::EXPIRY_WARNING;
+use crate::peers::Peers;
 use crate::peers::majority::describe_loss;
 use crate::raft::RoleName;
 use crate::replica::controller::upgrade::UpgradeBlockers;
@@ -14,6 +12,8 @@ use crate::runtime::notify;
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::storage::files::cluster_id;
 use crate::storage::files::membership::LEVEL_MAX;
+use crate::storage::index::store::Store;
+use Urgency::{Critical, Notice, Warning};
 use indicatif::HumanBytes;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -31,21 +31,38 @@ const CONNECT_SECONDS: u64 = 3;
 /// Even repeated elections are over after this many seconds.
 const ELECTION_SECONDS: u64 = 10;
 
+/// The numbers are the values of the metric.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::admin) enum Urgency {
+    /// It may be intended.
+    Notice = 1,
+    /// Requests will fail unless somebody acts.
+    Warning = 2,
+    /// Requests fail, or would if this node were the leader.
+    Critical = 3,
+}
+
+pub(super) type Diagnosis = Option<(Urgency, String)>;
+
 /// What the checks read.
-pub(super) struct Observed<'a> {
-    status: &'a StatusView,
-    metrics: &'a Metrics,
-    member: Option<&'a ClusterHandles>,
-    position: Arc<Position>,
-    trends: Trends,
+pub(in crate::admin) struct Observed<'a> {
+    pub(in crate::admin) metrics: &'a Metrics,
+    pub(in crate::admin) member: Option<ObservedMember<'a>>,
+    pub(in crate::admin) position: Arc<Position>,
+    pub(in crate::admin) leader_age: Duration,
+    pub(in crate::admin) forward_failure: Option<String>,
+    pub(in crate::admin) trends: Trends,
+}
+
+/// What exists only once the node belongs to a cluster.
+#[derive(Clone, Copy)]
+pub(in crate::admin) struct ObservedMember<'a> {
+    pub(in crate::admin) peers: &'a Peers,
+    pub(in crate::admin) store: &'a Store,
+    pub(in crate::admin) cluster: u128,
 }
 
 impl Observed<'_> {
-    pub(super) fn of(status: &StatusView) -> Observed<'_> {
-        let trends = *status.trends.lock();
-        Observed { status, metrics: &status.metrics, member: status.member.get(), position: status.current(), trends }
-    }
-
     fn is_leaderless_for(&self, seconds: u64) -> bool {
         self.position.leader.is_none() && self.trends.leaderless_seconds >= seconds
     }
@@ -129,7 +146,7 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
     if !node.is_leaderless_for(CONNECT_SECONDS) {
         return None;
     }
-    let peers = &node.member?.peers;
+    let peers = node.member?.peers;
     let loss = describe_loss(node.position.members(), |voter| voter == peers.own() || peers.alive(voter))?;
     Some((Critical, format!("It {loss}")))
 }
@@ -162,10 +179,10 @@ pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
 }
 
 pub(super) fn forwarding(node: &Observed<'_>) -> Diagnosis {
-    if node.status.position.leader_age() <= LINK_DELAY {
+    if node.leader_age <= LINK_DELAY {
         return None;
     }
-    let failure = node.status.forward_failure()?;
+    let failure = node.forward_failure.as_ref()?;
     let remedy = "Check proxies and firewalls on the way to the leader's peer port.";
     Some((Critical, format!("It cannot serve Redis or etcd clients: {failure}. {remedy}")))
 }
@@ -224,9 +241,9 @@ pub(super) fn overload(node: &Observed<'_>) -> Diagnosis {
 
 /// Only the leader reports this, because it decides on an upgrade.
 pub(super) fn feature_level(node: &Observed<'_>) -> Diagnosis {
-    let ClusterHandles { peers, cluster, .. } = node.member?;
+    let ObservedMember { peers, cluster, .. } = node.member?;
     let membership = &node.position.members.as_ref()?.membership;
-    let is_settled = node.position.role == Some(RoleName::Leader) && node.status.position.leader_age() > LINK_DELAY;
+    let is_settled = node.position.role == Some(RoleName::Leader) && node.leader_age > LINK_DELAY;
     if membership.level >= LEVEL_MAX || !is_settled {
         return None;
     }
@@ -235,7 +252,7 @@ pub(super) fn feature_level(node: &Observed<'_>) -> Diagnosis {
     let blockers = UpgradeBlockers::find(membership, supported);
     let state =
         if blockers.is_empty() { format!("all members support level {LEVEL_MAX}") } else { blockers.describe() };
-    let remedy = if cluster_id::has_mark(*cluster, LEVEL_MAX) {
+    let remedy = if cluster_id::has_mark(cluster, LEVEL_MAX) {
         "It upgrades itself as soon as it can."
     } else if blockers.is_empty() {
         "Run `apexkv-client upgrade`; after that, there is no way back to an older release."

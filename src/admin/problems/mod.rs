@@ -7,24 +7,12 @@
 //! | `trends` | what a check cannot see at one instant |
 //! | `journal` | logs when a problem begins and ends |
 
-mod checks;
+pub(super) mod checks;
 pub(super) mod journal;
 pub(super) mod trends;
 
-use crate::admin::status::StatusView;
-use checks::Observed;
+use checks::{Diagnosis, Observed, Urgency};
 use serde_json::{Value, json};
-
-/// The numbers are the values of the metric.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Urgency {
-    /// It may be intended.
-    Notice = 1,
-    /// Requests will fail unless somebody acts.
-    Warning = 2,
-    /// Requests fail, or would if this node were the leader.
-    Critical = 3,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Problem {
@@ -34,7 +22,6 @@ pub(super) struct Problem {
     pub(super) text: String,
 }
 
-type Diagnosis = Option<(Urgency, String)>;
 type ProblemCheck = fn(&Observed<'_>) -> Diagnosis;
 
 const STARTUP: &str = "startup";
@@ -64,12 +51,10 @@ const CHECKS: [(&str, ProblemCheck); 15] = [
 pub(super) struct Problems(Vec<Problem>);
 
 impl Problems {
-    /// Waits neither for the Raft thread nor for the index.
-    pub(super) fn of(status: &StatusView) -> Problems {
-        let observed = Observed::of(status);
+    pub(super) fn of(observed: &Observed<'_>) -> Problems {
         let mut problems = Vec::new();
         for (cause, check) in CHECKS {
-            if let Some((urgency, text)) = check(&observed) {
+            if let Some((urgency, text)) = check(observed) {
                 problems.push(Problem { cause, urgency, text });
             }
         }
@@ -88,7 +73,7 @@ impl Problems {
     }
 
     /// Whether failing requests have a known cause.
-    fn explain_failures(&self) -> bool {
+    pub(super) fn explain_failures(&self) -> bool {
         self.critical().any(|cause| cause != OVERLOAD) || self.urgency(STARTUP).is_some()
     }
 

@@ -1,6 +1,7 @@
 use super::Urgency::{Critical, Warning};
 use super::journal::{EASED_AFTER_SECONDS, ProblemJournal};
 use super::*;
+use crate::admin::status::StatusView;
 use crate::replica::position::Position;
 use std::sync::Arc;
 
@@ -10,12 +11,6 @@ fn node() -> StatusView {
 
 fn only(cause: &'static str, urgency: Urgency) -> Problems {
     Problems(vec![Problem { cause, urgency, text: String::new() }])
-}
-
-/// Lets a second pass, in which the node had these problems.
-fn tick(status: &StatusView, problems: &Problems) {
-    let trends = *status.trends.lock();
-    *status.trends.lock() = trends.next(status, problems);
 }
 
 #[test]
@@ -30,7 +25,7 @@ fn limits_warn_from_80_percent() {
         status.trends.lock().memory_in_use = used;
         status.metrics.connections_limit.set(1_000_000);
         status.metrics.connections_open.set(used);
-        let problems = Problems::of(&status);
+        let problems = status.problems();
         assert_eq!(problems.urgency("memory"), expected);
         assert_eq!(problems.urgency("connections"), expected.map(|_| Warning), "idle clients may still make room");
     }
@@ -52,7 +47,7 @@ fn a_disk_is_rated_by_the_space_that_the_node_can_use() {
         status.metrics.disk_size_bytes.set(size << 20);
         status.metrics.disk_free_bytes.set(free << 20);
         status.position.publish(Arc::new(Position { disk_bytes: own << 20, ..Position::default() }));
-        assert_eq!(Problems::of(&status).urgency("disk"), expected, "{size} {own} {free}");
+        assert_eq!(status.problems().urgency("disk"), expected, "{size} {own} {free}");
     }
 }
 
@@ -61,8 +56,8 @@ fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
     let status = node();
     let fail = |problems: &Problems| {
         status.metrics.responses_busy.add(1_000);
-        tick(&status, problems);
-        Problems::of(&status).urgency(OVERLOAD)
+        status.advance_trends(problems);
+        status.problems().urgency(OVERLOAD)
     };
     for _ in 0..5 {
         assert_eq!(fail(&only("index", Critical)), None);
@@ -71,9 +66,9 @@ fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
         assert_eq!(fail(&only("index", Warning)), expected);
     }
     for _ in 0..16 {
-        tick(&status, &only(OVERLOAD, Critical));
+        status.advance_trends(&only(OVERLOAD, Critical));
     }
-    assert_eq!(Problems::of(&status).urgency(OVERLOAD), None);
+    assert_eq!(status.problems().urgency(OVERLOAD), None);
 }
 
 #[test]

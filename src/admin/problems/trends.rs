@@ -1,7 +1,6 @@
 //! What the checks know about the last seconds. It is sampled once per second.
 
-use super::Problems;
-use crate::admin::status::StatusView;
+use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
 
 /// A failover fails requests once. Failures in this many of the last 16 seconds have a lasting cause.
@@ -21,23 +20,28 @@ pub(crate) struct Trends {
     pub(super) memory_limit: u64,
 }
 
+/// What a sample needs besides the metrics.
+pub(in crate::admin) struct LastSecond {
+    pub(in crate::admin) is_leaderless: bool,
+    pub(in crate::admin) are_failures_explained: bool,
+    /// The total since startup.
+    pub(in crate::admin) etcd_failures: u64,
+}
+
 impl Trends {
     /// Returns the trends one second later.
-    pub(in crate::admin) fn next(mut self, status: &StatusView, problems: &Problems) -> Trends {
-        let metrics = &status.metrics;
-        let is_leaderless = status.member.get().is_some() && status.current().leader.is_none();
-        self.leaderless_seconds = if is_leaderless { self.leaderless_seconds + 1 } else { 0 };
+    pub(in crate::admin) fn next(mut self, metrics: &Metrics, second: &LastSecond) -> Trends {
+        self.leaderless_seconds = if second.is_leaderless { self.leaderless_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());
-        let etcd_failures = status.etcd.get().map_or(0, |etcd| etcd.overloads());
         let refusals = [
-            (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + etcd_failures),
+            (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + second.etcd_failures),
             (&mut self.disk_backlog, metrics.busy_disk.get() + metrics.busy_room.get()),
             (&mut self.quorum_backlog, metrics.busy_quorum.get()),
             (&mut self.too_few_disks, metrics.busy_nodes.get()),
         ];
         for (rises, total) in refusals {
             rises.sample(total);
-            if is_leaderless || problems.explain_failures() {
+            if second.is_leaderless || second.are_failures_explained {
                 rises.seconds = 0;
             }
         }
