@@ -16,8 +16,8 @@ fn a_node_that_runs_late_says_that_it_has_stretched_its_election_timeout() {
         node.signal(Signal::CONT);
         node.client(TIMEOUT).set(b"key", b"value").expect("it still leads");
         let (_, metrics) = node.http_get("/metrics");
-        let seconds = metrics.lines().find_map(|line| line.strip_prefix("apexkv_election_timeout_seconds "))?;
-        (seconds.parse() == Ok(1.0)).then_some(())
+        let seconds = metrics.lines().find_map(|line| line.strip_prefix("apexkv_election_delay_seconds "))?;
+        (seconds.parse() == Ok(1.7)).then_some(())
     });
     node.wait_logged("the election timeout is stretched to");
 }
