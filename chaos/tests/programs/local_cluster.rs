@@ -83,7 +83,7 @@ const IGNORES_SIGTERM: &str = "trap '' TERM\nwhile true; do sleep 0.1; done";
 fn ctrl_c_stops_all_nodes_and_their_output_has_a_prefix() {
     let server = ScriptServer::new(WAITS);
     let mut program = server.start_cluster();
-    program.wait_for(&format!("{}   | ready id=", server.base_port));
+    program.wait_for(&format!("{:<7} | ready id=", server.base_port));
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("INT");
     let output = program.wait().expect_code(0);
