@@ -62,12 +62,6 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) cluster: u128,
 }
 
-impl Observed<'_> {
-    fn is_leaderless_for(&self, seconds: u64) -> bool {
-        self.position.leader.is_none() && self.trends.leaderless_seconds >= seconds
-    }
-}
-
 /// Returns the used percentage of a limit, if it calls for a warning. A limit of 0 is not known yet.
 fn high_percent(used: u64, limit: u64) -> Option<u64> {
     used.saturating_mul(100).checked_div(limit).filter(|percent| *percent >= WARNING_PERCENT)
@@ -143,7 +137,7 @@ pub(super) fn certificate(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
-    if !node.is_leaderless_for(CONNECT_SECONDS) {
+    if node.position.leader.is_some() || node.trends.leaderless_seconds < CONNECT_SECONDS {
         return None;
     }
     let peers = node.member?.peers;
@@ -152,7 +146,7 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
-    if !node.is_leaderless_for(ELECTION_SECONDS) || majority(node).is_some() {
+    if node.position.leader.is_some() || node.trends.election_seconds < ELECTION_SECONDS || majority(node).is_some() {
         return None;
     }
     let text = "It reaches a majority, but knows no leader. Fix what `apexkv-client status` shows for the other \

@@ -25,6 +25,7 @@ pub(super) struct Problem {
 type ProblemCheck = fn(&Observed<'_>) -> Diagnosis;
 
 const STARTUP: &str = "startup";
+const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
@@ -35,7 +36,7 @@ const CHECKS: [(&str, ProblemCheck); 15] = [
     ("divergence", checks::divergence),
     ("disk_stall", checks::disk_stall),
     ("certificate", checks::certificate),
-    ("majority", checks::majority),
+    (MAJORITY, checks::majority),
     ("leader", checks::leader),
     ("index", checks::index),
     ("forwarding", checks::forwarding),
@@ -75,6 +76,10 @@ impl Problems {
     /// Whether failing requests have a known cause.
     pub(super) fn explain_failures(&self) -> bool {
         self.critical().any(|cause| cause != OVERLOAD) || self.urgency(STARTUP).is_some()
+    }
+
+    pub(super) fn include_lost_majority(&self) -> bool {
+        self.urgency(MAJORITY).is_some()
     }
 
     fn urgency(&self, cause: &str) -> Option<Urgency> {

@@ -1,7 +1,9 @@
 use super::Urgency::{Critical, Warning};
 use super::journal::{EASED_AFTER_SECONDS, ProblemJournal};
+use super::trends::LastSecond;
 use super::*;
 use crate::admin::status::StatusView;
+use crate::raft::NodeId;
 use crate::replica::position::Position;
 use std::sync::Arc;
 
@@ -69,6 +71,29 @@ fn failures_are_an_overload_if_they_last_and_have_no_other_cause() {
         status.advance_trends(&only(OVERLOAD, Critical));
     }
     assert_eq!(status.problems().urgency(OVERLOAD), None);
+}
+
+#[test]
+fn a_missing_leader_is_a_problem_after_ten_seconds_with_a_majority() {
+    let status = node();
+    let pass = |seconds: u32, second: &LastSecond| {
+        for _ in 0..seconds {
+            let mut trends = status.trends.lock();
+            *trends = trends.next(&status.metrics, second);
+        }
+        status.problems().urgency("leader")
+    };
+    let electing =
+        LastSecond { is_leaderless: true, lacks_majority: false, are_failures_explained: false, etcd_failures: 0 };
+    let cut_off = LastSecond { lacks_majority: true, ..electing };
+    let following = LastSecond { is_leaderless: false, ..electing };
+    for before in [cut_off, following] {
+        pass(20, &before);
+        assert_eq!(pass(9, &electing), None);
+        assert_eq!(pass(1, &electing), Some(Critical));
+    }
+    status.position.publish(Arc::new(Position { leader: Some(NodeId(2)), ..Position::default() }));
+    assert_eq!(status.problems().urgency("leader"), None, "it ends before the next sample");
 }
 
 #[test]

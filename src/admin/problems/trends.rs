@@ -10,6 +10,8 @@ const LASTING_SECONDS: u32 = 3;
 pub(crate) struct Trends {
     /// For how long this member has known no leader.
     pub(super) leaderless_seconds: u64,
+    /// The same, but not counting the time before a lost majority returned.
+    pub(super) election_seconds: u64,
     /// BUSY, UNKNOWN and their like in the etcd API, for whatever reason.
     pub(super) failures: RecentRises,
     pub(super) disk_backlog: RecentRises,
@@ -23,6 +25,7 @@ pub(crate) struct Trends {
 /// What a sample needs besides the metrics.
 pub(in crate::admin) struct LastSecond {
     pub(in crate::admin) is_leaderless: bool,
+    pub(in crate::admin) lacks_majority: bool,
     pub(in crate::admin) are_failures_explained: bool,
     /// The total since startup.
     pub(in crate::admin) etcd_failures: u64,
@@ -32,6 +35,8 @@ impl Trends {
     /// Returns the trends one second later.
     pub(in crate::admin) fn next(mut self, metrics: &Metrics, second: &LastSecond) -> Trends {
         self.leaderless_seconds = if second.is_leaderless { self.leaderless_seconds + 1 } else { 0 };
+        let could_elect = second.is_leaderless && !second.lacks_majority;
+        self.election_seconds = if could_elect { self.election_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());
         let refusals = [
             (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + second.etcd_failures),
