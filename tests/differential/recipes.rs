@@ -24,7 +24,7 @@ fn shell(cluster: &Cluster, text: &str) -> ToolResult {
     sh.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").expect("it is set")));
     sh.env("APEXKV_ENDPOINTS", &cluster.nodes[0].client_address).env("APEXKV_TIMEOUT", "20s");
     sh.env("TMPDIR", &temporary).env("ETCD_UNSUPPORTED_ARCH", "arm64");
-    sh.env("ETCD_HEARTBEAT_INTERVAL", "10").env("ETCD_ELECTION_TIMEOUT", "100");
+    sh.env("ETCD_CONFIG_FILE", "belongs-to-another-etcd");
     let result = output_of(&mut sh);
     std::fs::remove_dir(temporary).expect("no copy is left behind");
     result
@@ -71,6 +71,19 @@ fn the_files_of_redis_come_in() {
         (RESTORE, "appendonlydir/*.incr.aof", "AOF", "base+more"),
     ] {
         brings_in(&cluster, &format!("{command} {file}"), kind, value);
+    }
+}
+
+#[test]
+fn an_aof_that_redis_would_load_wrongly_is_refused() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let set = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
+    for (aof, cause) in [
+        (format!("{set}*3\r\n$3\r\nSE"), "Unexpected end of file"),
+        (format!("*2\r\n$6\r\nSELECT\r\n$2\r\n20\r\n{set}"), "keys in database 20"),
+    ] {
+        std::fs::write(cluster.scratch().join("aof"), aof).expect("the scratch directory is writable");
+        expect(follow(&cluster, &format!("{IMPORT} --timeout 5s aof"), "AOF"), 1, cause);
     }
 }
 

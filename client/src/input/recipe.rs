@@ -13,6 +13,14 @@ use std::path::Path;
 const ETCD_PAGE_BYTES: u64 = 4096;
 /// For the temporary server, if the system names no free port.
 const FALLBACK_PORT: u16 = 16_399;
+/// By default, Redis loads what is left of a truncated AOF, and puts the keys of a database above 15 into another one.
+const REDIS_STRICT: &str = "--aof-load-truncated no --databases 16384";
+/// Other users of the machine could read the keys, and write files through the server. They can see its command line.
+const REDIS_PASSWORD: &str = r#"APEXKV_FROM_PASSWORD=$(od -An -N16 -tx1 /dev/urandom | tr -dc 0-9a-f)
+  export APEXKV_FROM_PASSWORD
+  echo "requirepass $APEXKV_FROM_PASSWORD" > "$dir/conf""#;
+/// With the user's ETCD_WAL_DIR or ETCD_CONFIG_FILE, the temporary etcd would write to the files of the real one.
+const ETCD_ENVIRONMENT: &str = r#"env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH="${ETCD_UNSUPPORTED_ARCH-}""#;
 
 /// A file of another kind than a command reads.
 #[derive(Debug)]
@@ -142,8 +150,11 @@ impl FileReader {
 
     fn redis(&self, copy: &str, server: &str, flags: &str) -> String {
         let port = free_port();
-        let start = format!("{server} --bind 127.0.0.1 --port {port} --dir \"$dir\" --save ''{flags}");
-        self.with_server(copy, &start, &format!("redis://127.0.0.1:{port}"))
+        let start = format!(
+            "{server} --bind 127.0.0.1 --port {port} --dir \"$dir\" --include \"$dir/conf\" --save '' \\\n    \
+             {REDIS_STRICT}{flags}"
+        );
+        self.with_server(&format!("{copy}\n  {REDIS_PASSWORD}"), &start, &format!("redis://127.0.0.1:{port}"))
     }
 
     fn etcd(&self, snapshot: &str) -> String {
@@ -152,7 +163,8 @@ impl FileReader {
         let restore =
             format!("\"$(command -v etcdutl || echo etcdctl)\" snapshot restore {snapshot} --data-dir \"$dir/etcd\"");
         let start = format!(
-            "etcd --data-dir \"$dir/etcd\" --listen-peer-urls http://127.0.0.1:0 \\\n    \
+            "{ETCD_ENVIRONMENT} \\\n    \
+             etcd --data-dir \"$dir/etcd\" --listen-peer-urls http://127.0.0.1:0 \\\n    \
              --listen-client-urls http://{address} --advertise-client-urls http://{address}"
         );
         self.with_server(&restore, &start, &format!("etcd://{address}"))

@@ -89,6 +89,17 @@ fn an_import_ends_with_all_keys_or_with_the_error_of_the_source() {
 }
 
 #[test]
+fn a_list_that_has_grown_keeps_its_end() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let before_it_is_read = [("LLEN", ":17"), ("LLEN", ":20"), ("LRANGE", "*1|+item")];
+    let while_it_is_read = [("LLEN", ":17"), ("LLEN", ":2"), ("LRANGE l 0 ", "*2|+a|+b"), ("LRANGE l 2 ", "*1|+c")];
+    for (rules, length) in [(&before_it_is_read[..], 20), (&while_it_is_read[..], 3)] {
+        expect(import(&cluster, rules, &[]), 0, "imported 2 keys");
+        assert_eq!(cluster.nodes[0].redis().run("LLEN l"), Reply::Number(length));
+    }
+}
+
+#[test]
 fn the_password_of_a_source_is_read_like_any_secret() {
     let cluster = Cluster::for_redis(1, &[]);
     let log_in = |rules: &[Rule<'_>], written: &str| {

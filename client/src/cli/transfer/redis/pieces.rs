@@ -3,7 +3,7 @@
 
 use super::cursor::{COUNT_MAX, Cursor, FIRST_COUNT, next_count, scan_page};
 use super::server::{ReadError, Server};
-use super::sizes::{SizedKey, UNMEASURED_COUNT};
+use super::sizes::{SizedKey, UNMEASURED_COUNT, size};
 use crate::cli::transfer::record::{Bytes, Element, Kind, StreamId};
 use crate::cli::transfer::resp::Reply;
 use crate::cli::transfer::stop::Stop;
@@ -14,6 +14,8 @@ const MEASURE: &str = include_str!("measure.lua");
 const STEPS: usize = 64;
 /// Each step walks through a list from one end. So a step has an element for each of so many bytes of the list.
 const WALKED_BYTES: usize = 8 << 20;
+/// A list that grows while it is read is followed up to this multiple of its length.
+const LIST_GROWTH_MAX: usize = 2;
 
 /// Reads a long string, and then compares it, so that it is never a mix of two values. Returns `None` if it has
 /// changed, or if the source refuses.
@@ -67,7 +69,7 @@ pub(super) struct Pieces<'a> {
     position: Option<Position>,
     /// The number of elements to ask for.
     count: usize,
-    /// The number of elements before the first piece, if that is known.
+    /// The length of a list before the first piece, if that is known.
     length: Option<usize>,
     /// The average size of the elements in the last piece.
     element_bytes: usize,
@@ -95,7 +97,9 @@ impl<'a> Pieces<'a> {
         };
         let is_small = sized.bytes.is_some_and(|bytes| bytes <= server.piece_bytes);
         let count = if is_small { COUNT_MAX } else { FIRST_COUNT };
-        Ok(Pieces { key, kind, position: Some(position), count, length: sized.length, element_bytes: 0, is_small })
+        // Other large keys may have been copied since this one was measured.
+        let length = if kind == Kind::List { size(&server.call(&[b"LLEN", key])?) } else { None };
+        Ok(Pieces { key, kind, position: Some(position), count, length, element_bytes: 0, is_small })
     }
 
     /// Returns how many elements of a list or a stream, from `position` on, fit into a piece; at least one.
@@ -143,9 +147,11 @@ impl<'a> Pieces<'a> {
                 if items.len() > self.count {
                     return Err(server.malformed(b"LRANGE").into());
                 }
-                // The list may grow faster than it is read.
+                // LPUSH moves old elements beyond the known length. But the list may also grow faster than it is read.
+                let growth = if items.len() == self.count { LIST_GROWTH_MAX } else { 1 };
                 let end = start + items.len();
-                let has_more = !items.is_empty() && self.length.is_none_or(|length| end < length);
+                let has_more =
+                    !items.is_empty() && self.length.is_none_or(|length| end < length.saturating_mul(growth));
                 let next = has_more.then_some(Position::Index(end));
                 (elements(self.kind, items), next)
             }

@@ -40,7 +40,7 @@ pub(super) fn groups<T>(items: impl IntoIterator<Item = T>, limit: usize, weigh:
     groups
 }
 
-fn size(reply: &Reply) -> Option<usize> {
+pub(super) fn size(reply: &Reply) -> Option<usize> {
     usize::try_from(reply.int()?).ok()
 }
 
