@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use std::cell::Cell;
 use std::io::{BufReader, Error, ErrorKind, Result, Write};
 use std::net::{TcpStream, ToSocketAddrs};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Longer than a `pause` fault, so that a paused node can still reply when it resumes.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,6 +19,8 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 const PAUSE_MAX: u64 = 6_000;
 /// Maximum violations that one client reports, so that it does not drown out the others.
 const VIOLATIONS_MAX: u64 = 2;
+/// The blocking commands that the clients use.
+const BLOCKING: [&str; 2] = ["BLMOVE", "BRPOP"];
 
 pub(super) struct RedisConnection {
     stream: BufReader<TcpStream>,
@@ -26,6 +28,10 @@ pub(super) struct RedisConnection {
     run_id: Option<String>,
     /// Set during [`RedisConnection::call_for_long_reply`].
     awaits_long_reply: bool,
+    /// Whether the last command that was sent is a blocking one.
+    may_be_blocked: bool,
+    /// When the node last refused a command.
+    refused_at: Option<Instant>,
 }
 
 impl RedisConnection {
@@ -35,7 +41,13 @@ impl RedisConnection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
-        let mut connection = RedisConnection { stream: BufReader::new(stream), run_id: None, awaits_long_reply: false };
+        let mut connection = RedisConnection {
+            stream: BufReader::new(stream),
+            run_id: None,
+            awaits_long_reply: false,
+            may_be_blocked: false,
+            refused_at: None,
+        };
         if let RedisReply::Text(info) = connection.call(&[&["INFO", "server"]])? {
             connection.run_id = info.lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned);
         }
@@ -46,6 +58,7 @@ impl RedisConnection {
     pub(super) fn send<C: AsRef<[A]>, A: AsRef<str>>(&mut self, commands: &[C]) -> Result<()> {
         let mut bytes = Vec::new();
         for command in commands {
+            self.may_be_blocked = command.as_ref().first().is_some_and(|name| BLOCKING.contains(&name.as_ref()));
             write!(bytes, "*{}\r\n", command.as_ref().len())?;
             for arg in command.as_ref() {
                 write!(bytes, "${}\r\n{}\r\n", arg.as_ref().len(), arg.as_ref())?;
@@ -55,7 +68,17 @@ impl RedisConnection {
     }
 
     pub(super) fn receive(&mut self) -> Result<RedisReply> {
-        RedisReply::read(&mut self.stream)
+        let reply = RedisReply::read(&mut self.stream)?;
+        if matches!(reply, RedisReply::Refused(_)) {
+            self.refused_at = Some(Instant::now());
+        }
+        Ok(reply)
+    }
+
+    /// Whether a running node may close it now. One that has withdrawn closes the clients that it refuses, and blocked
+    /// ones.
+    fn may_be_closed(&self) -> bool {
+        self.awaits_long_reply || self.may_be_blocked || self.refused_at.is_some_and(|at| at.elapsed() < TIMEOUT)
     }
 
     /// Receives `count` replies, and returns the last one.
@@ -154,7 +177,7 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                     self.check_error(&error);
                     let by_us =
                         matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
-                    let is_excused = by_us || connection.awaits_long_reply;
+                    let is_excused = by_us || connection.may_be_closed();
                     closed_by = if is_excused { None } else { connection.run_id };
                     break;
                 }
