@@ -123,6 +123,8 @@ enum ReceiveResult {
     Late,
     /// An unauthenticated client is sending a large request. The input budget is only for authenticated clients.
     Unauthenticated,
+    /// The client should use another node.
+    TurnedAway,
 }
 
 struct ReceiveLoop<'a> {
@@ -171,12 +173,12 @@ impl ReceiveLoop<'_> {
                     self.client.pipeline.wait_for_capacity()?;
                 }
                 Pause::Last(format, reply) => return self.close_with(format, reply),
-                Pause::Incomplete { .. } if self.client.is_turned_away => {
-                    self.client.settle(self.protocol.forwarding())?;
-                    return self.close_gracefully();
-                }
                 Pause::Incomplete { bytes, is_oversized } => match self.receive(bytes, is_oversized)? {
                     ReceiveResult::Bytes => {}
+                    ReceiveResult::TurnedAway => {
+                        self.client.settle(self.protocol.forwarding())?;
+                        return self.close_gracefully();
+                    }
                     ReceiveResult::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
                     ReceiveResult::End | ReceiveResult::Late if is_oversized => return self.refuse(OVERSIZED.into()),
                     ReceiveResult::Late if self.input.has_queued_for_memory() => {
@@ -247,6 +249,13 @@ impl ReceiveLoop<'_> {
     /// Receives once. Costs one system call while the timeout stays the same.
     fn receive(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<ReceiveResult, Closed> {
         loop {
+            if self.client.is_turned_away {
+                if self.client.is_withdrawn() {
+                    return Ok(ReceiveResult::TurnedAway);
+                }
+                // The node serves again. Closing now could cut a pipeline that has partly run, which libraries resend.
+                self.client.is_turned_away = false;
+            }
             let poll_interval = self.protocol.poll_interval();
             if poll_interval.is_some() {
                 self.protocol.poll(&self.client);

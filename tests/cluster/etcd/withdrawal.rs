@@ -4,6 +4,7 @@ use super::{Etcd, attempt, call, named, pair, refusal, value, with};
 use crate::harness::proxy;
 use crate::harness::redis::{Redis, Reply, is_closed};
 use apexkv_kit::wait_until;
+use rustix::process::Signal;
 use serde_json::json;
 
 const WITHDRAWN: &str = "clients are sent to other nodes";
@@ -49,7 +50,15 @@ fn a_node_that_is_cut_off_sends_its_clients_away_until_it_is_back() {
     let mut sentinel = Redis::connect(&sentinels[cut]).expect("the port is open");
     sentinel.subscribe("+switch-master");
 
+    // A read is in flight when the link breaks.
+    let mut reader = node.redis();
+    etcd.cluster.nodes[leader].signal(Signal::STOP);
+    reader.send(&["PING", "GET key"]).expect("the connection is open");
+    reader.receive().expect("PING needs no leader");
     set_partitioned(true);
+    etcd.cluster.nodes[leader].signal(Signal::CONT);
+    assert!(reader.receive().expect("the read is answered").is_error("NOLEADER"));
+    assert_closed(reader);
     assert_closed(blocked);
     assert_closed(sentinel);
     assert_turns_away(&etcd, cut, redis);
