@@ -154,6 +154,11 @@ impl ConnectedClient {
         self.pipeline.scope == Scope::Forwardable && self.node().shared.standing.is_withdrawn()
     }
 
+    /// Whether requests fail without waiting for a leader. Whoever sets `--redis-timeout` asks for that wait.
+    pub(crate) fn fails_at_once(&self) -> bool {
+        self.is_withdrawn() && self.node().shared.limits.is_redis_timeout_default
+    }
+
     /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the
     /// client sends nothing.
     pub(super) fn has_forwarded(&self) -> bool {
@@ -268,7 +273,7 @@ impl ConnectedClient {
                 },
                 Route::None => {}
             }
-            if self.is_withdrawn() {
+            if self.fails_at_once() {
                 break;
             }
             self.back_off(first.timeout_ms);
@@ -332,7 +337,7 @@ impl ConnectedClient {
                 Route::None => {}
                 route => return route,
             }
-            if Instant::now() >= deadline || self.is_withdrawn() {
+            if Instant::now() >= deadline || self.fails_at_once() {
                 return Route::None;
             }
             std::thread::sleep(BACKOFF_MAX);

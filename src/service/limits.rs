@@ -276,8 +276,8 @@ pub(crate) struct Limits {
     /// `--redis-timeout`. On a calm machine the default is below one second, after which some libraries give up and
     /// resend a write.
     pub(crate) redis_timeout: Duration,
-    /// Nobody has chosen `redis_timeout`, so it may grow with the election timeout.
-    pub(crate) stretches_redis_timeout: bool,
+    /// Nobody has chosen `redis_timeout`, so it grows with the election timeout, and a withdrawn node cuts it short.
+    pub(crate) is_redis_timeout_default: bool,
     /// How long a request may take from its first byte to its last, plus a second for each `frame_bytes_per_second`
     /// that have arrived.
     pub(crate) frame_time: Duration,
@@ -315,7 +315,7 @@ impl Default for Limits {
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),
             redis_timeout: Duration::from_millis(900),
-            stretches_redis_timeout: false,
+            is_redis_timeout_default: false,
             frame_time: Duration::from_secs(10),
             frame_bytes_per_second: 256 << 10,
             oversized_time: Duration::from_millis(250),

@@ -57,7 +57,7 @@ impl SharedState {
     /// Returns the timeout of a Redis command. The default grows on a busy machine, where both a write and an election
     /// take longer.
     pub(crate) fn redis_timeout(&self) -> Duration {
-        if !self.limits.stretches_redis_timeout {
+        if !self.limits.is_redis_timeout_default {
             return self.limits.redis_timeout;
         }
         self.limits.redis_timeout + self.time.election_delay().saturating_sub(COVERED_DELAY)

@@ -89,7 +89,7 @@ impl ClientLimits {
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,
             redis_timeout: self.redis_timeout,
-            stretches_redis_timeout: false,
+            is_redis_timeout_default: false,
             frame_time: self.frame_time,
             frame_bytes_per_second: self.frame_bytes_per_second,
             oversized_time: self.doomed_time,

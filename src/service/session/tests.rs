@@ -2,8 +2,8 @@ use super::*;
 
 #[test]
 fn only_the_default_redis_timeout_grows_with_the_election_timeout() {
-    for (stretches_redis_timeout, expected_ms) in [(true, 2_300), (false, 900)] {
-        let limits = Limits { stretches_redis_timeout, ..Limits::default() };
+    for (is_redis_timeout_default, expected_ms) in [(true, 2_300), (false, 900)] {
+        let limits = Limits { is_redis_timeout_default, ..Limits::default() };
         let shared = SharedState { limits, ..SharedState::default() };
         shared.time.publish_stretch(150);
         assert_eq!(shared.redis_timeout(), Duration::from_millis(900));

@@ -15,11 +15,8 @@ fn assert_closed(mut redis: Redis) {
     assert!(received.as_ref().is_err_and(is_closed), "{received:?}");
 }
 
-fn assert_turns_away(etcd: &Etcd, node: usize, mut redis: Redis) {
+fn assert_turns_away(etcd: &Etcd, node: usize) {
     etcd.cluster.nodes[node].wait_logged(WITHDRAWN);
-    assert!(!redis.run("PING").is_error(""));
-    assert!(redis.run("SET key 2").is_error("NOLEADER"));
-    assert_closed(redis);
     assert_eq!(attempt(&mut etcd.gateway(node), "kv/put", &pair("key", "2")), refusal(14, "no leader"));
     assert_eq!(etcd.get(node, "/health?serializable=false")["health"], "false");
     assert_eq!(etcd.cluster.nodes[node].http_get("/livez").0, 200);
@@ -61,13 +58,16 @@ fn a_node_that_is_cut_off_sends_its_clients_away_until_it_is_back() {
     assert_closed(reader);
     assert_closed(blocked);
     assert_closed(sentinel);
-    assert_turns_away(&etcd, cut, redis);
+    assert_turns_away(&etcd, cut);
+    // With a timeout that was set, a command waits even here.
+    redis.send(&["SET other 1"]).expect("the connection is open");
     let mut gateway = etcd.gateway(cut);
     assert_eq!(value(&call(&mut gateway, "kv/range", &with(named("key"), "serializable", true))), "1");
     call(&mut gateway, "maintenance/status", &json!({}));
     assert_eq!(etcd.get(cut, "/health?exclude=NOSPACE&serializable=true")["health"], "true");
 
     set_partitioned(false);
+    assert_eq!(redis.receive().expect("the connection stays open"), Reply::ok());
     node.wait_ready();
     call(&mut gateway, "kv/put", &pair("key", "3"));
 }
@@ -79,9 +79,14 @@ fn a_node_that_waits_for_admission_sends_its_clients_away() {
     let node = &mut etcd.cluster.nodes[emptied];
     node.kill();
     std::fs::remove_dir_all(&node.data).expect("the directory is the test's");
+    let timeout = node.flags.iter().position(|flag| flag == "--redis-timeout").expect("the cluster sets it");
+    node.flags.drain(timeout..timeout + 2);
     node.start();
     node.wait_status("answers", |_| true);
-    let redis = node.redis();
-    assert_turns_away(&etcd, emptied, redis);
+    let mut redis = node.redis();
+    assert_turns_away(&etcd, emptied);
+    assert!(!redis.run("PING").is_error(""));
+    assert!(redis.run("SET key 2").is_error("NOLEADER"));
+    assert_closed(redis);
     assert_eq!(etcd.get(emptied, "/health?serializable=true")["health"], "false");
 }

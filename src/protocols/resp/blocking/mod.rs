@@ -89,7 +89,7 @@ fn delay_until(
 ) -> Option<Flow> {
     let began = Instant::now();
     while !is_possible(attempts) {
-        if attempts.client.is_withdrawn() && !matches!(attempts.client.host.route(), Route::Local(_) | Route::Link(..))
+        if attempts.client.fails_at_once() && !matches!(attempts.client.host.route(), Route::Local(_) | Route::Link(..))
         {
             attempts.client.is_turned_away = true;
             return Some(attempts.reply(refusal));
