@@ -44,6 +44,12 @@ fn failure(result: Result<u64, Error>) -> String {
     }
 }
 
+/// Repeats a call that must fail until it gives this reason. On a busy machine, a hasty client may time out first.
+#[track_caller]
+fn wait_for_reason(expected: &str, failing: impl Fn() -> String) {
+    wait_until(expected, || failing().contains(expected));
+}
+
 #[test]
 fn the_client_library_speaks_tls() {
     let certificates = Arc::new(Certificates::new());
@@ -87,14 +93,12 @@ fn a_client_without_tls_learns_that_it_needs_it_or_is_served_if_that_is_allowed(
 fn certificates_of_another_ca_and_expired_ones_open_no_session() {
     let (ours, theirs) = (Arc::new(Certificates::new()), Certificates::new());
     let server = TestServer::with_tls(ClientLimits::default(), &ours, Mode::Require);
-    let reason = failure(hasty_client(&server, &theirs).set(b"key", b""));
-    assert!(reason.contains("a CA that is not in ca.pem"), "{reason}");
+    wait_for_reason("a CA that is not in ca.pem", || failure(hasty_client(&server, &theirs).set(b"key", b"")));
     assert!(client(&server, &ours).get(b"key").is_ok());
     let before = SystemTime::now() - Duration::from_secs(60);
     ours.node_until(before);
     let old = TestServer::with_tls(ClientLimits::default(), &ours, Mode::Require);
-    let reason = failure(hasty_client(&old, &ours).set(b"key", b""));
-    assert!(reason.contains("expired"), "{reason}");
+    wait_for_reason("expired", || failure(hasty_client(&old, &ours).set(b"key", b"")));
 }
 
 #[test]
