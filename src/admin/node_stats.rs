@@ -79,7 +79,10 @@ impl StatsBoard {
         let mut journal = ProblemJournal::default();
         loop {
             let problems = self.find_problems();
-            journal.log(&problems);
+            // A node that stops cuts its own links. Ask after the checks, which may have seen that.
+            if !self.status.member.get().is_some_and(|member| member.peers.is_stopping()) {
+                journal.log(&problems);
+            }
             self.tick(&mut samples, &problems);
             if let Some(text) = self.service_status(&problems)
                 && text != notified

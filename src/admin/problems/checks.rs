@@ -24,6 +24,8 @@ const WARNING_PERCENT: u64 = 80;
 const DISK_STALL_THRESHOLD: Duration = Duration::from_secs(1);
 /// A node that has just started may learn of its leader before its other links are open.
 const LINK_DELAY: Duration = Duration::from_secs(1);
+/// In how many samples in a row the forwarding link must have been down.
+const UNLINKED_SECONDS: u64 = 2;
 /// With this much free space, it does not matter how much of a disk other programs have filled.
 const AMPLE_FREE_BYTES: u64 = 1 << 30;
 /// Nodes that start together have found each other after this many seconds.
@@ -173,7 +175,8 @@ pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
 }
 
 pub(super) fn forwarding(node: &Observed<'_>) -> Diagnosis {
-    if node.leader_age <= LINK_DELAY {
+    // The link to a leader that dies breaks a moment before Raft notices, and a new one takes a moment to open.
+    if node.trends.unlinked_seconds < UNLINKED_SECONDS {
         return None;
     }
     let failure = node.forward_failure.as_ref()?;

@@ -83,8 +83,7 @@ fn a_missing_leader_is_a_problem_after_ten_seconds_with_a_majority() {
         }
         status.problems().urgency("leader")
     };
-    let electing =
-        LastSecond { is_leaderless: true, lacks_majority: false, are_failures_explained: false, etcd_failures: 0 };
+    let electing = LastSecond { is_leaderless: true, ..LastSecond::default() };
     let cut_off = LastSecond { lacks_majority: true, ..electing };
     let following = LastSecond { is_leaderless: false, ..electing };
     for before in [cut_off, following] {
@@ -118,5 +117,22 @@ fn the_manual_lists_every_cause() {
     let manual = include_str!("../../../docs/monitoring.md");
     for (cause, _) in CHECKS {
         assert!(manual.contains(&format!("\n| `{cause}` |")), "{cause}");
+    }
+}
+
+#[test]
+fn a_forwarding_link_that_is_down_for_an_instant_is_no_problem() {
+    let status = node();
+    let mut observed = Observed {
+        metrics: &status.metrics,
+        member: None,
+        position: Arc::default(),
+        leader_age: std::time::Duration::MAX,
+        forward_failure: Some("connection reset".to_owned()),
+        trends: Default::default(),
+    };
+    for (is_unlinked, expected) in [(false, None), (true, None), (false, None), (true, None), (true, Some(Critical))] {
+        observed.trends = observed.trends.next(&status.metrics, &LastSecond { is_unlinked, ..LastSecond::default() });
+        assert_eq!(Problems::of(&observed).urgency("forwarding"), expected);
     }
 }

@@ -12,6 +12,8 @@ pub(crate) struct Trends {
     pub(super) leaderless_seconds: u64,
     /// The same, but not counting the time before a lost majority returned.
     pub(super) election_seconds: u64,
+    /// For how long it has known a leader, but has had no forwarding link to it.
+    pub(super) unlinked_seconds: u64,
     /// BUSY, UNKNOWN and their like in the etcd API, for whatever reason.
     pub(super) failures: RecentRises,
     pub(super) disk_backlog: RecentRises,
@@ -23,9 +25,11 @@ pub(crate) struct Trends {
 }
 
 /// What a sample needs besides the metrics.
+#[derive(Default)]
 pub(in crate::admin) struct LastSecond {
     pub(in crate::admin) is_leaderless: bool,
     pub(in crate::admin) lacks_majority: bool,
+    pub(in crate::admin) is_unlinked: bool,
     pub(in crate::admin) are_failures_explained: bool,
     /// The total since startup.
     pub(in crate::admin) etcd_failures: u64,
@@ -37,6 +41,7 @@ impl Trends {
         self.leaderless_seconds = if second.is_leaderless { self.leaderless_seconds + 1 } else { 0 };
         let could_elect = second.is_leaderless && !second.lacks_majority;
         self.election_seconds = if could_elect { self.election_seconds + 1 } else { 0 };
+        self.unlinked_seconds = if second.is_unlinked { self.unlinked_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());
         let refusals = [
             (&mut self.failures, metrics.responses_busy.get() + metrics.responses_unknown.get() + second.etcd_failures),
