@@ -5,15 +5,21 @@ Run by `make bench-pairs`, on scratch clusters of three nodes.
 """
 
 import argparse
+import contextlib
 import math
+import socket
 import statistics
+import threading
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from paired import duration_text, in_pairs, new_parser, parse, ready_cluster, run_load
-from processes import require_programs, run_main, scratch_in
-from rounds import Sample, Spread, folder, select
-from stores import Redis, Store
+from processes import HOST, Failure, require_programs, run_main, scratch_in
+from rounds import Sample, Spread, folder, select, table
+from stores import ApexKV, Redis, Store, call
+
+LOG_BYTES = "log bytes : old"
+LOGGED_WRITES = 21
 
 
 @dataclass(frozen=True)
@@ -23,10 +29,13 @@ class Row:
     request: str
     connections: int
     depth: int
-    # The store at whose leader the second side runs. If that is "new", the first side runs at a follower.
+    # The store of the second side.
     base: str
-    # The least ratio of the two throughputs.
-    target: float
+    # The least ratio of the two throughputs, or 0.
+    target: float = 0
+    # Whether the first side runs at a follower, and whether the second does.
+    at_follower: bool = False
+    base_at_follower: bool = False
 
 
 def all_rows() -> Iterator[Row]:
@@ -36,19 +45,64 @@ def all_rows() -> Iterator[Row]:
                 name = f"{protocol_name} {request} {connections}x{depth} : old"
                 yield Row(name, protocol, request.lower().replace(" ", "-"), connections, depth, "old", 0.98)
     for request in ("SET", "GET", "INCR"):
-        yield Row(f"follower {request} 64x1 : leader", "redis", request.lower(), 64, 1, "new", 0.85)
+        yield Row(f"follower {request} 64x1 : leader", "redis", request.lower(), 64, 1, "new", 0.85, at_follower=True)
     yield Row("INCR+GET 1x1000 : Redis", "redis", "incr-get", 1, 1000, "redis", 0.1)
     yield Row("EVALSHA 50x1 : Redis", "redis", "eval-sha", 50, 1, "redis", 0.3)
+    for connections, depth in ((1, 1), (64, 1), (8, 64)):
+        yield against_old("RESP", "INCR", connections, depth, 0.98)
+    for request in ("SET", "INCR"):
+        for connections, depth in ((1, 1), (64, 1), (8, 64)):
+            yield against_old("forwarded", request, connections, depth, 0.95)
+    for route in ("RESP", "forwarded"):
+        for request in ("GET+SET", "INCR+GET"):
+            yield against_old(route, request, 8, 64)
+        for connections in (1, 64):
+            yield against_old(route, "PUBLISH", connections, 1)
+
+
+def against_old(route: str, command: str, connections: int, depth: int, target: float = 0) -> Row:
+    name = f"{route} {command} {connections}x{depth} : old"
+    request = command.lower().replace("+", "-")
+    is_forwarded = route == "forwarded"
+    return Row(name, "redis", request, connections, depth, "old", target, is_forwarded, is_forwarded)
+
+
+@contextlib.contextmanager
+def subscriber(port: int) -> Iterator[None]:
+    """Receives the messages of the load, and discards them."""
+    with socket.create_connection((HOST, port)) as connection:
+        connection.sendall(b"SUBSCRIBE load\r\n")
+        reply = connection.recv(1024)
+        if not reply.startswith(b"*"):
+            raise Failure(f"SUBSCRIBE failed: {reply!r}")
+
+        def discard() -> None:
+            with contextlib.suppress(ConnectionError):
+                while connection.recv(1 << 20):
+                    pass
+
+        reader = threading.Thread(target=discard)
+        reader.start()
+        try:
+            yield
+        finally:
+            with contextlib.suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+            reader.join()
 
 
 def measure(options: argparse.Namespace, row: Row, stores: Mapping[str, Store]) -> list[tuple[Sample, Sample]]:
     def run(is_base: bool) -> Sample:
         store = stores[row.base if is_base else "new"]
         leader = store.leader()
-        node = store.follower() if row.base == "new" and not is_base else leader
+        at_follower = row.base_at_follower if is_base else row.at_follower
+        node = store.follower() if at_follower else leader
         flags: list[object] = ["--address", store.address(node), "--leader", store.address(leader), "--pids", store.pids()]
         flags += ["--protocol", row.protocol, "--request", row.request, "--connections", row.connections, "--depth", row.depth]
-        result = run_load(options, "throughput", *flags, "--time", f"{options.seconds}s")
+        with contextlib.ExitStack() as stack:
+            if row.request == "publish":
+                stack.enter_context(subscriber(store.ports[store.follower()]))
+            result = run_load(options, "throughput", *flags, "--time", f"{options.seconds}s")
         cpu = divide(result["cpu_seconds"] * 1e6, result["succeeded"])
         return {"rate": result["succeeded"] / result["seconds"], "cpu": cpu, "failed": result["failed"]}
 
@@ -67,11 +121,36 @@ def print_row(row: Row, pairs: list[tuple[Sample, Sample]]) -> None:
     new_failed, base_failed = (sum(run["failed"] for run in side) for side in sides)
     rate, cpu = (Spread.of([divide(ours[figure], theirs[figure]) for ours, theirs in pairs]) for figure in ("rate", "cpu"))
     mark = "!" if rate.median < row.target else " "
+    target = f"{row.target:.2f}" if row.target else ""
     print(
-        f"| {row.name:<28} | {new:>8.0f} | {base:>8.0f} | {rate.median:>5.3f} | {rate.lowest:.2f}-{rate.highest:.2f} "
-        f"| {row.target:>5.2f}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu.median:>5.3f} | {new_failed}, {base_failed} |",
+        f"| {row.name:<29} | {new:>8.0f} | {base:>8.0f} | {rate.median:>5.3f} | {rate.lowest:.2f}-{rate.highest:.2f} "
+        f"| {target:>5}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu.median:>5.3f} | {new_failed}, {base_failed} |",
         flush=True,
     )
+
+
+def log_bytes(cluster: ApexKV, node: int, command: list[str]) -> float:
+    """What a lone write adds to the leader's log. The median leaves out what an idle cluster writes."""
+    leader = cluster.leader()
+
+    def written() -> int:
+        return int(cluster.statuses()[leader]["counters"]["log_bytes"])
+
+    sizes = []
+    for _ in range(LOGGED_WRITES):
+        before = written()
+        call(cluster.ports[node], [command])
+        sizes.append(written() - before)
+    return statistics.median(sizes)
+
+
+def print_log_bytes(clusters: list[ApexKV]) -> None:
+    rows = []
+    for command in (["SET", "logged", "v" * 256], ["INCR", "logged-count"], ["PUBLISH", "logged", "v" * 256]):
+        for route, find_node in (("RESP", ApexKV.leader), ("forwarded", ApexKV.follower)):
+            sizes = [log_bytes(cluster, find_node(cluster), command) for cluster in clusters]
+            rows.append([f"{route} {command[0]}", *map(str, sizes)])
+    print(table(["log bytes of a lone write", "new", "old"], rows), end="", flush=True)
 
 
 def main() -> None:
@@ -79,21 +158,25 @@ def main() -> None:
     parser.add_argument("--old", type=folder, required=True, metavar="DIR", help="folder of the apexkv to compare with")
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
     options = parse(parser)
-    names = select((row.name for row in all_rows()), options.only)
+    names = select([LOG_BYTES, *(row.name for row in all_rows())], options.only)
     rows = [row for row in all_rows() if row.name in names]
     bases = {row.base for row in rows}
     with scratch_in(options.scratch_in) as scratch:
-        stores: dict[str, Store] = {"new": ready_cluster(options, scratch)}
-        if "old" in bases:
+        new = ready_cluster(options, scratch)
+        stores: dict[str, Store] = {"new": new}
+        if "old" in bases or LOG_BYTES in names:
             require_programs({str(options.old / "apexkv"): "--old names the folder of a build"})
-            stores["old"] = ready_cluster(options, scratch, options.old / "apexkv")
+            old = ready_cluster(options, scratch, options.old / "apexkv")
+            stores["old"] = old
+            if LOG_BYTES in names:
+                print_log_bytes([new, old])
         if "redis" in bases:
             require_programs({"redis-server": "install it, or use --only"})
             stores["redis"] = Redis(scratch, replicas=0)
         method = f"Medians of {options.rounds} pairs of {duration_text(options.seconds)}."
         print(f"{method} 8x64: 8 connections, pipelines of 64. !: below the target.")
         print("CPU: microseconds per request, of all servers together.\n")
-        print("| new : base                   |    new/s |   base/s | ratio |     range | target | new CPU | base CPU | ratio | failed |")
+        print("| new : base                    |    new/s |   base/s | ratio |     range | target | new CPU | base CPU | ratio | failed |")
         print("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|", flush=True)
         for row in rows:
             print_row(row, measure(options, row, stores))

@@ -27,7 +27,11 @@ pub(crate) enum Request {
     Incr,
     /// Alternating INCR and GET of the same key.
     IncrGet,
+    /// Alternating GET and SET of the same key.
+    GetSet,
     EvalSha,
+    /// To the channel `load`. A message that reaches no subscriber counts as failed.
+    Publish,
 }
 
 /// The parameters of a load.
@@ -69,6 +73,8 @@ impl Load {
             Request::Set | Request::Get | Request::SetNxPx | Request::Del => format!("value:{:010}", number % KEYS),
             Request::Incr | Request::EvalSha => format!("count:{:010}", number % KEYS),
             Request::IncrGet => format!("count:{:010}", number / 2 % KEYS),
+            Request::GetSet => format!("value:{:010}", number / 2 % KEYS),
+            Request::Publish => "load".to_owned(),
         };
         let key = key.as_bytes();
         if self.protocol == Protocol::Redis {
@@ -79,7 +85,9 @@ impl Load {
                 }
                 Request::Del => encode_redis(out, &[b"DEL", key]),
                 Request::IncrGet if number % 2 == 1 => encode_redis(out, &[b"GET", key]),
-                Request::Get => encode_redis(out, &[b"GET", key]),
+                Request::GetSet if number % 2 == 1 => encode_redis(out, &[b"SET", key, VALUE]),
+                Request::Get | Request::GetSet => encode_redis(out, &[b"GET", key]),
+                Request::Publish => encode_redis(out, &[b"PUBLISH", key, VALUE]),
                 Request::Incr | Request::IncrGet => encode_redis(out, &[b"INCR", key]),
                 Request::EvalSha => encode_redis(out, &[b"EVALSHA", sha.as_bytes(), b"1", key]),
             };
@@ -95,7 +103,9 @@ impl Load {
                 let set = [&[1], &key_length[..], &value_length, &TTL_MS.to_le_bytes(), key].concat();
                 protocol::encode_request(out, Command::Txn, b"", &[&counts, &is_absent, &set, VALUE]);
             }
-            Request::Incr | Request::IncrGet | Request::EvalSha => return Err(ErrorKind::Unsupported.into()),
+            Request::Incr | Request::IncrGet | Request::GetSet | Request::EvalSha | Request::Publish => {
+                return Err(ErrorKind::Unsupported.into());
+            }
         }
         Ok(())
     }

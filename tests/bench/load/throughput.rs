@@ -28,10 +28,10 @@ pub(crate) struct Options {
 /// prepared again, outside the measured time.
 pub(crate) fn measure(options: &Options) -> Result<Value> {
     let (preparation, count) = match options.load.request {
-        Request::Get => (Some(Request::Set), u64::MAX),
+        Request::Get | Request::GetSet => (Some(Request::Set), u64::MAX),
         Request::SetNxPx => (Some(Request::Del), KEYS),
         Request::Del => (Some(Request::Set), KEYS),
-        Request::Set | Request::Incr | Request::IncrGet | Request::EvalSha => (None, u64::MAX),
+        Request::Set | Request::Incr | Request::IncrGet | Request::EvalSha | Request::Publish => (None, u64::MAX),
     };
     let mut clients = Clients::connect(&options.address, options.load)?;
     // Warms each connection up.
