@@ -44,7 +44,7 @@ help:
 	@echo '                  with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo 'make bench-compare  ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
 	@echo 'make bench-etcd   the etcd API against etcd: Put, Range, lists, and failover under kube-apiserver: four minutes'
-	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
+	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: six minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo 'make bench-import  import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
@@ -63,7 +63,8 @@ help:
 	@echo 'make record       record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
 	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
-	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
+	@echo 'make queue-tests  run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
+	@echo '                  downloads them with npm, pip and micromamba'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
 	@echo 'make browser-test check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
@@ -169,8 +170,8 @@ bench: bench-build
 	@python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
-PAIRS = --new $(BIN) --load $(BIN)/load --scratch-in $(SCRATCH)
-bench-pairs: bench-build
+PAIRS = --new $(or $(NEW),$(BIN)) --load $(or $(NEW),$(BIN))/load --scratch-in $(SCRATCH)
+bench-pairs: $(if $(NEW),,bench-build)
 	@old=$(or $(OLD),$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised)) && \
 	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
 
@@ -289,9 +290,10 @@ redis-differential: differential-build
 etcd-differential: differential-build
 	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(DIFFERENTIAL) --nocapture etcd
 
-# QUEUE_NODE_MODULES and QUEUE_PYTHON may name existing installations.
-queue-tests: build
-	@tests/queues/run.sh $(BUILD)/queues --server $(BIN)/apexkv --scratch-in $(SCRATCH) $(ARGS)
+# QUEUE_NODE_MODULES, QUEUE_PYTHON and KUBE_APISERVER may name existing installations.
+queue-tests: $(if $(NEW),,build)
+	@$(FIND_APISERVER); tests/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
+	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis

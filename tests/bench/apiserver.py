@@ -19,16 +19,17 @@ def config_map(name: str, value: str = "", version: str = "") -> Object:
 
 
 class ApiServer:
-    """It knows all nodes of the store, as in a real control plane."""
+    """It knows all nodes of the store, as in a real control plane, or only `node`."""
 
-    def __init__(self, program: str, store: Store) -> None:
+    def __init__(self, program: str, store: Store, node: int | None = None) -> None:
         self.scratch = store.scratch
         folder, self.port, self.token = self.scratch.new_folder("apiserver"), self.scratch.port(), secrets.token_hex()
         self.certificate, key, tokens = folder / "apiserver.crt", folder / "accounts.key", folder / "tokens.csv"
         output(["openssl", "genrsa", "-out", key, 2048])
         tokens.write_text(f"{self.token},admin,admin,system:masters\n")
+        ports = store.etcd_ports if node is None else [store.etcd_ports[node]]
         flags = {
-            "etcd-servers": ",".join(f"http://{HOST}:{port}" for port in store.etcd_ports),
+            "etcd-servers": ",".join(f"http://{HOST}:{port}" for port in ports),
             "bind-address": HOST, "advertise-address": HOST, "secure-port": self.port, "cert-dir": folder,
             # Kubernetes refuses a loopback address as the endpoint of its own service.
             "endpoint-reconciler-type": "none", "service-cluster-ip-range": "10.0.0.0/24",

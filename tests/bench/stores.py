@@ -103,18 +103,26 @@ class ApexKV(Store):
         self.etcd_ports = [scratch.port() for _ in range(nodes if etcd_api else 0)]
         self.sentinel_ports = [scratch.port() for _ in range(nodes if sentinels else 0)]
         self.folders = [scratch.new_folder("apexkv") for _ in range(nodes)]
-        peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
-        for node, peer in enumerate(peers):
-            command = [server or programs / "apexkv", "--id", peer, "--peers", ",".join(peers), "--data-dir", self.folders[node]]
+        self.peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
+        for node, peer in enumerate(self.peers):
+            command = [server or programs / "apexkv", "--id", peer, *self.peer_flags(node), "--data-dir", self.folders[node]]
             command += ["--listen-client", self.address(node), "--advertise-client", self.address(node)]
             command += ["--listen-admin", f"{HOST}:{scratch.port()}", *flags]
             if etcd_api:
                 command += ["--listen-etcd", f"{HOST}:{self.etcd_ports[node]}"]
             if sentinels:
                 command += ["--listen-sentinel", f"{HOST}:{self.sentinel_ports[node]}"]
-            self.nodes.append(scratch.start(command, environment))
+            self.nodes.append(scratch.start(command, {**(environment or {}), **self.node_environment(node)}))
         self.client_flags = ["-o", "json", "--endpoints", ",".join(map(self.address, range(nodes)))]
         self.client = [str(programs / "apexkv-client"), *self.client_flags]
+
+    def peer_flags(self, node: int) -> list[str]:
+        """How a node finds the others."""
+        return ["--peers", ",".join(self.peers)]
+
+    def node_environment(self, node: int) -> dict[str, str]:
+        """The variables in which a node differs from the others."""
+        return {}
 
     def bench(self, *flags: object, timeout: float | None = None) -> Object:
         """The result of one run of the client's load."""

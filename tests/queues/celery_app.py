@@ -1,47 +1,27 @@
-"""A Celery application for run.py, which describes the roles `produce` and `work`, their environment and their journal."""
+"""A Celery application for workload.py, which describes its roles, its environment and its journal."""
 
 import os
-import select
 import sys
 from typing import Any
 
-from celery import Celery  # type: ignore[import-not-found]
+from application import MASTER_NAME, PADDING, SENTINELS, URL, produce, record, record_warnings, run_job
+from celery import Celery, signals  # type: ignore[import-not-found]
 from kombu.transport.redis import QoS  # type: ignore[import-not-found]
 
-PADDING = "x" * 200
-
-app = Celery("celery_app", broker=";".join(f"sentinel://127.0.0.1:{port}" for port in os.environ["QUEUE_SENTINELS"].split(",")))
-app.conf.update(
+app = Celery("celery_app", broker=URL)
+if SENTINELS:
+    app.conf.broker_url = ";".join(f"sentinel://{host}:{port}" for host, port in SENTINELS)
+    app.conf.broker_transport_options = {"master_name": MASTER_NAME}
+if os.environ.get("QUEUE_RECOVERS"):
     # By default, a job that a worker has fetched but not acknowledged would return after an hour.
-    broker_transport_options={"master_name": "apexkv", "visibility_timeout": 5, "unacked_restore_throttle": 1},
-    task_acks_late=True,
-    task_ignore_result=True,
-)
-
-
-def record(event: str, number: int) -> None:
-    with open(os.environ["QUEUE_JOURNAL"], "a") as journal:
-        journal.write(f"{event} {number}\n")
-
-
-def run_job(number: int, padding: str) -> None:
-    assert padding == PADDING
-    record("done", number)
-
+    app.conf.broker_transport_options.update(visibility_timeout=5, unacked_restore_throttle=1)
+    app.conf.task_acks_late = True
 
 job = app.task(name="job")(run_job)
 
 
-def produce() -> None:
-    number = 0
-    while not select.select([sys.stdin], [], [], 1 / float(os.environ["QUEUE_RATE"]))[0]:
-        try:
-            job.apply_async((number, PADDING), task_id=str(number))
-            record("sent", number)
-        except Exception as error:
-            print(repr(error), file=sys.stderr)
-            record("unconfirmed", number)
-        number += 1
+def send(number: int) -> None:
+    job.apply_async((number, PADDING), task_id=str(number))
 
 
 def work() -> None:
@@ -56,8 +36,13 @@ def work() -> None:
             raise
 
     QoS.append = remember_or_record
-    app.worker_main(["worker", "--concurrency", "2", "--without-mingle", "--loglevel", "warning"])
+    signals.setup_logging.connect(lambda **_: record_warnings(), weak=False)
+    signals.worker_ready.connect(lambda **_: record("ready"), weak=False)
+    app.worker_main(["worker", "--concurrency", "2", "--hostname", f"worker-{os.getpid()}"])
 
 
 if __name__ == "__main__":
-    {"produce": produce, "work": work}[sys.argv[1]]()
+    if sys.argv[1] == "produce":
+        produce(send)
+    else:
+        work()

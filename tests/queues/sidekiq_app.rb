@@ -1,0 +1,62 @@
+# A Sidekiq application for workload.py, which describes its roles, its environment and its journal.
+# sidekiq_app.rb TIMEOUT ROLE, where TIMEOUT is the client's, in seconds, or `default`.
+TIMEOUT, ROLE = ARGV
+require "sidekiq/cli" if ROLE == "work"
+require "sidekiq"
+
+HOST = "127.0.0.1"
+PADDING = "x" * 200
+QUEUE = "timeout-#{TIMEOUT}"
+
+def record(event, detail = "")
+  File.write(ENV["QUEUE_JOURNAL"], "#{event} #{detail.to_s.tr("\n", " ")}\n", mode: "a")
+end
+
+class Job
+  include Sidekiq::Worker
+  sidekiq_options queue: QUEUE
+
+  def perform(number, padding)
+    raise "job #{number} has another payload" unless padding == PADDING
+    record("done", number)
+  end
+end
+
+def redis_options
+  sentinels = ENV["QUEUE_SENTINELS"].split(",").map { |port| { host: HOST, port: port.to_i } }
+  options = { url: "redis://#{HOST}:#{ENV["QUEUE_PORT"]}" }
+  options = { url: "redis://apexkv", role: :master, sentinels: sentinels } unless sentinels.empty?
+  options[:network_timeout] = TIMEOUT.to_f unless TIMEOUT == "default"
+  options
+end
+
+def produce
+  Sidekiq.configure_client { |config| config.redis = redis_options }
+  (0..).each do |number|
+    break if IO.select([$stdin], [], [], 1 / ENV["QUEUE_RATE"].to_f)
+    Job.perform_async(number, PADDING)
+    record("sent", number)
+  rescue StandardError => error
+    record("unconfirmed", error.inspect)
+  end
+end
+
+def work
+  Sidekiq.configure_server do |config|
+    config.redis = redis_options
+    config.on(:startup) { record("ready") }
+    # A failed fetch, heartbeat or poll is logged as an error, followed by warnings with its details.
+    config.logger.level = Logger::WARN
+    config.logger.formatter = proc do |severity, _time, _program, message|
+      record("error", message) if severity == "ERROR"
+      "#{severity} #{message}\n"
+    end
+  end
+  # Sidekiq insists on a file to load, and this one is loaded already.
+  application = File.expand_path(__FILE__)
+  $LOADED_FEATURES << application
+  Sidekiq::CLI.instance.parse(["--require", application, "--queue", QUEUE])
+  Sidekiq::CLI.instance.run
+end
+
+ROLE == "work" ? work : produce

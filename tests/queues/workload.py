@@ -1,0 +1,138 @@
+"""Runs applications side by side, and restarts the workers that exit.
+
+An application has two roles. `produce` sends up to QUEUE_RATE numbered jobs a second until its input closes, and `work`
+runs them. A counter has no workers: it sends increments. All connect through the ports in QUEUE_SENTINELS, or else to
+QUEUE_PORT, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
+unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly.
+"""
+
+import contextlib
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from journal import Journal, Tally
+from processes import TIMEOUT_SECONDS, Command, Process, Scratch, Timeout
+
+HERE = Path(__file__).resolve().parent
+PYTHON = [sys.executable, "-B"]
+# The next fault waits no longer for an application that has not recovered from the last.
+RECOVERY_SECONDS = 3
+# The second copy of a job is in its queue already when the first runs, and follows within this time.
+REPEAT_SECONDS = 1
+
+
+@dataclass(frozen=True)
+class Program:
+    command: Command
+    workers: int = 0
+    # Lower for those that take much CPU time, or send on several threads.
+    share_of_rate: float = 1
+
+
+PROGRAMS = {
+    "bullmq": Program(["node", HERE / "bullmq_app.js"], workers=2),
+    "celery": Program([*PYTHON, HERE / "celery_app.py"], workers=2),
+    "rq": Program([*PYTHON, HERE / "rq_app.py"], workers=2, share_of_rate=0.25),
+    "sidekiq": Program(["ruby", HERE / "sidekiq_app.rb", "default"], workers=2),
+    "sidekiq-1s": Program(["ruby", HERE / "sidekiq_app.rb", 1], workers=1),
+    "sidekiq-3s": Program(["ruby", HERE / "sidekiq_app.rb", 3], workers=1),
+    "subscriber": Program([*PYTHON, HERE / "pubsub_app.py"], workers=1),
+    "redis-py": Program([*PYTHON, HERE / "counter_app.py", "redis"], share_of_rate=0.5),
+    "ioredis": Program(["node", HERE / "ioredis_app.js"]),
+    "phpredis": Program(["php", HERE / "phpredis_app.php"], share_of_rate=0.5),
+    "etcd": Program([*PYTHON, HERE / "counter_app.py", "etcd"], share_of_rate=0.5),
+    "kubernetes": Program([*PYTHON, HERE / "counter_app.py", "kubernetes"], share_of_rate=0.5),
+}
+
+
+def at_port(port: int) -> dict[str, str]:
+    return {"QUEUE_PORT": str(port), "QUEUE_SENTINELS": ""}
+
+
+def through_sentinels(ports: Sequence[int]) -> dict[str, str]:
+    return {"QUEUE_PORT": "", "QUEUE_SENTINELS": ",".join(map(str, ports))}
+
+
+class Worker(Process):
+    def has_finished(self) -> bool:
+        """Its exit is counted, and does not end the run."""
+        return self.child.poll() is not None
+
+
+class Application:
+    def __init__(self, scratch: Scratch, name: str, rate: float, environment: Mapping[str, str]) -> None:
+        self.name = name
+        self.program = PROGRAMS[name]
+        self.journal = Journal(scratch.folder / f"{name}.journal")
+        self.exits = 0
+        self.environment = {
+            **environment,
+            "QUEUE_JOURNAL": str(self.journal.path),
+            "QUEUE_RATE": str(rate * self.program.share_of_rate),
+        }
+        command = [*self.program.command, "work"]
+        log = scratch.folder / f"{name}-workers.log"
+        self.workers = [Worker(command, log, self.environment, subprocess.DEVNULL) for _ in range(self.program.workers)]
+        scratch.processes += self.workers
+
+    def supervise(self) -> None:
+        self.journal.read()
+        for worker in self.workers:
+            if worker.has_finished():
+                self.exits += 1
+                worker.start()
+
+    def progress(self) -> int:
+        return self.journal.events["done" if self.workers else "sent"]
+
+    def tally(self) -> Tally:
+        return self.journal.tally_jobs(self.exits) if self.workers else self.journal.tally_increments()
+
+
+class Workload:
+    def __init__(self, scratch: Scratch, names: Sequence[str], rate: float, environment: Mapping[str, str]) -> None:
+        self.scratch = scratch
+        self.applications = [Application(scratch, name, rate, environment) for name in names]
+        self.wait_for("the workers", lambda app: app.journal.events["ready"] >= len(app.workers))
+        self.producers = [
+            scratch.start([*app.program.command, "produce"], app.environment, subprocess.PIPE)
+            for app in self.applications
+        ]
+        self.wait_for("the first jobs", lambda app: app.progress() > 0)
+
+    def supervise(self) -> None:
+        for app in self.applications:
+            app.supervise()
+
+    def wait_for(self, what: str, holds: Callable[[Application], bool], seconds: float = TIMEOUT_SECONDS) -> None:
+        def holds_for_all() -> bool:
+            self.supervise()
+            if late := [app.name for app in self.applications if not holds(app)]:
+                raise Timeout(", ".join(late))
+            return True
+
+        self.scratch.wait_for(what, holds_for_all, seconds)
+
+    def flow(self, seconds: float) -> None:
+        """Lets each application get on, so that the next fault finds it at work."""
+        self.supervise()
+        before = {app: app.progress() for app in self.applications}
+        with contextlib.suppress(Timeout):
+            self.wait_for("progress", lambda app: app.progress() > before[app], RECOVERY_SECONDS)
+        time.sleep(seconds)
+
+    def finish(self, patience: float) -> None:
+        """Ends the producers, and gives the remaining jobs `patience` seconds to run."""
+        self.flow(0)
+        for producer in self.producers:
+            assert producer.child.stdin
+            producer.child.stdin.close()
+        self.scratch.wait_for("the producers to end", lambda: all(each.has_finished() for each in self.producers))
+        with contextlib.suppress(Timeout):
+            self.wait_for("all jobs", lambda app: not app.workers or not app.journal.missing_jobs(), patience)
+        time.sleep(REPEAT_SECONDS)
+        self.supervise()
