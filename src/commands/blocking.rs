@@ -8,7 +8,7 @@
 use crate::commands::numbers::{parse_integer, timeout_seconds};
 use crate::commands::{find, receipts, streams};
 use crate::keyspace::args::Args;
-use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, WRITE};
+use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRITE};
 use crate::keyspace::command::{Command, KeySpec, has_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
@@ -26,7 +26,7 @@ const HEADER_ARGS: usize = 3;
 pub(crate) static PROBE: Command =
     Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT, probe).counted_as(Metric::Get);
 /// Runs the command.
-pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), WRITE, attempt);
+pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), TAKES, attempt);
 
 /// What a blocking command waits for.
 #[derive(Clone, Debug)]

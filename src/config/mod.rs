@@ -179,14 +179,15 @@ pub struct Flags {
         env = "APEXKV_REQUEST_TIMEOUT"
     )]
     pub request_timeout: Duration,
-    /// Timeout for Redis commands, including the wait for a leader
+    /// Timeout for Redis commands, including the wait for a leader [default: --request-timeout]
     ///
-    /// Keep it below the client's timeout. Some libraries give up after a second and resend a write, which then takes
-    /// effect twice. The default grows with a stretched election timeout; a value that you set does not.
+    /// A write that takes longer gets UNKNOWN. Set it below the timeout of a library that resends writes, if you prefer
+    /// an error to a write that takes effect twice.
     #[arg(
         long,
         value_name = "DURATION",
-        default_value = "900ms",
+        default_value = "5s",
+        hide_default_value = true,
         value_parser = parse_duration,
         env = "APEXKV_REDIS_TIMEOUT"
     )]

@@ -1,18 +1,21 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
+use crate::connection::dispatched::DispatchedRequests;
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
 use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
-use crate::service::fault::Fault;
+use crate::keyspace::command::flags::{LONG, TAKES};
+use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{ReplyFormat, ReplySummary};
 use crate::service::limits::BULK_BYTES;
 use crate::service::pubsub::{Leader, Subscriptions};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::ClientSession;
+use crate::service::session::ELECTION_TIME;
 use crate::service::users::caller::Principal;
 use crate::watch::node::Watches;
 use apexkv_client::protocol::Status;
@@ -25,6 +28,8 @@ const BACKOFF_MAX: Duration = Duration::from_millis(8);
 /// The bounds of [`ConnectedClient::settle_after`].
 const SETTLE_MIN_MS: u64 = 4;
 const SETTLE_MAX_MS: u64 = 32;
+/// The same for requests that run on this node. These are resent only after an election timeout has passed anyway.
+const SETTLE_LOCAL: Duration = Duration::from_millis(100);
 /// The backoff after congestion. A batch that the leader had no memory for is large, so it is resent less often.
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
@@ -117,8 +122,12 @@ pub(crate) struct ConnectedClient {
     pub(crate) host: Arc<Host>,
     pub(crate) session: ClientSession,
     pub(crate) pipeline: Pipeline,
-    /// The batch in flight, and the principal under which it was sent.
-    forwarded: Option<(ForwardedBatch, Arc<Principal>)>,
+    /// The requests in flight are either at the leader or on this node, and all have the principal `sender`.
+    forwarded: Option<ForwardedBatch>,
+    dispatched: DispatchedRequests,
+    sender: Arc<Principal>,
+    /// Whether requests were in flight on this node since the client was last silent.
+    has_dispatched: bool,
     history: BatchHistory,
     backoff: Duration,
     /// A request has failed because this node has withdrawn. The connection is closed once the requests that have
@@ -130,10 +139,13 @@ impl ConnectedClient {
     pub(crate) fn new(host: Arc<Host>, session: ClientSession) -> ConnectedClient {
         let pipeline = Pipeline::new(Arc::clone(&host.node), Arc::clone(&session.replies), Scope::Redirected);
         ConnectedClient {
+            sender: session.caller.principal(),
             host,
             session,
             pipeline,
             forwarded: None,
+            dispatched: DispatchedRequests::default(),
+            has_dispatched: false,
             history: BatchHistory::default(),
             backoff: BACKOFF_MIN,
             is_turned_away: false,
@@ -159,25 +171,33 @@ impl ConnectedClient {
         self.is_withdrawn() && self.node().shared.limits.is_redis_timeout_default
     }
 
-    /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the
-    /// client sends nothing.
+    /// Whether a forwarded batch is in flight.
     pub(super) fn has_forwarded(&self) -> bool {
         self.forwarded.is_some()
     }
 
-    /// Returns the receive timeout while a batch is in flight, which may need to be resent. Changing the timeout and
-    /// hitting it each cost a system call, so it takes few distinct values, well above the usual latency.
-    pub(super) fn settle_after(&self) -> Duration {
-        Duration::from_millis(
-            (3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS).next_power_of_two(),
-        )
+    /// While requests may need to be resent: the receive timeout, after which [`ConnectedClient::note_silence`] must be
+    /// called. Changing it and hitting it each cost a system call, so it takes few values, well above the usual latency.
+    pub(super) fn settle_after(&self) -> Option<Duration> {
+        if !self.has_forwarded() {
+            return self.has_dispatched.then_some(SETTLE_LOCAL);
+        }
+        let ms = (3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS);
+        Some(Duration::from_millis(ms.next_power_of_two()))
+    }
+
+    /// Resends what needs it, although the client has sent nothing.
+    pub(super) fn note_silence(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
+        self.make_way(protocol)?;
+        self.has_dispatched = !self.dispatched.is_empty();
+        Ok(())
     }
 
     /// Returns the approximate bytes of unanswered requests, or 0 if they are few.
     pub(super) fn backlog(&self) -> usize {
         // Take the locks only if the last batch was large.
         match &self.forwarded {
-            Some((batch, _)) if batch.bytes >= BULK_BYTES && !batch.is_complete() => batch.bytes,
+            Some(batch) if batch.bytes >= BULK_BYTES && !batch.is_complete() => batch.bytes,
             None if self.pipeline.in_flight_bytes() >= BULK_BYTES => self.session.replies.with(|slots| slots.cost()),
             _ => 0,
         }
@@ -190,64 +210,127 @@ impl ConnectedClient {
         mut requests: &[Request<'_>],
         principal: &Arc<Principal>,
     ) -> Result<(), Closed> {
-        while !requests.is_empty() {
+        if !Arc::ptr_eq(&self.sender, principal) {
             self.settle(protocol)?;
+            self.sender = Arc::clone(principal);
+        }
+        while !requests.is_empty() {
+            self.make_way(protocol)?;
             self.pipeline.wait_for_capacity()?;
-            let count = self.step(protocol, requests, principal)?;
-            requests = &requests[count..];
+            match self.step(protocol, requests, false)? {
+                0 => self.settle(protocol)?,
+                count => requests = &requests[count..],
+            }
         }
         Ok(())
     }
 
-    /// Waits until the forwarded batch has ended, and runs what the leader did not execute.
+    /// Like [`ConnectedClient::settle`], but does not wait for requests that run on this node, unless one was returned.
+    pub(super) fn make_way(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
+        if self.has_forwarded() || self.pipeline.replies.has_returned() {
+            return self.settle(protocol);
+        }
+        self.dispatched.drop_settled(self.pipeline.replies.settled());
+        Ok(())
+    }
+
+    /// Waits for all requests that may need to be resent, and resends those that had no effect.
     pub(super) fn settle(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
         let mut rest = Vec::new();
-        let mut sender = None;
         loop {
-            if let Some((batch, principal)) = self.forwarded.take() {
-                let is_deposed = |term| self.host.forwarder().is_some_and(|forwarder| forwarder.is_deposed(term));
-                let returned = batch.finish(&mut self.pipeline, &mut self.history, is_deposed)?;
-                if returned.is_empty() {
-                    self.backoff = BACKOFF_MIN;
-                } else {
-                    self.back_off(returned[0].timeout_ms);
-                    rest.splice(..0, returned);
-                    sender = Some(principal);
-                }
-            }
+            let returned = self.take_returned()?;
+            rest.splice(..0, returned);
             if rest.is_empty() {
                 return Ok(());
             }
-            let Some(principal) = &sender else { return Ok(()) };
-            let count = self.step(protocol, &rest, principal)?;
+            let count = self.step(protocol, &rest, true)?;
             rest.drain(..count);
         }
     }
 
-    /// Runs the first requests locally or on the leader, retrying until they time out. Returns their number.
+    /// Waits for the requests in flight, and returns those that had no effect and got no reply.
+    fn take_returned(&mut self) -> Result<Vec<Request<'static>>, Closed> {
+        let (returned, has_advanced) = if let Some(batch) = self.forwarded.take() {
+            let sent = batch.len();
+            let forwarder = self.host.forwarder().expect("it has forwarded the batch");
+            let returned = batch.finish(&mut self.pipeline, &mut self.history, forwarder)?;
+            let has_advanced = returned.len() < sent;
+            (returned, has_advanced)
+        } else if self.dispatched.is_empty() {
+            return Ok(Vec::new());
+        } else {
+            self.pipeline.wait_for_replies()?;
+            let first = self.pipeline.replies.with(|slots| slots.take_returned());
+            (self.dispatched.take_from(first.map_or(u64::MAX, u64::from)), false)
+        };
+        match returned.first() {
+            Some(first) if !has_advanced => self.back_off(first.timeout_ms),
+            _ => self.backoff = BACKOFF_MIN,
+        }
+        Ok(returned)
+    }
+
+    /// Dispatches the first requests on this node, and keeps copies of them. `term` is 0 if they need no leader.
+    fn run_here(&mut self, requests: &[Request<'_>], term: u64) -> Result<usize, Interrupt> {
+        // The Raft thread of an embedding program may refuse requests for good, while it claims to serve.
+        if self.pipeline.scope != Scope::Forwardable || self.host.forwarder().is_none() {
+            self.pipeline.term = 0;
+            return dispatch(&mut self.pipeline, requests, &self.sender);
+        }
+        if term > 0 && term != self.pipeline.term {
+            if !self.dispatched.is_empty() {
+                return Err(Interrupt::NotLeading);
+            }
+            self.pipeline.term = term;
+        }
+        let first_number = self.pipeline.number;
+        let count = dispatch(&mut self.pipeline, requests, &self.sender)?;
+        let end = self.pipeline.replies.next_slot();
+        if self.pipeline.replies.settled() < end {
+            self.dispatched.push(&requests[..count], first_number, end);
+            self.has_dispatched = true;
+        }
+        Ok(count)
+    }
+
+    /// Whether a delayed request should fail because its client has hung up, and may have sent it again elsewhere. A
+    /// client that has only closed its sending side looks the same, so it is served through one election.
+    fn is_abandoned(&self, request: &Request<'_>) -> bool {
+        let is_late = self.pipeline.last_progress().is_some_and(|since| since.elapsed() > ELECTION_TIME);
+        let is_cut_short = is_late && self.node().shared.limits.is_redis_timeout_default;
+        (is_cut_short || request.has(TAKES)) && self.pipeline.replies.has_hung_up()
+    }
+
+    /// Runs the first requests locally or on the leader, retrying until they time out. Returns their number, or 0 if
+    /// the term of the requests in flight has ended: **nothing starts in a new term until these are settled.**
     fn step(
         &mut self,
         protocol: &mut dyn Forwarding,
         requests: &[Request<'_>],
-        principal: &Arc<Principal>,
+        is_resend: bool,
     ) -> Result<usize, Closed> {
         let first = &requests[0];
         // With less time, a write would end as UNKNOWN.
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
-        loop {
+        let mut is_delayed = is_resend;
+        while !(is_delayed && self.is_abandoned(first)) {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
             let route = if is_forwardable { self.host.route() } else { Route::Local(0) };
             if !matches!(route, Route::Local(_)) {
+                if !self.dispatched.is_empty() {
+                    return Ok(0);
+                }
                 self.pipeline.wait_for_replies()?;
                 if self.pipeline.time_left(first.timeout_ms) <= min_time {
                     break;
                 }
             }
             match route {
-                Route::Local(_) => match dispatch(&mut self.pipeline, requests, principal) {
+                Route::Local(term) => match self.run_here(requests, term) {
                     Ok(count) => return Ok(count),
                     Err(Interrupt::Closed) => return Err(Closed),
-                    Err(Interrupt::NotLeading) if is_forwardable => continue,
+                    Err(Interrupt::NotLeading) if !self.dispatched.is_empty() => return Ok(0),
+                    Err(Interrupt::NotLeading) if is_forwardable => {}
                     Err(Interrupt::NotLeading) => break,
                 },
                 Route::Link(link, term) => {
@@ -259,15 +342,21 @@ impl ConnectedClient {
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| {
                         protocol.encode(request, with_scripts, out)
                     };
-                    if let Some(batch) =
-                        ForwardedBatch::send(link, term, &mut self.pipeline, requests, principal, self.history, &encode)
-                    {
+                    if let Some(batch) = ForwardedBatch::send(
+                        link,
+                        term,
+                        &mut self.pipeline,
+                        requests,
+                        &self.sender,
+                        self.history,
+                        &encode,
+                    ) {
                         let count = batch.len();
-                        self.forwarded = Some((batch, Arc::clone(principal)));
+                        self.forwarded = Some(batch);
                         return Ok(count);
                     }
                 }
-                Route::Relay => match protocol.relay(&mut self.pipeline, &self.session, requests, principal)? {
+                Route::Relay => match protocol.relay(&mut self.pipeline, &self.session, requests, &self.sender)? {
                     0 => {}
                     count => return Ok(count),
                 },
@@ -277,12 +366,19 @@ impl ConnectedClient {
                 break;
             }
             self.back_off(first.timeout_ms);
+            is_delayed = true;
         }
         self.is_turned_away |= self.is_withdrawn();
         let is_congested = self.history.is_congested && matches!(self.host.route(), Route::Link(..));
-        Ok(self
-            .pipeline
-            .answer(&requests[..1], if is_congested { Fault::overload(CONGESTED) } else { Fault::NO_LEADER }))
+        let fault = if is_resend && first.has(LONG) {
+            // It takes several entries, of which some may have committed.
+            Fault::new(FaultKind::Unknown, "")
+        } else if is_congested {
+            Fault::overload(CONGESTED)
+        } else {
+            Fault::NO_LEADER
+        };
+        Ok(self.pipeline.answer(&requests[..1], fault))
     }
 
     fn back_off(&mut self, timeout_ms: u32) {

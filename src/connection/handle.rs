@@ -73,6 +73,10 @@ impl ReplySink for Transport {
         self.caller.is_unauthenticated()
     }
 
+    fn has_hung_up(&self) -> bool {
+        self.socket.has_hung_up()
+    }
+
     fn close(&self) {
         self.end_tls();
         // Wakes the connection's thread from a blocking receive. Ignore errors: the client may have disconnected.

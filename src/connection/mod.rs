@@ -10,6 +10,7 @@
 //! | `receive` | the thread's loop |
 
 pub(crate) mod client;
+mod dispatched;
 pub(crate) mod handle;
 pub(crate) mod input;
 pub(crate) mod protocol;

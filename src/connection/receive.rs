@@ -225,12 +225,12 @@ impl ReceiveLoop<'_> {
         }
         let protocol = self.protocol.forwarding();
         let principal = client.session.caller.principal();
-        client.settle(protocol)?;
+        client.make_way(protocol)?;
         client.pipeline.begin(self.received);
         client.run(protocol, &requests, &principal)?;
         if used > FREE_BYTES {
             // Keep the input budget charged while the forwarded batch holds copies of the requests.
-            client.settle(protocol)?;
+            client.make_way(protocol)?;
         }
         drop(requests);
         // Release the buffer's memory before waiting for the client.
@@ -264,7 +264,7 @@ impl ReceiveLoop<'_> {
                 self.frame_began = None;
                 // Wake up after a while, to free memory and to note that the client is idle.
                 let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
-                let timeout = Some(if self.client.has_forwarded() { self.client.settle_after() } else { idle_time });
+                let timeout = Some(self.client.settle_after().unwrap_or(idle_time));
                 if !self.is_idle && self.timeout != timeout {
                     self.set_timeout(timeout)?;
                 }
@@ -293,7 +293,9 @@ impl ReceiveLoop<'_> {
                     self.note_arrival();
                     return Ok(ReceiveResult::Bytes);
                 }
-                Err(Errno::AGAIN) if self.client.has_forwarded() => self.client.settle(self.protocol.forwarding())?,
+                Err(Errno::AGAIN) if self.client.settle_after().is_some() => {
+                    self.client.note_silence(self.protocol.forwarding())?
+                }
                 // A subscriber, also of the Sentinel port, would wait here in vain.
                 Err(Errno::AGAIN) if poll_interval.is_some() && self.client.is_withdrawn() => {
                     return Ok(ReceiveResult::End);
@@ -312,7 +314,7 @@ impl ReceiveLoop<'_> {
     /// counts from its first byte, so a client gains nothing by trickling bytes. Returns the reason if the request
     /// cannot be completed.
     fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<ReceiveResult>, Closed> {
-        self.client.settle(self.protocol.forwarding())?;
+        self.client.make_way(self.protocol.forwarding())?;
         let node = self.client.node();
         // A follower that has no user records yet cannot tell whether the client is a user.
         if frame_bytes > FREE_BYTES
@@ -329,6 +331,7 @@ impl ReceiveLoop<'_> {
         if left.is_zero() || !has_space {
             return Ok(Some(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
         }
+        let left = self.client.settle_after().map_or(left, |soon| soon.min(left));
         // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change
         // is a system call.
         if self.timeout.is_none_or(|set| set > left + left / 8 || set < left / 2) {

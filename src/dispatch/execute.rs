@@ -1,5 +1,7 @@
 //! The executor path. While a client has commands in the executor, its next commands *piggyback* on them, even reads
 //! and blind writes, because each change of path would cost a commit.
+//!
+//! A numbered batch also comes here if it has a read before a write, because only the executor records replies.
 
 use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{
@@ -7,7 +9,8 @@ use crate::dispatch::pipeline::{
 };
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
-use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
+use crate::keyspace::command::KeySpec;
+use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
@@ -25,17 +28,30 @@ fn needs_executor(request: &Request<'_>) -> bool {
     !request.has(READ) && !request.has(BLIND)
 }
 
-fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes }: Piggybacked) -> bool {
-    let is_small = request
-        .call()
-        .is_some_and(|call| call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= PIGGYBACK_SIZE_MAX);
+fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes, is_for_recording }: Piggybacked) -> bool {
+    let Some(call) = request.call() else { return false };
+    // The executor limits the size of a reply with several values, and the read path does not.
+    let reads_several = request.has(READ) && matches!(call.command.keys, KeySpec::All) && call.args.len() > 2;
+    if is_for_recording && reads_several {
+        return false;
+    }
+    let size_max = if is_for_recording { PIGGYBACK_BYTES_MAX } else { PIGGYBACK_SIZE_MAX };
+    let is_small = call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= size_max;
     is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX
+}
+
+const FOR_RECORDING: Piggybacked = Piggybacked { count: 0, bytes: 0, is_for_recording: true };
+
+/// Whether the next request goes to the executor so that the reply to a read is recorded.
+fn is_for_recording(pipeline: &Pipeline, request: &Request<'_>) -> bool {
+    let has_such_read = pipeline.numbered.as_ref().is_some_and(|batch| batch.has_read_before_write(pipeline.number));
+    has_such_read && may_piggyback(request, FOR_RECORDING)
 }
 
 /// Whether the client's next request goes to the executor.
 pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
-    if needs_executor(request) {
+    if needs_executor(request) || is_for_recording(pipeline, request) {
         return true;
     }
     pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
@@ -48,8 +64,13 @@ pub(super) fn run(
     requests: &[Request<'_>],
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
-    let mut piggybacked =
-        if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { Piggybacked::default() };
+    let mut piggybacked = if is_for_recording(pipeline, &requests[0]) {
+        FOR_RECORDING
+    } else if pipeline.path == WritePath::Executor {
+        pipeline.piggybacked
+    } else {
+        Piggybacked::default()
+    };
     let arrived = Instant::now();
     let mut slots = Vec::new();
     let mut works = Vec::new();
@@ -79,16 +100,21 @@ pub(super) fn run(
             cost: (REQUEST_OVERHEAD + 2 * bytes) as u32,
             arrived,
             key: KeyPrefix::of(request.subject()),
+            number: pipeline.returnable(count),
         };
         cost += pending.cost as usize;
         if let Some(work) = request.work() {
-            works.push((slots.len() as u64, work));
+            works.push((slots.len() as u64, count, work));
         }
         slots.push(ReplySlot::Executed(pending, request.format));
         count += 1;
     }
     let timeout_ms = requests[0].timeout_ms;
     let requests = &requests[..count];
+    // Such a command may be returned after a part of it has taken effect, which an earlier read must not see.
+    if requests.iter().any(|request| request.has(LONG)) {
+        pipeline.wait_until_final()?;
+    }
     pipeline.switch_to(WritePath::Executor)?;
     if let Err(fault) = pipeline.wait_for_memory(timeout_ms)? {
         return Ok(pipeline.answer(requests, fault));
@@ -98,11 +124,19 @@ pub(super) fn run(
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };
     let term = if pipeline.scope == Scope::Redirected { 0 } else { ticket.term };
-    let origin =
-        Arc::new(JobOrigin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
+    let may_restart = pipeline.term > 0 || pipeline.numbered.is_some();
+    let origin = Arc::new(JobOrigin {
+        replies: Arc::clone(&pipeline.replies),
+        principal: Arc::clone(sender.principal),
+        term,
+        may_restart,
+    });
     let first = pipeline.replies.next_slot();
-    let job = |(slot, work)| ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work });
-    let jobs = works.into_iter().map(job).collect();
+    let mut jobs = Vec::with_capacity(works.len());
+    for (slot, at, work) in works {
+        let numbered = pipeline.numbered(at).map(|request| (request, requests[at].format));
+        jobs.push(ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work, numbered }));
+    }
     let deadline = Instant::now() + Duration::from_millis(ticket.timeout_ms.into());
     let commands = Commands { jobs, deadline, timeout_ms: if pipeline.since.is_some() { timeout_ms } else { 0 } };
     pipeline.piggybacked = piggybacked;

@@ -65,6 +65,7 @@ pub(super) fn remove_overdue(
             cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32,
             arrived,
             key: KeyPrefix::of(key),
+            number: None,
         };
         cost += pending.cost as usize;
         slots.push(ReplySlot::Write(pending, UNANSWERED, |_| Reply::Silent, Guards::default()));

@@ -4,6 +4,8 @@
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::ReplyTo;
 use crate::replica::admission::Blocked;
+use crate::replica::event::{ClientBatch, Request};
+use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::KeyPrefix;
@@ -12,6 +14,8 @@ use crate::service::fault::Fault;
 use crate::service::limits::timeout_ms;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
+use crate::storage::files::feature::Feature;
+use crate::storage::files::origin::{RequestId, fence_record};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -55,9 +59,31 @@ pub(crate) fn confirm(
     let promise = Promise::new(wake);
     let arrived = Instant::now();
     let slot = replies.next_slot();
-    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]) };
+    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]), number: None };
     replies.push([ReplySlot::Polled(pending, Arc::clone(&promise))], |_| ());
     let deadline_ms = timeout_ms(deadline.saturating_duration_since(arrived));
     attached.raft.confirm(EarlyRead { client: ReplyTo::Client(replies), slot, term, deadline_ms });
     Ok(promise)
+}
+
+/// Proposes a fence, if this node serves in `term`. The node that asks for it sees the outcome in its own log.
+pub(crate) fn propose_fence(node: &NodeContext, term: u64, fence: RequestId) {
+    let Some(attached) = node.attached.get() else { return };
+    if term == 0 || term != node.serving() || !Feature::Origins.is_available_at(node.level()) {
+        return;
+    }
+    // The executor must know first. It would otherwise propose the excluded requests again and again.
+    node.shared.fences.lock().raise(fence);
+    let replies = ReplyQueue::detached(&node.outlet);
+    let slot = replies.next_slot();
+    replies.push([ReplySlot::Awaited { cost: 0 }], |_| ());
+    attached.raft.submit(ClientBatch {
+        client: ReplyTo::Client(replies),
+        requests: vec![Request::Write { slot }],
+        records: fence_record(fence, term),
+        barrier: None,
+        deadline_ms: timeout_ms(node.shared.limits.request_timeout),
+        timed: 0,
+        rights: Permissions::Root,
+    });
 }

@@ -4,6 +4,7 @@
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::Request;
 use crate::executor::inbox::ReplyTo;
+use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
@@ -14,6 +15,7 @@ use crate::service::reply_queue::{Closed, ReplyQueue};
 use crate::service::slots::{ReplySlot, Wait};
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -93,6 +95,8 @@ pub(super) enum WritePath {
 pub(super) struct Piggybacked {
     pub(super) count: usize,
     pub(super) bytes: usize,
+    /// They follow no command that needs the executor. They are there so that an entry records their replies.
+    pub(super) is_for_recording: bool,
 }
 
 /// The requests of one client. Only one thread at a time uses it.
@@ -100,6 +104,12 @@ pub(crate) struct Pipeline {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) replies: Arc<ReplyQueue>,
     pub(crate) scope: Scope,
+    /// The number of the next request to be dispatched.
+    pub(crate) number: u64,
+    /// If not 0, requests run only in this term, and are returned to the client's thread when it ends.
+    pub(crate) term: u64,
+    /// Set if the requests come from another node, which looks for their numbers in the log.
+    pub(crate) numbered: Option<Arc<NumberedBatch>>,
     /// The start of the current requests' timeouts: their arrival, moved forward by each earlier reply. `None` if each
     /// timeout starts when its request is dispatched.
     pub(super) since: Option<Instant>,
@@ -119,6 +129,9 @@ impl Pipeline {
             node,
             replies,
             scope,
+            number: 1,
+            term: 0,
+            numbered: None,
             since: None,
             path: WritePath::None,
             piggybacked: Piggybacked::default(),
@@ -178,6 +191,47 @@ impl Pipeline {
         self.pause(Wait::UnsentBelow(self.node.shared.limits.unsent_bytes))
     }
 
+    /// Returns the number under which the request `at` places after the next one can be returned.
+    pub(super) fn returnable(&self, at: usize) -> Option<NonZeroU64> {
+        NonZeroU64::new(self.number + at as u64).filter(|_| self.term > 0)
+    }
+
+    /// Returns the request `at` places after the next one, if it belongs to a numbered batch.
+    pub(super) fn numbered(&self, at: usize) -> Option<NumberedRequest> {
+        self.numbered.as_ref().map(|batch| batch.request(self.number + at as u64))
+    }
+
+    /// Notes that no entry will hold the reply to the next request.
+    pub(super) fn note_unrecorded(&self) {
+        if let Some(request) = self.numbered(0) {
+            request.note_unrecorded();
+        }
+    }
+
+    /// Fails if an earlier request is known to be returned. It could not be resent once a later one has run.
+    pub(super) fn check_order(&self) -> Result<(), Interrupt> {
+        let follows_returned = match &self.numbered {
+            Some(_) if self.replies.next_slot() == 0 => false,
+            Some(batch) => batch.has_returned() || self.replies.with(|slots| slots.last().status) == Status::NotLeader,
+            None => self.replies.has_returned(),
+        };
+        if follows_returned { Err(Interrupt::NotLeading) } else { Ok(()) }
+    }
+
+    /// Waits until no earlier request can be returned any more. That must precede a request which its node could not
+    /// resend together with them.
+    pub(super) fn wait_until_final(&mut self) -> Result<(), Interrupt> {
+        if self.term > 0 || self.numbered.is_some() {
+            self.wait_for_replies()?;
+        }
+        self.check_order()
+    }
+
+    /// Whether requests may run while this node serves in `term`, which is 0 if it does not serve.
+    pub(super) fn allows(&self, term: u64) -> bool {
+        self.scope.allows(term) && (self.term == 0 || self.term == term)
+    }
+
     /// Switches to the path `next`. If the client has writes on the other path, first waits until they are answered.
     pub(super) fn switch_to(&mut self, next: WritePath) -> Result<(), Closed> {
         let uses_other_path = self.path != WritePath::None && self.path != next;
@@ -195,7 +249,8 @@ impl Pipeline {
 
     /// Whether the last answered request ended as `Busy`, `Unknown` or `NotLeader`.
     pub(super) fn has_failed(&self) -> bool {
-        matches!(self.replies.with(|slots| slots.last().status), Status::Busy | Status::Unknown | Status::NotLeader)
+        let status = self.replies.with(|slots| slots.last().status);
+        self.replies.has_returned() || matches!(status, Status::Busy | Status::Unknown | Status::NotLeader)
     }
 
     /// Waits until all requests have their replies, so that the next ones may run on another node.
@@ -212,6 +267,7 @@ impl Pipeline {
         writes: bool,
         timeout_ms: u32,
     ) -> Result<Result<Ticket, Fault>, Interrupt> {
+        self.check_order()?;
         let node = Arc::clone(&self.node);
         let admission = &node.outlet.memory.in_flight;
         let metrics = &node.outlet.metrics;
@@ -232,7 +288,7 @@ impl Pipeline {
                 // Read the term after admission: only then does it last until the batch is answered, unless the leader
                 // fails.
                 let term = node.serving();
-                if !self.scope.allows(term) {
+                if !self.allows(term) {
                     admission.release(cost);
                     return Err(Interrupt::NotLeading);
                 }
@@ -314,6 +370,7 @@ impl Pipeline {
     /// Answers requests with `reply` instead of running them, and returns their number. Requests that their protocol
     /// has answered keep that reply.
     pub(crate) fn answer(&mut self, requests: &[Request<'_>], reply: impl Into<Reply<'static>>) -> usize {
+        self.note_unrecorded();
         let reply = reply.into();
         let mut encoded = Encoded::default();
         for request in requests {

@@ -121,10 +121,19 @@ pub(super) fn run(
     let reads = &requests[..count];
     let node = Arc::clone(&pipeline.node);
     let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
-    let pending =
-        PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
+    let pending = PendingRequest {
+        cost: REQUEST_OVERHEAD as u32,
+        arrived: Instant::now(),
+        key: KeyPrefix::of(first.subject()),
+        number: pipeline.returnable(0),
+    };
     let follows_writes = pipeline.path != WritePath::None;
     pipeline.switch_to(WritePath::None)?;
+    if first.writes() {
+        pipeline.wait_until_final()?;
+    }
+    pipeline.check_order()?;
+    pipeline.note_unrecorded();
     if let Err(fault) = pipeline.wait_for_memory(first.timeout_ms)? {
         return Ok(pipeline.answer(reads, fault));
     }
@@ -146,7 +155,7 @@ pub(super) fn run(
     let arrival = pipeline.arrival;
     let has_committed =
         arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
-    if has_committed && !first.has(PUBLISH) {
+    if has_committed && !first.has(PUBLISH) && pipeline.allows(node.serving()) {
         let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, evaluate_all(reader, reads));
     }
@@ -176,7 +185,13 @@ pub(super) fn run(
     match outcome {
         Outcome::Proceed => emit(pipeline, slot, reader, pending, evaluate_all(reader, reads)),
         outcome => {
-            let error = Reply::from(fault(&outcome, false, node.outlet.cluster.as_ref()));
+            let fault = fault(&outcome, false, node.outlet.cluster.as_ref());
+            if let Some(number) = pending.number
+                && fault.lacks_leader()
+            {
+                pipeline.replies.with(|slots| slots.returned.add(slot, number, None));
+            }
+            let error = Reply::from(fault);
             let record = |count| pending.record_reads(Instant::now(), count, outcome.failure(), &node.outlet.metrics);
             fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
         }

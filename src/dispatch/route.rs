@@ -2,7 +2,7 @@
 
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester};
 use crate::dispatch::request::Request;
-use crate::dispatch::write::WriteBatch;
+use crate::dispatch::write::{WriteBatch, WriteNumbers};
 use crate::dispatch::{execute, expire, read};
 use crate::keyspace::command::flags::{BLIND, LOGIN, POINT, READ, STALE};
 use crate::keyspace::txn::Stop;
@@ -16,6 +16,16 @@ use std::sync::Arc;
 /// Runs or submits the first of `requests`, and as many of the next as can share its batch. Returns their number, at
 /// least 1.
 pub(crate) fn dispatch(
+    pipeline: &mut Pipeline,
+    requests: &[Request<'_>],
+    principal: &Arc<Principal>,
+) -> Result<usize, Interrupt> {
+    let count = choose_path(pipeline, requests, principal)?;
+    pipeline.number += count as u64;
+    Ok(count)
+}
+
+fn choose_path(
     pipeline: &mut Pipeline,
     requests: &[Request<'_>],
     principal: &Arc<Principal>,
@@ -56,13 +66,22 @@ pub(crate) fn dispatch(
     if execute::takes(pipeline, first) {
         return execute::run(pipeline, attached, requests, sender);
     }
-    // Point reads before a blind write join its batch.
-    let after_point_reads = requests.iter().find(|request| !request.has(POINT) && request.done().is_none());
+    // Point reads before a blind write join its batch, unless their replies must be recorded.
+    let numbers = WriteNumbers::of(pipeline);
+    let direct = match numbers {
+        WriteNumbers::Logged(_) => requests.iter().take_while(|request| request.has(BLIND)).count(),
+        _ => requests.len(),
+    };
+    let direct = &requests[..direct];
+    let after_point_reads = direct.iter().find(|request| !request.has(POINT) && request.done().is_none());
     if after_point_reads.is_some_and(|request| request.has(BLIND)) {
-        match WriteBatch::build(&node.shared, node.level(), requests, &sender.permissions) {
+        match WriteBatch::build(&node.shared, node.level(), direct, &sender.permissions, numbers) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
             Err(Stop::Error(fault) | Stop::Abort(fault)) if !matches!(fault.kind, FaultKind::Forbidden { .. }) => {
+                if pipeline.numbered.is_some() {
+                    pipeline.wait_until_final()?;
+                }
                 node.outlet.metrics.requests_refused.increment();
                 return Ok(pipeline.answer(&requests[..1], fault));
             }

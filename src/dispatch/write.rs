@@ -16,12 +16,44 @@ use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
+use crate::service::reply::{Reply, WriteResult};
 use crate::service::session::SharedState;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
+use crate::storage::files::origin::{RequestId, append_direct};
 use crate::storage::files::record::bind_term;
 use crate::storage::files::reserved::database_key;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Instant;
+
+/// The number of the first request of a batch, and its purpose.
+#[derive(Clone, Copy)]
+pub(crate) enum WriteNumbers {
+    None,
+    /// See [`PendingRequest::number`].
+    Returnable(NonZeroU64),
+    /// Each entry names its request.
+    Logged(RequestId),
+}
+
+impl WriteNumbers {
+    pub(super) fn of(pipeline: &Pipeline) -> WriteNumbers {
+        match pipeline.numbered(0) {
+            Some(request) => WriteNumbers::Logged(request.id()),
+            None => pipeline.returnable(0).map_or(WriteNumbers::None, WriteNumbers::Returnable),
+        }
+    }
+
+    fn returnable(self, at: usize) -> Option<NonZeroU64> {
+        if let WriteNumbers::Returnable(first) = self { first.checked_add(at as u64) } else { None }
+    }
+}
+
+/// A request that the client's thread answers from the Raft thread's outcome.
+struct AwaitedRequest<'a> {
+    request: &'a Request<'a>,
+    number: Option<NonZeroU64>,
+}
 
 /// Consecutive requests that end with a write, prepared for the Raft thread.
 pub(crate) struct WriteBatch<'a> {
@@ -29,8 +61,7 @@ pub(crate) struct WriteBatch<'a> {
     slots: Vec<ReplySlot>,
     /// Their slot ids are relative to the batch until it is submitted.
     events: Vec<event::Request>,
-    /// The requests that the client's thread answers from the Raft thread's outcomes.
-    awaited: Vec<&'a Request<'a>>,
+    awaited: Vec<AwaitedRequest<'a>>,
     pub(crate) records: Vec<u8>,
     timed: u64,
     cost: usize,
@@ -45,6 +76,7 @@ impl<'a> WriteBatch<'a> {
         level: u32,
         requests: &'a [Request<'a>],
         permissions: &Permissions,
+        numbers: WriteNumbers,
     ) -> Result<WriteBatch<'a>, Stop> {
         let mut batch = WriteBatch {
             requests: &[],
@@ -69,29 +101,41 @@ impl<'a> WriteBatch<'a> {
                 }
                 break;
             };
-            for request in &requests[batch.requests.len()..at] {
-                batch.add_before_write(request);
+            if let WriteNumbers::Logged(first) = numbers {
+                let id = RequestId { number: first.number + at as u64, ..first };
+                let fits = append_direct(&mut blind.records, start, id);
+                if !fits {
+                    blind.records.truncate(start);
+                    if at == 0 {
+                        return Err(Stop::beyond_limit("key and value are too long for the log; use shorter ones"));
+                    }
+                    break;
+                }
             }
-            batch.add_write(&requests[at], proposal, blind.records.len() - start);
+            for (before, request) in requests[..at].iter().enumerate().skip(batch.requests.len()) {
+                batch.add_before_write(request, numbers.returnable(before));
+            }
+            batch.add_write(&requests[at], numbers.returnable(at), proposal, blind.records.len() - start);
             batch.requests = &requests[..=at];
         }
         Ok(WriteBatch { records: blind.records, timed: blind.timed, ..batch })
     }
 
-    fn add_before_write(&mut self, request: &'a Request<'a>) {
+    fn add_before_write(&mut self, request: &'a Request<'a>, number: Option<NonZeroU64>) {
         if let Some(reply) = request.done() {
             return push_done(&mut self.slots, request, reply);
         }
         let slot = self.slots.len() as u64;
         let database = request.call().map_or(0, |call| call.args.database);
         let key = database_key(database, request.subject());
-        self.add_awaited(request, REQUEST_OVERHEAD + key.len());
+        self.add_awaited(AwaitedRequest { request, number }, REQUEST_OVERHEAD + key.len());
         self.events.push(event::Request::Lookup { slot, key: key.into() });
     }
 
     fn add_write(
         &mut self,
         request: &'a Request<'a>,
+        number: Option<NonZeroU64>,
         BlindProposal { reply, looks, guards }: BlindProposal,
         record_bytes: usize,
     ) {
@@ -101,14 +145,14 @@ impl<'a> WriteBatch<'a> {
             Some(looks) => event::Request::Transaction { slot, looks },
             None => event::Request::Write { slot },
         });
-        let Some(reply) = reply else { return self.add_awaited(request, cost) };
+        let Some(reply) = reply else { return self.add_awaited(AwaitedRequest { request, number }, cost) };
         let pending =
-            PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()) };
+            PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()), number };
         self.slots.push(ReplySlot::Write(pending, request.format, reply, guards));
         self.cost += cost;
     }
 
-    fn add_awaited(&mut self, request: &'a Request<'a>, cost: usize) {
+    fn add_awaited(&mut self, request: AwaitedRequest<'a>, cost: usize) {
         self.slots.push(ReplySlot::Awaited { cost: cost as u32 });
         self.awaited.push(request);
         self.cost += cost;
@@ -130,6 +174,9 @@ impl<'a> WriteBatch<'a> {
             pipeline.switch_to(WritePath::None)?;
         }
         pipeline.switch_to(WritePath::Direct)?;
+        if pipeline.numbered(0).is_some_and(|request| request.follows_unrecorded()) {
+            return Err(Interrupt::NotLeading);
+        }
         let ticket = match pipeline.admit(cost, true, requests[0].timeout_ms)? {
             Ok(ticket) => ticket,
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
@@ -168,6 +215,22 @@ impl<'a> WriteBatch<'a> {
     }
 }
 
+/// Returns the reply to a write that has taken the direct path on another node. Returns `None` if it would not take
+/// that path here, which may have lower limits.
+pub(crate) fn reply_by_result(
+    shared: &SharedState,
+    level: u32,
+    call: &Call<'_>,
+    result: WriteResult,
+) -> Option<Reply<'static>> {
+    let mut blind = BlindView::new(&shared.time);
+    blind.level = level;
+    // Ignore the result: the proposal tells whether the command has reached its write.
+    let _ = call.run(&mut Txn::new(&mut blind, &Permissions::Root, shared));
+    let proposal = blind.proposal?;
+    Some(proposal.guards.reply(result, proposal.reply?))
+}
+
 /// Returns the blind writes, with their positions, up to the first request that cannot share their batch.
 fn blind_writes<'a>(requests: &'a [Request<'a>]) -> impl Iterator<Item = (usize, &'a Call<'a>)> {
     let batched =
@@ -181,7 +244,7 @@ fn answer_awaited(
     pipeline: &mut Pipeline,
     attached: &Attached,
     sender: &Requester<'_>,
-    awaited: &[&Request<'_>],
+    awaited: &[AwaitedRequest<'_>],
     arrived: Instant,
 ) -> Result<(), Interrupt> {
     pipeline.replies.wait(Wait::Writes)?;
@@ -191,9 +254,10 @@ fn answer_awaited(
     let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
     let metrics = &node.outlet.metrics;
     let has_succeeded = outcomes.iter().all(|(_, outcome)| outcome.failure().is_none());
+    let replies = Arc::clone(&pipeline.replies);
     let mut emitter = Emitter::new(pipeline, &attached.values);
-    for (request, (slot, outcome)) in awaited.iter().zip(outcomes) {
-        let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()) };
+    for (&AwaitedRequest { request, number }, (slot, outcome)) in awaited.iter().zip(outcomes) {
+        let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()), number };
         if request.writes() {
             pending.record_write(now, None, outcome.failure(), metrics);
         } else {
@@ -203,7 +267,15 @@ fn answer_awaited(
             Outcome::Found(_) | Outcome::NotFound | Outcome::Transacted(_) => {
                 reader.evaluate(request, Some(outcome)).expect("these commands open no collection")
             }
-            failed => fault(&failed, request.writes(), node.outlet.cluster.as_ref()).into(),
+            failed => {
+                let fault = fault(&failed, request.writes(), node.outlet.cluster.as_ref());
+                if let Some(number) = number
+                    && fault.lacks_leader()
+                {
+                    replies.with(|slots| slots.returned.add(slot, number, None));
+                }
+                fault.into()
+            }
         };
         emitter.reply(slot, request.format, &reply)?;
         emitter.complete(slot);

@@ -5,6 +5,7 @@ use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
+use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::record::{
     MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid,
 };
@@ -39,6 +40,8 @@ pub(super) struct Footprint<'a> {
     /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
+    /// The replies to its forwarded requests.
+    pub(super) origins: Vec<OriginReplies>,
 }
 
 impl Footprint<'_> {
@@ -82,6 +85,18 @@ impl Footprint<'_> {
     /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at
     /// version 0, so if such a key is watched, the replica also checks for removals after that index.
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
+        let start = records.len();
+        let mut fits = self.encode_changes(records, applied, has_bulk_records);
+        for origin in &self.origins {
+            fits = fits && origin.append_to(records, start);
+        }
+        if !fits {
+            records.truncate(start);
+        }
+        fits
+    }
+
+    fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
         if let Some(solo) = self.solo {
             records.extend_from_slice(&solo.record);
             return true;
@@ -93,11 +108,12 @@ impl Footprint<'_> {
         // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
         let sets_string =
             states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
-        let has_several_keys = self.cells.len() > 1 || !self.deltas.is_empty();
+        let origin_bytes: usize = self.origins.iter().map(OriginReplies::bytes).sum();
+        let has_several_parts = self.cells.len() > 1 || !self.deltas.is_empty() || origin_bytes > 0;
         if has_bulk_records
             && sets_string
-            && has_several_keys
-            && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX
+            && has_several_parts
+            && ops.iter().map(Op::bytes).sum::<usize>() + origin_bytes > PLAIN_RECORD_BYTES_MAX
         {
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
@@ -106,7 +122,7 @@ impl Footprint<'_> {
         }
         let start = records.len();
         let operations_max = if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS };
-        let is_valid = encode_ops_if_valid(records, &ops, operations_max);
+        let is_valid = encode_ops_if_valid(records, &ops, operations_max - self.origins.len());
         if is_valid && self.watches_absent_key() {
             bind_index(&mut records[start..], applied);
         }

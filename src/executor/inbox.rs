@@ -1,6 +1,7 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
 use crate::executor::job::Job;
+use crate::executor::numbered::NumberedRequest;
 use crate::executor::solo::SoloJob;
 use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::multi::Multi;
@@ -12,6 +13,7 @@ use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
 use crate::service::clock::machine_time;
 use crate::service::fault::Fault;
+use crate::service::format::ReplyFormat;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::slots::Wait;
@@ -37,6 +39,8 @@ pub(crate) struct JobOrigin {
     pub(crate) principal: Arc<Principal>,
     /// If not 0, they run only in this term.
     pub(crate) term: u64,
+    /// See [`Job::may_restart`].
+    pub(crate) may_restart: bool,
 }
 
 /// A command of a client.
@@ -45,6 +49,8 @@ pub(crate) struct ClientJob {
     pub(crate) origin: Arc<JobOrigin>,
     pub(crate) slot: Slot,
     pub(crate) work: ClientWork,
+    /// If its entry must name it: its number, and the format of its reply.
+    pub(crate) numbered: Option<(NumberedRequest, ReplyFormat)>,
 }
 
 impl Job for ClientJob {
@@ -82,6 +88,27 @@ impl Job for ClientJob {
 
     fn may_run(&self) -> bool {
         self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
+    }
+
+    fn is_patient(&self) -> bool {
+        self.origin.term > 0
+    }
+
+    fn may_restart(&self) -> bool {
+        self.origin.may_restart
+    }
+
+    fn numbered(&self) -> Option<&NumberedRequest> {
+        self.numbered.as_ref().map(|(request, _)| request)
+    }
+
+    fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
+        let (_, format) = self.numbered.as_ref().expect("only a numbered job is recorded");
+        let status = match result {
+            Ok(reply) => format.append(reply, out),
+            Err(fault) => format.append(&fault.clone().into(), out),
+        };
+        status as u8
     }
 }
 
@@ -134,6 +161,28 @@ impl Job for ExecutorJob {
 
     fn may_run(&self) -> bool {
         if let ExecutorJob::Client(job) = self { job.may_run() } else { true }
+    }
+
+    fn is_patient(&self) -> bool {
+        if let ExecutorJob::Client(job) = self { job.is_patient() } else { true }
+    }
+
+    fn may_restart(&self) -> bool {
+        matches!(self, ExecutorJob::Client(job) if job.may_restart())
+    }
+
+    fn numbered(&self) -> Option<&NumberedRequest> {
+        match self {
+            ExecutorJob::Client(job) => job.numbered(),
+            ExecutorJob::Solo(_) => None,
+        }
+    }
+
+    fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
+        match self {
+            ExecutorJob::Client(job) => job.record(result, out),
+            ExecutorJob::Solo(_) => unreachable!("a solo job has no number"),
+        }
     }
 }
 

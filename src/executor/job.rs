@@ -1,5 +1,6 @@
 //! The jobs that the scheduler runs, and their outcomes.
 
+use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
@@ -25,6 +26,26 @@ pub(crate) trait Job {
     /// Returns false while its client has too many unsent replies.
     fn may_run(&self) -> bool {
         true
+    }
+
+    /// Whether it waits for the fate of its entry when this node is deposed, instead of ending as UNKNOWN.
+    fn is_patient(&self) -> bool {
+        false
+    }
+
+    /// For a job of several entries: whether its client sends it to the next leader, although a part has taken effect.
+    fn may_restart(&self) -> bool {
+        false
+    }
+
+    /// Returns its number, if its entry must name it.
+    fn numbered(&self) -> Option<&NumberedRequest> {
+        None
+    }
+
+    /// For a numbered job: appends what its entry records as the reply to its last run, and returns the status.
+    fn record(&self, _result: Result<&Self::Output, &Fault>, _out: &mut Vec<u8>) -> u8 {
+        unreachable!("only a numbered job is recorded")
     }
 }
 

@@ -11,7 +11,9 @@
 //! |---|---|
 //! | `job` | the jobs that the scheduler runs, and their outcomes |
 //! | `scheduler` | which commands run together, and what happens when their entry is answered; no threads or clocks |
+//! | `ran` | one run of a job: its result, and what its entry records of it |
 //! | `entries` | turns groups into records |
+//! | `numbered` | which replies to forwarded requests the entries record |
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
 //! | `inbox`, `thread` | the executor thread and its messages |
 //! | `contested` | holds back direct writes to keys on which a group has conflicted twice |
@@ -23,6 +25,8 @@ pub(crate) mod entries;
 pub(crate) mod fixture;
 pub(crate) mod inbox;
 pub(crate) mod job;
+pub(crate) mod numbered;
+mod ran;
 pub(crate) mod scheduler;
 pub(crate) mod solo;
 pub(crate) mod thread;

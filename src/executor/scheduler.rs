@@ -4,14 +4,16 @@
 use crate::executor::contested::ContestedRanges;
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
+use crate::executor::numbered::reply_bytes_max;
+use crate::executor::ran::{PARTLY, RanCommand, origins, run_job};
 use crate::keyspace::cells::{Cells, Key};
-use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage, RunEffects};
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
+use crate::keyspace::txn::Stop;
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
-use crate::service::fault::Fault;
+use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
 use crate::service::session::SharedState;
 use crate::storage::index::history_range::KeyRange;
@@ -33,7 +35,6 @@ const WAITS_MAX: u32 = 8;
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
 const UNKNOWN: &str = "the timeout expired after the result had entered the log; it may still take effect";
-const PARTLY: &str = "a part of the command has taken effect";
 
 /// The store as one batch sees it.
 pub(crate) trait BatchSource: KeySource {
@@ -66,15 +67,6 @@ pub(crate) struct LateMessages {
     pub(crate) position: usize,
     pub(crate) term: u64,
     pub(crate) messages: Vec<OwnedMessage>,
-}
-
-/// A job that has run. Its result is valid if its group commits.
-struct RanCommand<J: Job> {
-    client: u64,
-    /// `None` once its client was told that the deadline has passed.
-    task: Option<ScheduledJob<J>>,
-    result: Result<J::Output, Fault>,
-    effects: RunEffects,
 }
 
 /// Commands that wait for their entry, or for ReadIndex.
@@ -156,6 +148,8 @@ pub(crate) struct Scheduler<J: Job> {
     late_messages: Vec<LateMessages>,
     bytes: usize,
     last_slot: Slot,
+    /// The term of the last batch, until [`Scheduler::note_serving`] has seen it end.
+    term: u64,
     now: u64,
 }
 
@@ -175,6 +169,7 @@ impl<J: Job> Scheduler<J> {
             late_messages: Vec::new(),
             bytes: 0,
             last_slot: 0,
+            term: 0,
             now: 0,
         }
     }
@@ -242,6 +237,7 @@ impl<J: Job> Scheduler<J> {
         shared: &SharedState,
         finished: &mut Finished<J>,
     ) -> Option<BatchEntries> {
+        self.note_serving(start.term, finished);
         if self.starved.is_some() && !self.open.is_empty() {
             return None;
         }
@@ -256,7 +252,7 @@ impl<J: Job> Scheduler<J> {
             self.run_client(client, &mut batch, node, start, shared, finished);
         }
         let has_run = batch.has_run;
-        let entries = self.commit(batch, node, start, finished);
+        let entries = self.commit(batch, node, start, shared, finished);
         has_run.then_some(entries)
     }
 
@@ -299,7 +295,7 @@ impl<J: Job> Scheduler<J> {
                     let mut base =
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group);
-                    let result = task.job.run(&mut Txn::new(&mut overlay, &permissions, shared), start.term);
+                    let result = run_job(&task.job, &mut overlay, &permissions, shared, start.term);
                     batch.has_run = true;
                     overlay.finish(result)
                 }
@@ -331,7 +327,7 @@ impl<J: Job> Scheduler<J> {
                 Stop::Error(fault) | Stop::Abort(fault) => fault,
                 other => unreachable!("the overlay view never ends a command with {other:?}"),
             });
-            let ran = RanCommand { client, task: Some(task), result, effects };
+            let ran = RanCommand::new(client, task, result, effects, group);
             if ran.effects.cell.is_none() {
                 has_answered = true;
                 queue.progress = self.now;
@@ -366,6 +362,7 @@ impl<J: Job> Scheduler<J> {
         batch: BatchState<J>,
         node: &dyn BatchSource,
         start: BatchStart,
+        shared: &SharedState,
         finished: &mut Finished<J>,
     ) -> BatchEntries {
         let BatchState { cells, ran, blocked, .. } = batch;
@@ -373,13 +370,19 @@ impl<J: Job> Scheduler<J> {
         let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
         let groups = into_groups(ran, &cells);
         let mut failed = Vec::new();
-        for GroupDraft { commands, footprint } in groups.into_values() {
+        for GroupDraft { commands, mut footprint } in groups.into_values() {
             self.last_slot += 1;
             let slot = self.last_slot;
-            let has_entry = footprint.writes() || start.term == 0;
+            let has_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
             let before = entries.records.len();
             if has_entry {
-                let fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                footprint.origins = origins(&commands, reply_bytes_max(shared));
+                let mut fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                if !fits && !footprint.origins.is_empty() {
+                    // Replies must not count against the limits of a command.
+                    footprint.origins = origins(&commands, 0);
+                    fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                }
                 if fits {
                     entries.requests.push(Request::Write { slot });
                     if footprint.is_open {
@@ -451,6 +454,35 @@ impl<J: Job> Scheduler<J> {
             .open
             .remove(&slot)
             .unwrap_or_else(|| panic!("group {slot} is answered with {outcome:?} and is not in flight"));
+        self.end_group(group, outcome, finished);
+    }
+
+    /// Must be told the term in which this node serves, or 0. The entries of an earlier term are answered only once this
+    /// node hears from the next leader. Only patient commands wait for that, and they hold up no others.
+    pub(crate) fn note_serving(&mut self, term: u64, finished: &mut Finished<J>) {
+        let ended = std::mem::replace(&mut self.term, term);
+        if ended == term || ended == 0 {
+            return;
+        }
+        if let Some(client) = self.starved.take() {
+            self.turns.push_front(client);
+        }
+        let mut impatient = Vec::new();
+        for group in self.open.values_mut().filter(|group| group.has_entry && group.term == ended) {
+            impatient.push(CommandGroup {
+                commands: group.commands.extract_if(.., |command| !command.is_patient).collect(),
+                keys: std::mem::take(&mut group.keys),
+                ranges: std::mem::take(&mut group.ranges),
+                bytes: std::mem::take(&mut group.bytes),
+                ..*group
+            });
+        }
+        for group in impatient {
+            self.end_group(group, &Outcome::Unknown(LEADERSHIP_LOST), finished);
+        }
+    }
+
+    fn end_group(&mut self, group: CommandGroup<J>, outcome: &Outcome, finished: &mut Finished<J>) {
         self.bytes -= group.bytes;
         if group.has_entry {
             for key in group.keys.iter() {
@@ -460,7 +492,10 @@ impl<J: Job> Scheduler<J> {
                 }
             }
         }
-        let is_conflict = matches!(outcome, Outcome::Refused { .. });
+        // A fence refuses a whole entry. The next run leaves out the requests that it excludes.
+        let may_be_fenced =
+            matches!(outcome, Outcome::NotLeader { .. }) && group.commands.iter().any(|command| command.is_recorded);
+        let is_conflict = matches!(outcome, Outcome::Refused { .. }) || may_be_fenced;
         let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
         let is_full = matches!(
             outcome,
@@ -613,30 +648,6 @@ fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) ->
         group.footprint.solo = Some(entry);
     }
     groups
-}
-
-impl<J: Job> RanCommand<J> {
-    /// Whether it publishes together with a change.
-    fn owes_messages(&self) -> bool {
-        self.effects.changes && !self.effects.messages.is_empty()
-    }
-
-    /// Finishes the command with the outcome of its group.
-    fn finish(self, outcome: &Outcome, term: u64, finished: &mut Finished<J>) {
-        let Some(task) = self.task else { return };
-        let version = if let Outcome::Written { version } = outcome { *version } else { 0 };
-        let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
-        let verdict = match self.result {
-            Ok(output) if has_succeeded => JobOutcome::Done { output, version, term, messages: self.effects.messages },
-            Err(fault) if has_succeeded && !(task.has_begun && fault.lacks_leader()) => JobOutcome::Error(fault),
-            _ => JobOutcome::Failed(match outcome {
-                _ if task.has_begun => Outcome::Unknown(PARTLY),
-                Outcome::Unknown(text) if !self.effects.changes => Outcome::Busy((*text).into()),
-                other => other.clone(),
-            }),
-        };
-        finished.push((task.job, verdict));
-    }
 }
 
 #[cfg(test)]

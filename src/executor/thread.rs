@@ -94,6 +94,7 @@ impl Executor {
                     Message::Stop => return,
                 }
             }
+            scheduler.note_serving(self.raft.read_index.serving(), &mut finished);
             if now >= next_check {
                 scheduler.expire(&mut finished);
                 next_check = now + CHECK_EVERY.as_millis() as u64;

@@ -3,19 +3,25 @@
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::Request;
+use crate::dispatch::write::reply_by_result;
+use crate::forward::forwarder::Forwarder;
 use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES};
+use crate::forward::inquiry::Inquiry;
 use crate::forward::outbound::{BatchEnd, Outbound, Recipient};
+use crate::forward::outcomes::{Fate, Knowledge};
+use crate::keyspace::command::flags::{LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, ReplyEnvelope};
-use crate::service::reply::Reply;
+use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
 use crate::service::reply_queue::{Closed, ReplyQueue};
+use crate::service::session::SharedState;
 use crate::service::slots::Wait;
 use crate::service::users::caller::Principal;
 use crate::storage::files::fields::Malformed;
 use apexkv_client::protocol::Status;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
@@ -27,6 +33,8 @@ const MARGIN: Duration = Duration::from_millis(100);
 /// How long the old leader may stay silent once another node leads.
 pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The first pause of a batch that waits for the log. After a crash, the next leader commits within milliseconds.
+const LOG_POLL_MIN: Duration = Duration::from_millis(1);
 /// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that,
 /// the connection must be closed, and many libraries then resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
@@ -78,7 +86,7 @@ impl ForwardedBatch {
         let context = requests[0].format.tag;
         let timeout_ms = requests[0].timeout_ms;
         let left = pipeline.time_left(timeout_ms);
-        let header = BatchHeader {
+        let mut header = BatchHeader {
             client: pipeline.replies.id(),
             term,
             timeout_ms: leader_timeout_ms(left),
@@ -86,10 +94,10 @@ impl ForwardedBatch {
             has_scripts: history.is_resend,
             follows_gap: history.has_gap,
             is_call: false,
+            first: None,
         };
         let mut payload = Vec::with_capacity(128 + requests[0].memory());
         let mut taken = Vec::new();
-        header.write(&principal.identity, &mut payload);
         for request in requests {
             if request.done().is_none() {
                 if payload.len() >= BATCH_BYTES || request.format.tag != context || request.timeout_ms != timeout_ms {
@@ -99,16 +107,21 @@ impl ForwardedBatch {
             }
             taken.push(request.to_static());
         }
+        let count = taken.iter().filter(|request| request.done().is_none()).count();
+        let inquiry = if taken.iter().any(Request::writes) { link.number(term, count as u64) } else { None };
+        header.first = inquiry.as_ref().map(|inquiry| inquiry.first);
+        let mut head = Vec::with_capacity(128);
+        header.write(&principal.identity, &mut head);
         let replies = Arc::new(BatchReplies {
             requests: taken,
             queue: Arc::clone(&pipeline.replies),
             slot: pipeline.replies.reserve_slot(),
             unsent_bytes: pipeline.node.shared.limits.unsent_bytes,
             term,
-            state: Mutex::default(),
+            state: Mutex::new(ReplyProgress { inquiry, ..ReplyProgress::default() }),
         });
         pipeline.note_output();
-        let Some(id) = link.send(&[&payload], Arc::clone(&replies) as Arc<dyn Recipient>) else {
+        let Some(id) = link.send(&[&head, &payload], Arc::clone(&replies) as Arc<dyn Recipient>) else {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };
@@ -126,24 +139,38 @@ impl ForwardedBatch {
     }
 
     /// Waits until the batch has ended. Returns the requests that had no effect and got no reply, for the next attempt.
-    /// `is_deposed` tells whether a leader of a later term is known.
     pub(crate) fn finish(
         self,
         pipeline: &mut Pipeline,
         history: &mut BatchHistory,
-        is_deposed: impl Fn(u64) -> bool,
+        forwarder: &Forwarder,
     ) -> Result<Vec<Request<'static>>, Closed> {
         let replies = &self.replies;
         let mut deposed_since = None;
+        let mut log_poll = LOG_POLL_MIN;
         let mut state = loop {
             let mut state = replies.state.lock();
             if let Some(progress) = state.progress {
                 pipeline.note_progress(progress);
             }
-            if state.is_complete || state.end.is_some() {
+            if state.is_complete {
                 break state;
             }
-            if state.consumed >= CREDIT_BYTES / 2 {
+            // The log is of no use once the client has a part of a reply, or if only reads are left.
+            let asks_log = !state.is_streaming && replies.requests[state.next..].iter().any(Request::writes);
+            let knowledge = state.inquiry.as_ref().filter(|_| asks_log).map(Inquiry::knowledge);
+            // A node that stops applies nothing any more.
+            let awaits_log = knowledge == Some(Knowledge::Partial) && !pipeline.node.is_stopping.load(Relaxed);
+            match state.end {
+                Some(BatchEnd::Broken) if awaits_log => {}
+                Some(_) => break state,
+                None if knowledge == Some(Knowledge::Complete) => {
+                    state.end = Some(BatchEnd::Broken);
+                    break state;
+                }
+                None => {}
+            }
+            if state.end.is_none() && state.consumed >= CREDIT_BYTES / 2 {
                 drop(state);
                 pipeline.wait_for_client()?;
                 self.link.grant(self.id, std::mem::take(&mut replies.state.lock().consumed));
@@ -155,28 +182,39 @@ impl ForwardedBatch {
             if self.bytes > CHUNK_BYTES && !history.is_resend && self.link.outbox.backlog(self.id) > 0 {
                 pipeline.note_progress(Instant::now());
             }
-            let deposed_since =
-                if is_deposed(replies.term) { Some(*deposed_since.get_or_insert_with(Instant::now)) } else { None };
+            let deposed_since = if forwarder.is_deposed(replies.term) {
+                Some(*deposed_since.get_or_insert_with(Instant::now))
+            } else {
+                None
+            };
             let is_abandoned = deposed_since
                 .is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
             let left = pipeline.time_left(self.timeout_ms);
-            if left.is_zero() || is_abandoned && !state.is_streaming {
+            if left.is_zero() || is_abandoned && !state.is_streaming && !awaits_log {
                 state.end =
                     Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });
                 break state;
             }
             state.waiter = Some(std::thread::current());
             drop(state);
-            std::thread::park_timeout(left.min(POLL_INTERVAL));
+            if awaits_log && !self.link.is_open() {
+                forwarder.ask_for_fence(replies.term);
+                std::thread::park_timeout(left.min(log_poll));
+                log_poll = POLL_INTERVAL.min(log_poll * 5 / 4);
+            } else {
+                std::thread::park_timeout(left.min(POLL_INTERVAL));
+            }
         };
+        let mut may_still_run = false;
         if !state.is_complete {
-            replies.give_up(&mut state)?;
+            may_still_run = replies.give_up(&mut state, &pipeline.node.shared, pipeline.node.level())?;
         }
         let rest = replies.requests[state.answered..].to_vec();
         if let Some(answered) = state.progress {
+            pipeline.note_progress(answered);
             history.latency = (7 * history.latency + answered.saturating_duration_since(self.sent)) / 8;
         }
-        history.has_gap = state.end == Some(BatchEnd::Broken) || history.has_gap && state.progress.is_none();
+        history.has_gap = may_still_run || history.has_gap && state.progress.is_none();
         history.is_resend = !rest.is_empty();
         history.is_congested = state.end == Some(BatchEnd::Congested);
         Ok(rest)
@@ -207,6 +245,10 @@ struct ReplyProgress {
     answered: usize,
     /// The request whose reply comes next.
     next: usize,
+    /// How many replies the link has brought.
+    received: u64,
+    /// Set for a numbered batch, until it has ended.
+    inquiry: Option<Inquiry>,
     /// The bytes of that reply, or of its envelope, that have arrived but were not passed to the client yet.
     partial: Vec<u8>,
     envelope: Option<ReplyEnvelope>,
@@ -237,6 +279,11 @@ impl ReplyProgress {
         head.len()
     }
 
+    /// Returns what the log shows of the requests that the link has not answered; nothing if they are not numbered.
+    fn take_fates(&mut self) -> Vec<Fate> {
+        self.inquiry.take().map_or(Vec::new(), Inquiry::into_fates)
+    }
+
     fn wake_waiter(&mut self) {
         if let Some(waiter) = self.waiter.take() {
             waiter.unpark();
@@ -245,13 +292,10 @@ impl ReplyProgress {
 }
 
 impl BatchReplies {
-    /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on
-    /// may have run.
-    fn answer_until(&self, state: &mut ReplyProgress, end: usize, sent: usize, out: &mut Encoded) {
-        for (at, request) in self.requests.iter().enumerate().take(end).skip(state.answered) {
-            let fault =
-                if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
-            request.answer(&Reply::Error(fault), out);
+    /// Answers the unanswered requests before `end`, which have not run, with their protocol's reply or with an error.
+    fn answer_until(&self, state: &mut ReplyProgress, end: usize, out: &mut Encoded) {
+        for request in self.requests.iter().take(end).skip(state.answered) {
+            request.answer(&Fault::NO_LEADER.into(), out);
         }
         state.answered = state.answered.max(end);
     }
@@ -269,7 +313,7 @@ impl BatchReplies {
             let collects = if self.requests[next].writes() { COLLECTED_BYTES } else { CHUNK_BYTES };
             if is_last || state.is_streaming || state.partial.len() + part.len() >= collects {
                 // This request has run, so earlier ones cannot be resent without breaking the order.
-                self.answer_until(state, next, next, out);
+                self.answer_until(state, next, out);
                 let before = out.bytes.len();
                 out.bytes.append(&mut state.partial);
                 out.bytes.extend_from_slice(part);
@@ -284,31 +328,61 @@ impl BatchReplies {
         }
         state.envelope = (!is_last).then_some(envelope);
         if is_last {
+            state.received += 1;
             state.next += 1 + self.requests[next + 1..].iter().take_while(|request| request.done().is_some()).count();
             if was_executed {
-                self.answer_until(state, state.next, state.next, out);
+                self.answer_until(state, state.next, out);
             }
         }
         part.len()
     }
 
-    /// Ends a batch whose remaining replies will not arrive. A write that may have run gets UNKNOWN. A read before it
-    /// gets an error, because it could see that write if it were resent.
-    fn give_up(&self, state: &mut ReplyProgress) -> Result<(), Closed> {
+    /// Ends a batch whose remaining replies will not arrive, and returns whether any request may still run. It answers
+    /// the requests up to the last one that has run, or that may have had an effect. A read before that gets an error
+    /// if the log lacks its reply, because it could see the later write if it were resent.
+    fn give_up(&self, state: &mut ReplyProgress, shared: &SharedState, level: u32) -> Result<bool, Closed> {
         if state.is_streaming || state.end == Some(BatchEnd::Evicted) {
             self.queue.evict(format_args!("the leader did not send all of its replies"));
             return Err(Closed);
         }
         let mut out = Encoded::default();
-        let sent = state.next;
-        if state.end == Some(BatchEnd::Broken)
-            && let Some(last) = self.requests[sent..].iter().rposition(Request::writes)
-        {
-            self.answer_until(state, sent + last + 1, sent, &mut out);
+        let mut may_still_run = false;
+        let mut logged = state.take_fates().into_iter();
+        let unanswered = if state.end == Some(BatchEnd::Broken) { state.next..self.requests.len() } else { 0..0 };
+        for at in unanswered.filter(|at| self.requests[*at].done().is_none()) {
+            let request = &self.requests[at];
+            let fate = match logged.next() {
+                // Its message has no entry.
+                Some(Fate::NotExecuted) if request.has(PUBLISH) => Fate::Open,
+                fate => fate.unwrap_or(Fate::Open),
+            };
+            match fate {
+                Fate::NotExecuted => continue,
+                Fate::Open | Fate::ReplyOmitted if !request.writes() => continue,
+                Fate::Open => may_still_run = true,
+                _ => state.progress = Some(Instant::now()),
+            }
+            self.answer_until(state, at, &mut out);
+            answer_by_fate(request, fate, shared, level, &mut out);
+            state.answered = at + 1;
         }
         self.queue.with(|slots| slots.fill(self.slot, out));
-        Ok(())
+        Ok(may_still_run)
     }
+}
+
+/// Answers a request that has run, or may have.
+fn answer_by_fate(request: &Request<'_>, fate: Fate, shared: &SharedState, level: u32, out: &mut Encoded) {
+    let reply = match fate {
+        Fate::Replied { index, status, bytes } => {
+            out.bytes.extend_from_slice(&bytes);
+            out.note(ReplySummary { status: Status::from_byte(status), index }, bytes.len());
+            return;
+        }
+        Fate::Applied(result) => request.call().and_then(|call| reply_by_result(shared, level, call, result)),
+        _ => None,
+    };
+    request.answer(&reply.unwrap_or_else(|| Fault::new(FaultKind::Unknown, "").into()), out);
 }
 
 impl Recipient for BatchReplies {
@@ -328,6 +402,15 @@ impl Recipient for BatchReplies {
                 bytes = &bytes[taken..];
             }
             if let Some(envelope) = state.envelope {
+                // The log may know better. It does not for a command of several entries that has failed halfway.
+                if envelope.summary.status == Status::Unknown
+                    && state.inquiry.is_some()
+                    && !self.requests[state.next].has(LONG)
+                {
+                    state.end = Some(BatchEnd::Broken);
+                    state.wake_waiter();
+                    break;
+                }
                 let taken = self.take(state, envelope, bytes, &mut out);
                 bytes = &bytes[taken..];
             }
@@ -341,6 +424,11 @@ impl Recipient for BatchReplies {
             }
             slots.satisfies(Wait::UnsentBelow(self.unsent_bytes + CREDIT_BYTES))
         });
+        if state.is_complete {
+            state.inquiry = None;
+        } else if let Some(inquiry) = &state.inquiry {
+            inquiry.note_answered(state.received);
+        }
         let needs_credit = state.consumed >= CREDIT_BYTES / 2;
         if state.is_complete || needs_credit && !has_space {
             state.wake_waiter();

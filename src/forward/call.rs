@@ -110,6 +110,7 @@ impl ForwardedCall {
             has_scripts: false,
             follows_gap: false,
             is_call: true,
+            first: None,
         };
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);

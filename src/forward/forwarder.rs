@@ -4,6 +4,7 @@ use crate::dispatch::node::NodeContext;
 use crate::forward::call::ServeCalls;
 use crate::forward::inbound::{DecodeBatch, ForwardServer};
 use crate::forward::outbound::Outbound;
+use crate::forward::outcomes::Outcomes;
 use crate::net::stream::Stream;
 use crate::peers::Peers;
 use crate::peers::forward_link::{LinkService, LinkState};
@@ -11,7 +12,7 @@ use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::threads::spawn;
 use crate::service::pubsub::Leader;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::AtomicU64;
@@ -40,6 +41,8 @@ pub(crate) struct Forwarder {
     links: RwLock<BTreeMap<NodeId, Arc<Outbound>>>,
     last_link: AtomicU64,
     server: ForwardServer,
+    /// The Raft thread reports to it what it applies.
+    pub(crate) outcomes: Arc<Mutex<Outcomes>>,
 }
 
 impl Forwarder {
@@ -58,6 +61,7 @@ impl Forwarder {
             peers: Arc::downgrade(peers),
             links: RwLock::default(),
             last_link: AtomicU64::new(0),
+            outcomes: Arc::new(Mutex::new(Outcomes::new(rand::random()))),
             server,
         });
         peers.serve_forwarding(Arc::clone(&forwarder) as Arc<dyn LinkService>);
@@ -84,6 +88,16 @@ impl Forwarder {
         position.term > term && position.leader.is_some()
     }
 
+    /// Asks the leader of `term`, if it still leads, for a fence against the requests of the links that have broken.
+    /// The request may get lost, so it must be repeated until the log shows their fates.
+    pub(super) fn ask_for_fence(&self, term: u64) {
+        if let Route::Link(link, current) = self.route()
+            && current == term
+        {
+            link.ask_for_fence(term);
+        }
+    }
+
     /// Sends the end markers, after the Raft thread has drained and stepped down from `term`. Never blocks.
     pub(crate) fn end_term(&self, term: u64) {
         self.server.end_term(term);
@@ -104,7 +118,7 @@ impl Forwarder {
 
 impl LinkService for Forwarder {
     fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error {
-        let link = Arc::new(Outbound::new(peer, Arc::clone(&self.node)));
+        let link = Arc::new(Outbound::new(peer, Arc::clone(&self.node), Arc::clone(&self.outcomes)));
         self.links.write().insert(peer, Arc::clone(&link));
         let cause = link.run(self.last_link.fetch_add(1, Relaxed), &stream);
         self.links.write().remove(&peer);

@@ -17,6 +17,7 @@
 use crate::service::users::caller::is_certifiable;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::{Fields, Malformed, Put};
+use crate::storage::files::origin::RequestId;
 use apexkv_client::user::Hash;
 use byteorder::{ByteOrder, LE};
 
@@ -61,6 +62,8 @@ pub(super) enum FrameKind {
     EndMarker,
     /// Either side, once: the URL of its etcd API, or nothing if it has none.
     EtcdUrl,
+    /// To the leader, from feature level 3 on: its term, and the source and number of a fence (u64 each).
+    Fence,
 }
 
 /// The header of a chunk.
@@ -90,8 +93,8 @@ impl ChunkHeader {
     /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<(ChunkHeader, &[u8])>, Malformed> {
         use FrameKind::{
-            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync,
-            Synced,
+            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Fence, Interest, Lost, Message, Ping, Rejected,
+            Replies, Sync, Synced,
         };
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let frame_bytes = LE::read_u32(&header[9..]) as usize;
@@ -105,7 +108,7 @@ impl ChunkHeader {
         }
         let kinds = [
             Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker,
-            EtcdUrl,
+            EtcdUrl, Fence,
         ];
         let kind =
             *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;
@@ -136,6 +139,17 @@ pub(super) struct BatchHeader {
     pub(super) follows_gap: bool,
     /// The batch is a single call; see `call.rs`.
     pub(super) is_call: bool,
+    /// The id of the first request, if the batch is numbered. Only from feature level 3 on.
+    pub(super) first: Option<RequestId>,
+}
+
+/// The bits of the last flag byte of a [`BatchHeader`].
+const IS_CALL: u8 = 1;
+const IS_NUMBERED: u8 = 2;
+
+/// Parses the id of a request. The numbers after it cannot overflow.
+pub(super) fn read_request_id(fields: &mut Fields<'_>) -> Result<RequestId, Malformed> {
+    Ok(RequestId { source: fields.u64()?, number: fields.number()? })
 }
 
 impl BatchHeader {
@@ -144,7 +158,12 @@ impl BatchHeader {
         out.put_u64(self.term);
         out.put_u64(self.context);
         out.put_u32(self.timeout_ms);
-        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), u8::from(self.is_call)]);
+        let call = if self.is_call { IS_CALL } else { 0 };
+        let numbered = if self.first.is_some() { IS_NUMBERED } else { 0 };
+        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), call | numbered]);
+        if let Some(first) = self.first {
+            out.extend(first.key());
+        }
         match identity {
             ClientIdentity::Anonymous => out.push(0),
             ClientIdentity::Certified(name) => {
@@ -161,15 +180,24 @@ impl BatchHeader {
 
     /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
     pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, ClientIdentity), Malformed> {
-        let header = BatchHeader {
+        let mut header = BatchHeader {
             client: fields.u64()?,
             term: fields.u64()?,
             context: fields.u64()?,
             timeout_ms: fields.u32()?,
             has_scripts: fields.flag()?,
             follows_gap: fields.flag()?,
-            is_call: fields.flag()?,
+            is_call: false,
+            first: None,
         };
+        let bits = fields.u8()?;
+        if bits & !(IS_CALL | IS_NUMBERED) != 0 {
+            return Err(Malformed(format!("a batch with the flags {bits:#04x}")));
+        }
+        header.is_call = bits & IS_CALL != 0;
+        if bits & IS_NUMBERED != 0 {
+            header.first = Some(read_request_id(fields)?);
+        }
         let identity = match fields.u8()? {
             0 => ClientIdentity::Anonymous,
             1 => {

@@ -2,11 +2,13 @@
 //! its subscribers.
 
 use crate::dispatch::node::NodeContext;
+use crate::dispatch::nonblocking;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
+use crate::executor::numbered::NumberedBatch;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
-use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE};
+use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE, read_request_id};
 use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
@@ -242,6 +244,10 @@ impl FrameHandler for InboundReader<'_> {
                 );
             }
             FrameKind::EtcdUrl => node.shared.etcd_urls.learn(link.peer, &payload),
+            FrameKind::Fence => {
+                let term = fields.u64()?;
+                nonblocking::propose_fence(node, term, read_request_id(&mut fields)?);
+            }
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);
                 link.outbox.send(
@@ -344,13 +350,22 @@ impl BatchTask {
         while must_wait() && !pipeline.time_left(header.timeout_ms).is_zero() {
             std::thread::sleep(Duration::from_millis(1));
         }
-        let runnable = if must_wait() {
+        let mut runnable = if must_wait() {
             0
         } else if header.has_scripts {
             requests.len()
         } else {
             requests.iter().take_while(|request| !request.lacks_script()).count()
         };
+        if let Some(first) = header.first {
+            pipeline.number = first.number;
+            pipeline.numbered = Some(NumberedBatch::new(first, requests.iter().map(Request::writes)));
+            // No entry records the reply to a request that failed to decode, so it must be the first of its batch.
+            if let Some(at) = requests.windows(2).position(|pair| pair[0].done().is_none() && pair[1].done().is_some())
+            {
+                runnable = runnable.min(at + 1);
+            }
+        }
         let mut done = 0;
         while done < runnable {
             pipeline.wait_for_capacity()?;

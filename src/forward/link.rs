@@ -16,8 +16,8 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const PING_EVERY: Duration = Duration::from_secs(1);
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+const PING_EVERY: Duration = Duration::from_millis(500);
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RECEIVE_BYTES: usize = 4 * (HEADER_BYTES + CHUNK_BYTES);
 
 /// Bytes of the input share, released when this is dropped.
@@ -44,6 +44,11 @@ pub(super) trait FrameHandler {
 
     /// Called when all frames received so far have been handled.
     fn caught_up(&mut self) {}
+
+    /// How long the other node may send nothing.
+    fn silence_max(&self) -> Duration {
+        STALL_TIMEOUT
+    }
 }
 
 /// Runs a link until it closes, and returns the cause. Batches of several chunks are charged to `input`.
@@ -121,7 +126,8 @@ impl Partial {
 }
 
 fn read(mut stream: &Stream, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Result<()> {
-    stream.socket().set_read_timeout(Some(STALL_TIMEOUT))?;
+    stream.socket().set_read_timeout(Some(2 * PING_EVERY))?;
+    let mut silence = Duration::ZERO;
     let mut buffer = vec![0; RECEIVE_BYTES];
     let mut filled = 0;
     let mut partials = HashMap::new();
@@ -132,13 +138,18 @@ fn read(mut stream: &Stream, input: &Arc<InputBudget>, handler: &mut dyn FrameHa
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                silence += 2 * PING_EVERY;
+                if silence < handler.silence_max() {
+                    continue;
+                }
                 return Err(io::Error::new(
                     ErrorKind::TimedOut,
-                    format!("the other node sent nothing for {STALL_TIMEOUT:?}"),
+                    format!("the other node sent nothing for {silence:?}"),
                 ));
             }
             Err(error) => return Err(error),
         };
+        silence = Duration::ZERO;
         let mut used = 0;
         while let Some((header, chunk)) = ChunkHeader::read(&buffer[used..filled]).map_err(malformed)? {
             used += HEADER_BYTES + chunk.len();

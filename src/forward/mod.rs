@@ -7,7 +7,8 @@
 //! * A client has at most one batch in flight, and switches between local and forwarded requests only with nothing in
 //!   flight.
 //! * The leader marks the requests that it did **not execute**, and these are resent until they time out.
-//! * **A write without a reply is never resent.** It gets UNKNOWN. Only the reads after the last such write are resent.
+//! * From feature level 3 on, a batch with writes is **numbered**, and this node's own log shows what became of it if
+//!   its replies are lost. Otherwise such a write gets UNKNOWN, and only the reads after the last one are resent.
 //! * A **call** is a batch of one request that is not ordered with any other, and whose reply is handed over whole.
 //! * Flow control is per batch, so a client that does not read its replies blocks no other client.
 //!
@@ -15,6 +16,7 @@
 //! |---|---|
 //! | `frames`, `outbox`, `link` | the wire format, the fair send queue, and the two threads of a link |
 //! | `outbound`, `batch` | the client's node: its link to a voter, and a batch in flight |
+//! | `outcomes`, `inquiry` | what the log shows of numbered requests, and a batch that waits for that |
 //! | `inbound` | the leader: a link from another node, whose batches run on a thread pool |
 //! | `call` | both ends of a single call, for protocols whose threads never wait |
 //! | `forwarder` | all links of a node, and the route to the leader |
@@ -24,6 +26,8 @@ pub(crate) mod call;
 pub(crate) mod forwarder;
 mod frames;
 pub(crate) mod inbound;
+mod inquiry;
 mod link;
 pub(crate) mod outbound;
 mod outbox;
+pub(crate) mod outcomes;

@@ -3,12 +3,16 @@
 
 use crate::dispatch::node::NodeContext;
 use crate::forward::frames::{FrameKind, SUBSCRIPTIONS_LANE};
+use crate::forward::inquiry::Inquiry;
 use crate::forward::link::{self, Frame, FrameHandler};
 use crate::forward::outbox::Outbox;
+use crate::forward::outcomes::Outcomes;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
 use crate::service::pubsub::{self, ChannelMessage, Leader, Voter};
+use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Malformed};
+use crate::storage::files::origin::RequestId;
 use ahash::RandomState;
 use parking_lot::{Condvar, Mutex};
 use std::collections::HashMap;
@@ -21,6 +25,11 @@ use std::time::{Duration, Instant};
 /// How long a message waits for this node to apply the leader's last user change. The replies of all batches are
 /// delayed meanwhile.
 const USERS_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How often a fence is asked for while requests wait for it.
+const FENCE_INTERVAL: Duration = Duration::from_millis(100);
+/// A silent link is replaced this soon if that costs no write its outcome, so that its requests can still be resent.
+const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Why the rest of a batch's replies will not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +75,10 @@ pub(crate) struct Outbound {
     batches: Mutex<HashMap<u64, Arc<dyn Recipient>, RandomState>>,
     synced: Mutex<Synced>,
     acknowledged: Condvar,
+    outcomes: Arc<Mutex<Outcomes>>,
+    /// The requests of earlier links to this voter have lower numbers, and those of this link do not.
+    fence: RequestId,
+    fence_asked: Mutex<Option<Instant>>,
 }
 
 impl Voter for Outbound {
@@ -80,7 +93,8 @@ impl Voter for Outbound {
 }
 
 impl Outbound {
-    pub(super) fn new(peer: NodeId, node: Arc<NodeContext>) -> Outbound {
+    pub(super) fn new(peer: NodeId, node: Arc<NodeContext>, outcomes: Arc<Mutex<Outcomes>>) -> Outbound {
+        let fence = outcomes.lock().next_id();
         Outbound {
             peer,
             node,
@@ -89,6 +103,26 @@ impl Outbound {
             batches: Mutex::default(),
             synced: Mutex::default(),
             acknowledged: Condvar::new(),
+            outcomes,
+            fence,
+            fence_asked: Mutex::default(),
+        }
+    }
+
+    fn has_origins(&self) -> bool {
+        Feature::Origins.is_available_at(self.node.level())
+    }
+
+    /// Numbers `count` requests that are about to be sent on this link, if the cluster's feature level allows it.
+    pub(super) fn number(&self, term: u64, count: u64) -> Option<Inquiry> {
+        self.has_origins().then(|| Inquiry::open(&self.outcomes, term, count))
+    }
+
+    pub(super) fn ask_for_fence(&self, term: u64) {
+        let mut asked = self.fence_asked.lock();
+        if asked.is_none_or(|time| time.elapsed() >= FENCE_INTERVAL) {
+            *asked = Some(Instant::now());
+            self.outbox.send(FrameKind::Fence, SUBSCRIPTIONS_LANE, &[&term.to_le_bytes(), &self.fence.key()]);
         }
     }
 
@@ -213,6 +247,10 @@ impl OutboundReader<'_> {
 }
 
 impl FrameHandler for OutboundReader<'_> {
+    fn silence_max(&self) -> Duration {
+        if self.link.has_origins() { SILENCE_MAX } else { link::STALL_TIMEOUT }
+    }
+
     fn frame(&mut self, Frame { kind, lane, payload, .. }: Frame<'_>) -> Result<(), Malformed> {
         let link = self.link;
         let channels = &link.node.shared.channels;

@@ -90,12 +90,12 @@ impl<'a> Args<'a> {
     }
 
     pub(crate) fn to_static(&self) -> Args<'static> {
-        Args {
-            wire: self.wire.to_vec().into(),
-            spans: self.spans.clone(),
-            script: self.script.clone(),
-            database: self.database,
-        }
+        self.with_wire(self.wire.to_vec())
+    }
+
+    /// Returns a copy with other wire bytes. Its arguments can be read only if these equal the original ones.
+    pub(crate) fn with_wire(&self, wire: Vec<u8>) -> Args<'static> {
+        Args { wire: wire.into(), spans: self.spans.clone(), script: self.script.clone(), database: self.database }
     }
 
     fn slice(&self, span: &Range<u32>) -> &[u8] {

@@ -15,7 +15,7 @@ pub(crate) mod flags {
     /// The command reads only its first key, with one `Txn::get`. The Raft thread can look that up in log order, so a
     /// pipeline need not wait.
     pub(crate) const POINT: u16 = READ | 1 << 1;
-    /// The command may have an effect, so it is never sent twice.
+    /// The command may have an effect, so it is resent only if it is known not to have run.
     pub(crate) const WRITE: u16 = 1 << 2;
     /// A write that may end in `Txn::write` without reading. It then goes straight to the log, and does not wait for
     /// scripts.
@@ -36,6 +36,8 @@ pub(crate) mod flags {
     pub(crate) const LOGIN: u16 = READ | DIRECT | 1 << 10;
     /// The command may wait until one of its keys changes. Its function never waits, and replies nil where it would.
     pub(crate) const BLOCKS: u16 = 1 << 11;
+    /// The command takes an item that is lost if its client is gone, so it is not resent for a client that has hung up.
+    pub(crate) const TAKES: u16 = WRITE | 1 << 12;
 }
 
 /// Which arguments are keys.

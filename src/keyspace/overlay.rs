@@ -86,6 +86,13 @@ pub(crate) struct RunEffects {
     pub(crate) messages: Vec<OwnedMessage>,
 }
 
+impl RunEffects {
+    /// Whether the run changes a key or publishes, so that it must not take effect twice.
+    pub(crate) fn are_visible(&self) -> bool {
+        self.changes || !self.messages.is_empty()
+    }
+}
+
 /// One run of a command, transaction or script.
 pub(crate) struct Overlay<'a, 'b> {
     cells: &'a mut Cells,
@@ -129,6 +136,11 @@ impl<'a, 'b> Overlay<'a, 'b> {
             deliveries: 0,
             effects: RunEffects::default(),
         }
+    }
+
+    /// The effects of the run so far.
+    pub(crate) fn effects(&self) -> &RunEffects {
+        &self.effects
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with

@@ -2,7 +2,7 @@
 //! is absent" also holds if the key was set and deleted again since the transaction ran (an ABA problem). The leader
 //! checks for that before it proposes the record.
 
-use crate::replica::event::{ClientBatch, Request};
+use crate::replica::event::ClientBatch;
 use crate::replica::outcome::{Outcome, Reply};
 use crate::storage::files::record::{self, Change, Operation};
 use crate::storage::index::applier::Applier;
@@ -15,21 +15,8 @@ pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Appli
     if failed.iter().all(Option::is_none) {
         return;
     }
-    let requests = std::mem::take(&mut batch.requests);
-    let records = std::mem::take(&mut batch.records);
-    for ((request, record), failed) in requests.into_iter().zip(record::split(&records)).zip(failed) {
-        assert!(matches!(request, Request::Write { .. }), "a batch with bound records has a {request:?}");
-        if let Some(operation) = failed {
-            replies.push(Reply {
-                client: batch.client.clone(),
-                slot: request.slot(),
-                outcome: Outcome::Refused { operation, current: 0 },
-            });
-        } else {
-            batch.requests.push(request);
-            batch.records.extend_from_slice(record);
-        }
-    }
+    let refusal = |failed: Option<u16>| failed.map(|operation| Outcome::Refused { operation, current: 0 });
+    batch.remove_refused(failed.into_iter().map(refusal), replies);
 }
 
 /// Returns the first failing operation of each record. The result is empty if no bound record expects an absent key.

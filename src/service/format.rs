@@ -34,6 +34,14 @@ impl ReplyFormat {
         ReplyFormat { encode, tag, enveloped: false }
     }
 
+    /// Appends a reply that contains no stored values, without an envelope. Returns its status.
+    pub(crate) fn append(self, reply: &Reply<'_>, out: &mut Vec<u8>) -> Status {
+        let mut encoded = Encoded { bytes: std::mem::take(out), ..Encoded::default() };
+        encoded.push(ReplyFormat { enveloped: false, ..self }, reply);
+        *out = encoded.bytes;
+        encoded.last.status
+    }
+
     /// Encodes a reply that contains no stored values.
     pub(crate) fn to_bytes(self, reply: &Reply<'_>) -> Vec<u8> {
         let mut encoded = Encoded::default();

@@ -40,6 +40,12 @@ pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
 pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
+/// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
+pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
+/// The same on a full disk, where a pop must not take as much space as it frees.
+pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
+/// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
+pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;
 /// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor
 /// thread performs.
 pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
@@ -273,10 +279,9 @@ pub(crate) struct Limits {
     pub(crate) idle_time: Duration,
     /// `--request-timeout`: the default timeout of native requests.
     pub(crate) request_timeout: Duration,
-    /// `--redis-timeout`. On a calm machine the default is below one second, after which some libraries give up and
-    /// resend a write.
+    /// `--redis-timeout`.
     pub(crate) redis_timeout: Duration,
-    /// Nobody has chosen `redis_timeout`, so it grows with the election timeout, and a withdrawn node cuts it short.
+    /// Nobody has chosen `redis_timeout`, so it is cut short if the node withdraws or the client hangs up.
     pub(crate) is_redis_timeout_default: bool,
     /// How long a request may take from its first byte to its last, plus a second for each `frame_bytes_per_second`
     /// that have arrived.

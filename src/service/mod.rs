@@ -28,6 +28,7 @@ pub(crate) mod memory;
 pub(crate) mod pubsub;
 pub(crate) mod reply;
 pub(crate) mod reply_queue;
+mod returned;
 pub(crate) mod script_cache;
 pub(crate) mod session;
 pub(crate) mod slots;

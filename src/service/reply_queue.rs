@@ -57,6 +57,11 @@ pub(crate) trait ReplySink: Send + Sync {
         false
     }
 
+    /// Whether the client has closed at least its sending side.
+    fn has_hung_up(&self) -> bool {
+        false
+    }
+
     /// Closes the sink. Nothing is offered afterwards.
     fn close(&self);
 
@@ -93,6 +98,9 @@ pub struct ReplyQueue {
     has_backlog: AtomicBool,
     /// Written only by the client's thread.
     next_slot: AtomicU64,
+    /// The slots before this one have their final replies.
+    settled: AtomicU64,
+    has_returned: AtomicBool,
     processor: AtomicUsize,
 }
 
@@ -140,6 +148,8 @@ impl ReplyQueue {
             backlog: Mutex::default(),
             has_backlog: AtomicBool::new(false),
             next_slot: AtomicU64::new(0),
+            settled: AtomicU64::new(0),
+            has_returned: AtomicBool::new(false),
             processor: AtomicUsize::new(0),
         }
     }
@@ -165,6 +175,21 @@ impl ReplyQueue {
     /// Returns the id that the next pushed slot will get.
     pub(crate) fn next_slot(&self) -> SlotId {
         self.next_slot.load(Relaxed)
+    }
+
+    /// Returns a slot before which all have their final replies. Takes no lock, so it may lag.
+    pub(crate) fn settled(&self) -> SlotId {
+        self.settled.load(Relaxed)
+    }
+
+    /// Whether a request waits to be resent. Takes no lock, so it is current only after a [`ReplyQueue::wait`].
+    pub(crate) fn has_returned(&self) -> bool {
+        self.has_returned.load(Relaxed)
+    }
+
+    /// See [`ReplySink::has_hung_up`].
+    pub(crate) fn has_hung_up(self: &Arc<Self>) -> bool {
+        self.with(|_| self.sink.has_hung_up())
     }
 
     /// Answers some slots, in any order; each slot exactly once. Never blocks, so the Raft thread may call it.
@@ -435,6 +460,9 @@ impl ReplyQueue {
     /// wait is over.
     fn after_change(self: &Arc<Self>, state: &mut QueueState) {
         state.slots.advance();
+        let returned = state.slots.returned.first();
+        self.has_returned.store(returned.is_some(), Relaxed);
+        self.settled.store(state.slots.front().min(returned.unwrap_or(SlotId::MAX)), Relaxed);
         if state.blocked.is_none() {
             self.send(state);
             if state.blocked.is_some() {

@@ -1,5 +1,6 @@
 //! A client's session, and the state that commands share besides the keys.
 
+use crate::replica::fences::Fences;
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
@@ -11,14 +12,14 @@ use crate::service::reply_queue::ReplyQueue;
 use crate::service::script_cache::ScriptCache;
 use crate::service::standing::PublishedStanding;
 use crate::service::users::caller::Caller;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-/// The default Redis timeout covers an election that begins this much later. It grows only beyond that, because above a
-/// second some libraries resend a write.
-const COVERED_DELAY: Duration = Duration::from_millis(300);
+/// On a calm machine, this covers the detection of a frozen leader and an election with some split votes.
+pub(crate) const ELECTION_TIME: Duration = Duration::from_millis(900);
 
 /// The two ends of a client's connection.
 #[derive(Clone, Copy, Debug)]
@@ -51,16 +52,16 @@ pub(crate) struct SharedState {
     pub(crate) etcd_urls: EtcdUrls,
     /// The number of clients that wait in a blocking command, like BLPOP.
     pub(crate) blocked_clients: AtomicUsize,
+    /// The fences that other nodes have asked for. The executor runs none of the requests that they exclude.
+    pub(crate) fences: Mutex<Fences>,
+    /// Whether this node leads, and accepts only removals because disks are full.
+    pub(crate) lacks_space: AtomicBool,
 }
 
 impl SharedState {
-    /// Returns the timeout of a Redis command. The default grows on a busy machine, where both a write and an election
-    /// take longer.
-    pub(crate) fn redis_timeout(&self) -> Duration {
-        if !self.limits.is_redis_timeout_default {
-            return self.limits.redis_timeout;
-        }
-        self.limits.redis_timeout + self.time.election_delay().saturating_sub(COVERED_DELAY)
+    /// Returns how long an election may take now. It is longer on a busy machine.
+    pub(crate) fn election_time(&self) -> Duration {
+        ELECTION_TIME + self.time.election_delay()
     }
 }
 
@@ -80,6 +81,3 @@ impl CollectionIds {
         self.0.fetch_add(1, Relaxed)
     }
 }
-
-#[cfg(test)]
-mod tests;

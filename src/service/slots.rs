@@ -11,8 +11,10 @@ use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
 use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_MAX};
 use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
+use crate::service::returned::ReturnedRequests;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -33,6 +35,8 @@ pub(crate) struct PendingRequest {
     pub(crate) arrived: Instant,
     /// For the log of slow requests.
     pub(crate) key: KeyPrefix,
+    /// Its number on its connection, if it is resent when this node has lost its leadership; see `returned.rs`.
+    pub(crate) number: Option<NonZeroU64>,
 }
 
 /// Replies to reads. They are held back until ReadIndex has confirmed leadership.
@@ -102,6 +106,7 @@ pub(crate) struct ReplySlots {
     last_applied: Option<SlotId>,
     /// Whether the client sends a whole pipeline before it reads. More replies are then buffered for it.
     pub(crate) sends_first: bool,
+    pub(crate) returned: ReturnedRequests,
     closed: bool,
 }
 
@@ -157,6 +162,7 @@ impl ReplySlots {
                     Some(result) => guards.reply(result, reply),
                     None => fault(&outcome, true, cluster).into(),
                 };
+                self.note_end(id, &pending, &reply, decided.is_some());
                 self.reply(id, format, &reply);
                 pending.cost
             }
@@ -165,8 +171,14 @@ impl ReplySlots {
                 self.held -= replies.bytes.len();
                 pending.record_reads(now, formats.len(), outcome.failure(), metrics);
                 if !matches!(outcome, Outcome::Proceed) {
-                    let error = fault(&outcome, false, cluster).into();
-                    replies = Encoded::default();
+                    let fault = fault(&outcome, false, cluster);
+                    let unconfirmed = std::mem::take(&mut replies);
+                    if let Some(number) = pending.number
+                        && fault.lacks_leader()
+                    {
+                        self.returned.add(id, number, Some(unconfirmed));
+                    }
+                    let error = fault.into();
                     for format in &formats {
                         replies.push(*format, &error);
                     }
@@ -216,14 +228,32 @@ impl ReplySlots {
             _ => None,
         };
         pending.record_write(now, version, failure, metrics);
+        self.note_end(id, &pending, reply, version.is_some());
         self.reply(id, format, reply);
         self.writes -= 1;
         self.cost -= pending.cost as usize;
         pending.cost as usize
     }
 
+    /// Notes whether a write that may be resent was returned, or may have had an effect.
+    fn note_end(&mut self, id: SlotId, pending: &PendingRequest, reply: &Reply<'_>, is_applied: bool) {
+        let Some(number) = pending.number else { return };
+        match reply {
+            Reply::Error(fault) if fault.lacks_leader() => self.returned.add(id, number, None),
+            Reply::Error(Fault { kind: FaultKind::Busy(_), .. }) => {}
+            // A script may have written before its error.
+            _ => self.returned.note_effect(id, is_applied),
+        }
+    }
+
+    /// Releases the withheld replies that stand, and returns the number of the request from which all must be resent.
+    /// All slots must be answered.
+    pub(crate) fn take_returned(&mut self) -> Option<NonZeroU64> {
+        self.returned.resolve(&mut self.buffer)
+    }
+
     fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
-        if id == self.first && !self.closed {
+        if id == self.first && !self.closed && !self.returned.withholds(id) {
             self.buffer.push(format, reply);
             self.pop();
             return;
@@ -257,7 +287,12 @@ impl ReplySlots {
     }
 
     fn append(&mut self, replies: Encoded) {
-        if !self.closed {
+        if self.closed {
+            return;
+        }
+        if self.returned.withholds(self.first) {
+            self.returned.withhold(self.first, replies);
+        } else {
             self.buffer.append(replies);
         }
     }

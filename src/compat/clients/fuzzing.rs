@@ -3,7 +3,7 @@
 use crate::compat::clients::limits::ClientLimits;
 use crate::connection::protocol::{Context, Protocol};
 use crate::connection::receive::{Pause, decode};
-use crate::dispatch::write::WriteBatch;
+use crate::dispatch::write::{WriteBatch, WriteNumbers};
 use crate::keyspace::command::flags::BLIND;
 use crate::protocols::native::Native;
 use crate::protocols::resp::{Resp, RespOptions};
@@ -132,7 +132,7 @@ fn decode_and_encode(
     let permissions = context.caller.permissions();
     let mut rest = &requests[..];
     while let Some(write) = rest.iter().position(|request| request.has(BLIND)) {
-        let taken = match WriteBatch::build(context.shared, 1, &rest[write..], &permissions) {
+        let taken = match WriteBatch::build(context.shared, 1, &rest[write..], &permissions, WriteNumbers::None) {
             Ok(batch) => {
                 inspect(&batch.records);
                 batch.requests.len()

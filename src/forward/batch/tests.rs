@@ -6,6 +6,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Call, Command, KeySpec};
 use crate::service::format::ReplyFormat;
+use crate::service::reply::Reply;
 use crate::service::reply_queue::fixture::queue;
 
 static GET: Command = Command::new("get", 1, KeySpec::None, READ, |_, _| Ok(Reply::Nil));
@@ -51,7 +52,7 @@ fn outcome(requests: &str, leader: &str, end: Option<BatchEnd>, chunk_size: usiz
     assert_eq!(is_complete, end.is_none());
     if let Some(end) = end {
         replies.end(end);
-        replies.give_up(&mut replies.state.lock()).expect("no reply was begun");
+        replies.give_up(&mut replies.state.lock(), &SharedState::default(), 2).expect("no reply was begun");
     }
     assert!(replies.queue.with(|slots| slots.is_answered()));
     let left = replies.requests.len() - replies.state.lock().answered;
@@ -109,7 +110,7 @@ fn a_reply_that_breaks_off_closes_the_connection_only_if_it_is_long() {
         sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &Reply::bytes(vec![b'x'; arrived + 1]));
         assert!(!replies.receive(&sent.bytes[..sent.bytes.len() - 1]).expect("valid").0);
         replies.end(BatchEnd::Broken);
-        let received = replies.give_up(&mut replies.state.lock()).ok().map(|()| sink.text());
+        let received = replies.give_up(&mut replies.state.lock(), &SharedState::default(), 2).ok().map(|_| sink.text());
         assert_eq!(received.as_deref(), expected, "{} after {arrived} bytes", command.name);
     }
 }

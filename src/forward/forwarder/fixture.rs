@@ -11,6 +11,7 @@ impl Forwarder {
             peers: Weak::new(),
             links: RwLock::default(),
             last_link: AtomicU64::new(0),
+            outcomes: Arc::new(Mutex::new(Outcomes::new(rand::random()))),
         })
     }
 }

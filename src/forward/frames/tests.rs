@@ -29,6 +29,7 @@ fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
         has_scripts: true,
         follows_gap: false,
         is_call: true,
+        first: Some(RequestId { source: 5, number: 6 }),
     };
     let user = |secret: &[u8]| ClientIdentity::LoggedIn {
         name: "ann".to_owned(),
@@ -66,7 +67,16 @@ fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
         [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user].iter().enumerate()
     {
         let [has_scripts, follows_gap, is_call] = [0, 1, 2].map(|other| other == flag);
-        let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts, follows_gap, is_call };
+        let header = BatchHeader {
+            client: 1,
+            term: 2,
+            timeout_ms: 3,
+            context: 4,
+            has_scripts,
+            follows_gap,
+            is_call,
+            first: None,
+        };
         frames.push(written(&|out| header.write(identity, out)));
     }
     let mut envelope = vec![0; ReplyEnvelope::BYTES];
@@ -89,6 +99,7 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
         has_scripts: false,
         follows_gap: true,
         is_call: false,
+        first: Some(RequestId { source: 5, number: 6 }),
     };
     let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
     let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];

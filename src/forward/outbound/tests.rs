@@ -32,7 +32,7 @@ fn link() -> Outbound {
         backups: Default::default(),
         is_stopping: Default::default(),
     };
-    Outbound::new(NodeId(1), Arc::new(node))
+    Outbound::new(NodeId(1), Arc::new(node), Arc::new(Mutex::new(Outcomes::new(1))))
 }
 
 fn receive(link: &Outbound, kind: FrameKind, parts: &[&[u8]]) {

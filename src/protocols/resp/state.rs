@@ -276,7 +276,7 @@ impl RespState {
         if self.is_relay {
             return timeout_ms(shared.limits.redis_timeout.saturating_sub(RELAY_MARGIN));
         }
-        timeout_ms(shared.redis_timeout())
+        timeout_ms(shared.limits.redis_timeout)
     }
 
     pub(super) fn is_subscribed(&self) -> bool {

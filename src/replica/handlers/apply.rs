@@ -33,6 +33,7 @@ impl<C: Clone> Replica<C> {
         let mut slice = self.applier.slice();
         let index = slice.applied() + 1;
         if is_first {
+            self.waiting.fail_overwritten(slice.next_entry(), &mut self.actions.replies);
             self.waiting.begin_large_write(index, |key| slice.lookup(key), &mut self.actions.replies);
         }
         let Some(applied) = slice.apply_part(usize::try_from(budget).unwrap_or(usize::MAX)) else { return false };
@@ -48,6 +49,7 @@ impl<C: Clone> Replica<C> {
         let mut slice = self.applier.slice();
         let mut done = 0;
         while slice.applied() < commit && done < budget && !slice.is_next_large() {
+            self.waiting.fail_overwritten(slice.next_entry(), &mut self.actions.replies);
             let waiter = self.waiting.take_write(slice.applied() + 1);
             if let Some(waiter) = &waiter {
                 waiter.answer_lookups(|key| slice.lookup(key), &mut self.actions.replies);

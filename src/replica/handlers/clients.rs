@@ -9,6 +9,7 @@ use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::replica::time::HANDOVER;
 use crate::replica::waiting::PendingRequests;
 use crate::replica::{PERMISSIONS_CHANGED, Replica, bound};
+use crate::storage::files::origin::fence_in;
 use crate::storage::files::record;
 use crate::storage::log::LogSpace;
 use crate::storage::log::spare::Purpose;
@@ -95,7 +96,8 @@ impl<C: Clone> Replica<C> {
         if batch.records.is_empty() {
             return Ok(());
         }
-        if record::bound_term(&batch.records).is_some_and(|term| term != self.node.term()) {
+        let bound_term = record::bound_term(&batch.records);
+        if bound_term.is_some_and(|term| term != self.node.term()) {
             return Err(WriteRefusal::new(RefusalReason::OtherTerm, Busy::new(Cause::Leader, OTHER_TERM)));
         }
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
@@ -104,6 +106,7 @@ impl<C: Clone> Replica<C> {
         let clock =
             self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
+        self.fences.refuse(batch, &mut self.actions.replies);
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);
         let clocks = u64::from(clock.is_some());
         let writes = batch.write_count();
@@ -115,12 +118,16 @@ impl<C: Clone> Replica<C> {
                 .counted(|all| &all.busy_no_leader));
         };
         let mut records = std::mem::take(&mut batch.records);
+        if let Some(fence) = fence_in(&records) {
+            self.fences.raise(fence);
+        }
         if let Some(clock) = clock {
             records.splice(..0, clock);
             self.clock.note_record();
         }
         self.stage_proposals(records, EntryId { term, index }, clocks + writes);
-        self.waiting.add_writes(batch, EntryId { term, index: index + clocks }, deadline);
+        let is_patient = bound_term.is_some() && self.admission_control;
+        self.waiting.add_writes(batch, EntryId { term, index: index + clocks }, deadline, is_patient);
         Ok(())
     }
 
@@ -151,6 +158,11 @@ impl<C: Clone> Replica<C> {
             self.check_backlog(records.len())?;
         }
         self.check_space(records, records.len(), || true)
+    }
+
+    /// Whether this leader accepts only removals, because its own disk is full or too many others are.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.node.is_leader() && (self.preparing.is_disk_full() || self.node.is_obstructed(false))
     }
 
     /// Checks whether `bytes` more may wait for the disk and for a majority.

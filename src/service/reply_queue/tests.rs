@@ -11,7 +11,7 @@ fn write(queue: &ReplyQueue) -> ReplySlot {
     let reply =
         |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
     ReplySlot::Write(
-        PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key") },
+        PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key"), number: None },
         FORMAT,
         reply,
         Default::default(),

@@ -19,6 +19,8 @@ pub(crate) enum Feature {
     /// Records with typed operations, and with more operations than a native transaction may have.
     BulkRecords,
     SegmentsWithoutFill,
+    /// Entries that name forwarded requests.
+    Origins,
 }
 
 impl Feature {
@@ -33,6 +35,7 @@ impl Feature {
             | Feature::Receipts
             | Feature::BulkRecords
             | Feature::SegmentsWithoutFill => 2,
+            Feature::Origins => 3,
         }
     }
 
@@ -48,6 +51,7 @@ impl Feature {
             Feature::Receipts => "redelivery needs",
             Feature::BulkRecords => "large transactions need",
             Feature::SegmentsWithoutFill => "segments without fill need",
+            Feature::Origins => "exactly-once forwarding needs",
         }
     }
 

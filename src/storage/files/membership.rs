@@ -31,7 +31,7 @@ pub const VOTERS_MAX: usize = 9;
 /// cluster's level.
 pub const LEVEL: u32 = 1;
 /// The highest feature level that this release supports. Level 2 adds leases and sessions.
-pub(crate) const LEVEL_MAX: u32 = 2;
+pub(crate) const LEVEL_MAX: u32 = 3;
 /// Longest id or address in bytes.
 const TEXT_MAX: usize = 300;
 /// Longest record.

@@ -166,7 +166,7 @@ impl Cluster {
             .all(|node| !node.data.join("cluster").exists() && node.binary == Path::new(env!("CARGO_BIN_EXE_apexkv")));
         self.nodes.iter_mut().for_each(Node::start);
         wait_for("the upgrade of a new cluster", TIMEOUT, || {
-            (self.wait_leader().1.0["feature_level"] == 2 || !is_new).then_some(())
+            (self.wait_leader().1.0["feature_level"] == 3 || !is_new).then_some(())
         });
     }
 

@@ -12,9 +12,11 @@
 //! | `quiet` | maintenance without writes |
 //! | `handover` | Redis clients and subscribers of all nodes, during a leadership transfer or a crash |
 //! | `redis` | Redis clients of followers |
+//! | `exactly_once` | the true replies to Redis pipelines, through every kind of failover |
 //! | `values` | TTLs, counters, stale reads |
 
 mod busy;
+mod exactly_once;
 mod failover;
 mod handover;
 mod partitions;

@@ -13,6 +13,7 @@ use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{ChannelMessage, Channels};
 use crate::service::reply::Reply;
+use crate::service::session::SharedState;
 use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology};
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,7 +138,7 @@ impl Sentinel {
         let is_known = !wants_name || args[2] == *setting.name.as_bytes();
         // During an election, the client waits for the result.
         let timeout =
-            if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.redis_timeout() };
+            if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { leader_wait(context.shared) };
         let leader = cluster.leader(if context.shared.standing.is_withdrawn() { Duration::ZERO } else { timeout });
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
         let leader = if is_known && !monitor.topology.is_leaderless { leader } else { None };
@@ -188,4 +189,9 @@ impl Sentinel {
         );
         Reply::Verbatim(text)
     }
+}
+
+/// How long a question waits for a leader. After an election's time, the client had better ask another Sentinel.
+fn leader_wait(shared: &SharedState) -> Duration {
+    if shared.limits.is_redis_timeout_default { shared.election_time() } else { shared.limits.redis_timeout }
 }

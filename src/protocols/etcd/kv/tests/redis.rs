@@ -22,8 +22,13 @@ impl Node {
             command: commands::find(parts[0].as_bytes()).expect("the command exists"),
             args: Args::from_parts(&parts),
         };
-        let origin = Arc::new(JobOrigin { replies: queue(1).0, principal: Arc::clone(&self.principal), term: TERM });
-        let job = ExecutorJob::Client(ClientJob { origin, slot: 0, work: ClientWork::Call(call) });
+        let origin = Arc::new(JobOrigin {
+            replies: queue(1).0,
+            principal: Arc::clone(&self.principal),
+            term: TERM,
+            may_restart: false,
+        });
+        let job = ExecutorJob::Client(ClientJob { origin, slot: 0, work: ClientWork::Call(call), numbered: None });
         self.scheduler.add(job.client(), ScheduledJob::new(job, u64::MAX, 0));
     }
 

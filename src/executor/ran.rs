@@ -1,0 +1,138 @@
+//! One run of a job: its result, what its entry records of it, and how the outcome of its group ends it.
+
+use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::numbered::NumberedRequest;
+use crate::keyspace::overlay::{Overlay, RunEffects};
+use crate::keyspace::txn::{Stop, Txn};
+use crate::replica::outcome::{Cause, Outcome};
+use crate::replica::permissions::Permissions;
+use crate::service::fault::Fault;
+use crate::service::session::SharedState;
+use crate::storage::files::origin::OriginReplies;
+
+pub(super) const PARTLY: &str = "a part of the command has taken effect";
+
+/// Runs a job once. A numbered one is returned to its node if it must not run, or must have no effect.
+pub(super) fn run_job<J: Job>(
+    job: &J,
+    overlay: &mut Overlay<'_, '_>,
+    permissions: &Permissions,
+    shared: &SharedState,
+    term: u64,
+) -> Result<J::Output, Stop> {
+    if job.numbered().is_some_and(|request| !request.may_run(shared)) {
+        return Err(Stop::Abort(Fault::NO_LEADER));
+    }
+    let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
+    if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
+        return Err(Stop::Abort(Fault::NO_LEADER));
+    }
+    result
+}
+
+/// A job that has run. Its result is valid if its group commits.
+pub(super) struct RanCommand<J: Job> {
+    pub(super) client: u64,
+    /// `None` once its client was told that the deadline has passed.
+    pub(super) task: Option<ScheduledJob<J>>,
+    pub(super) result: Result<J::Output, Fault>,
+    pub(super) effects: RunEffects,
+    /// See [`Job::is_patient`].
+    pub(super) is_patient: bool,
+    /// Whether the entry of its group records its reply.
+    pub(super) is_recorded: bool,
+}
+
+impl<J: Job> RanCommand<J> {
+    /// `earlier` is a cell of the same client's earlier commands in this batch.
+    pub(super) fn new(
+        client: u64,
+        task: ScheduledJob<J>,
+        result: Result<J::Output, Fault>,
+        mut effects: RunEffects,
+        earlier: Option<usize>,
+    ) -> RanCommand<J> {
+        let is_patient = task.job.is_patient();
+        let is_returned = result.as_ref().is_err_and(Fault::lacks_leader);
+        if is_patient && !is_returned {
+            // The earlier commands could not be resent if this one were answered before them.
+            effects.cell = effects.cell.or(earlier);
+        }
+        let mut is_recorded = false;
+        match task.job.numbered() {
+            Some(request) if is_returned => request.note_returned(),
+            // Only the last run of a job has its reply.
+            Some(request) if !effects.runs_again => {
+                let bytes = || result.as_ref().map_or_else(|fault| fault.text.len(), J::memory);
+                is_recorded = effects.are_visible() || (effects.cell.is_some() && request.reserve_read(bytes()));
+                if !is_recorded {
+                    request.note_unrecorded();
+                }
+            }
+            _ => {}
+        }
+        RanCommand { client, task: Some(task), result, effects, is_patient, is_recorded }
+    }
+
+    /// Whether it needs an entry even if it changes no key, because its node would otherwise resend it.
+    pub(super) fn needs_origin(&self) -> bool {
+        self.is_recorded && self.effects.are_visible()
+    }
+
+    /// Whether it publishes together with a change.
+    pub(super) fn owes_messages(&self) -> bool {
+        self.effects.changes && !self.effects.messages.is_empty()
+    }
+
+    /// Finishes the command with the outcome of its group.
+    pub(super) fn finish(self, outcome: &Outcome, term: u64, finished: &mut Finished<J>) {
+        let Some(task) = self.task else { return };
+        let version = if let Outcome::Written { version } = outcome { *version } else { 0 };
+        let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
+        if version == 0
+            && has_succeeded
+            && let Some(request) = task.job.numbered()
+        {
+            request.note_unrecorded();
+        }
+        let lacks_leader = match outcome {
+            Outcome::NotLeader { .. } => true,
+            Outcome::Busy(busy) => busy.cause == Cause::Leader,
+            _ => has_succeeded && self.result.as_ref().is_err_and(Fault::lacks_leader),
+        };
+        let is_partial = task.has_begun && !(lacks_leader && task.job.may_restart());
+        let verdict = match self.result {
+            Ok(output) if has_succeeded => JobOutcome::Done { output, version, term, messages: self.effects.messages },
+            Err(fault) if has_succeeded && !(is_partial && lacks_leader) => JobOutcome::Error(fault),
+            _ => JobOutcome::Failed(match outcome {
+                _ if is_partial => Outcome::Unknown(PARTLY),
+                // UNKNOWN makes the node of a numbered request ask its log.
+                Outcome::Unknown(text) if !self.effects.changes && task.job.numbered().is_none() => {
+                    Outcome::Busy((*text).into())
+                }
+                other => other.clone(),
+            }),
+        };
+        finished.push((task.job, verdict));
+    }
+}
+
+/// Returns the origins for the entry of these commands. They omit replies that are longer than `bytes_max`.
+pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> Vec<OriginReplies> {
+    let mut recorded = Vec::new();
+    for command in commands.iter().filter(|command| command.is_recorded) {
+        let job = &command.task.as_ref().expect("it has just run").job;
+        let id = job.numbered().expect("only a numbered job is recorded").id();
+        recorded.push((id, job, command.result.as_ref()));
+    }
+    recorded.sort_unstable_by_key(|(id, ..)| (id.source, id.number));
+    let mut origins: Vec<OriginReplies> = Vec::new();
+    for (id, job, result) in recorded {
+        if !origins.last().is_some_and(|origin| origin.takes(id)) {
+            origins.push(OriginReplies::new(id));
+        }
+        let origin = origins.last_mut().expect("one takes the reply");
+        origin.push(id, bytes_max, |out| job.record(result, out));
+    }
+    origins
+}

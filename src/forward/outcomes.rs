@@ -1,0 +1,161 @@
+//! What this node's log shows of the requests that it has forwarded. It uses no threads, sockets or clocks.
+//!
+//! **A request runs only in the term that this node named, and its entry names the request.** So once this node has
+//! applied an entry of a later term, or a fence, it has seen every entry that will ever hold the request. What was not
+//! among them has had no effect, and can be resent under a new number. To hear of a later term is not enough: the new
+//! leader may still commit the entry.
+
+use crate::service::reply::WriteResult;
+use crate::storage::files::origin::{OriginValue, RequestId};
+use crate::storage::index::own_origins::{AppliedOrigin, EntryEffect, OriginReport};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// What has become of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// It may have had an effect, or may still have one.
+    Open,
+    /// It has had no effect, and never will.
+    NotExecuted,
+    /// It was a direct write, with this result.
+    Applied(WriteResult),
+    /// It has run, and the entry `index` has its reply.
+    Replied { index: u64, status: u8, bytes: Vec<u8> },
+    /// It has run, and its reply was too long for the log.
+    ReplyOmitted,
+}
+
+/// How much the log shows of the unanswered requests of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Knowledge {
+    /// The fate of some is open.
+    Partial,
+    /// All fates, but not all replies. The link may still bring these.
+    LacksReply,
+    Complete,
+}
+
+#[derive(Debug)]
+struct OpenBatch {
+    term: u64,
+    /// The numbers of the requests that the link has not answered.
+    unanswered: Range<u64>,
+    logged: BTreeMap<u64, Fate>,
+    is_fenced: bool,
+}
+
+/// The numbered batches in flight of one process.
+#[derive(Debug)]
+pub(crate) struct Outcomes {
+    source: u64,
+    next_number: u64,
+    applied_term: u64,
+    /// By their first number.
+    batches: BTreeMap<u64, OpenBatch>,
+}
+
+impl Outcomes {
+    /// No other process, and no earlier start of this node, may have had this `source`.
+    pub(crate) fn new(source: u64) -> Outcomes {
+        Outcomes { source, next_number: 1, applied_term: 0, batches: BTreeMap::new() }
+    }
+
+    pub(crate) fn source(&self) -> u64 {
+        self.source
+    }
+
+    /// Returns the id that the next request gets. As a fence, it excludes all requests so far.
+    pub(crate) fn next_id(&self) -> RequestId {
+        RequestId { source: self.source, number: self.next_number }
+    }
+
+    /// Numbers `count` requests, at least one, before they are sent to the leader of `term`. Returns the first id.
+    pub(crate) fn open(&mut self, term: u64, count: u64) -> RequestId {
+        let first = self.next_id();
+        self.next_number += count;
+        let unanswered = first.number..self.next_number;
+        self.batches.insert(first.number, OpenBatch { term, unanswered, logged: BTreeMap::new(), is_fenced: false });
+        first
+    }
+
+    pub(crate) fn close(&mut self, first: RequestId) {
+        self.batches.remove(&first.number);
+    }
+
+    /// Frees the replies to the first `count` requests of a batch, which the link has answered.
+    pub(crate) fn note_answered(&mut self, first: RequestId, count: u64) {
+        if let Some(batch) = self.batches.get_mut(&first.number) {
+            batch.unanswered.start = first.number + count;
+            batch.logged = batch.logged.split_off(&batch.unanswered.start);
+        }
+    }
+
+    /// Takes in what this node has applied.
+    pub(crate) fn learn(&mut self, report: &OriginReport) {
+        if !self.batches.is_empty() {
+            for origin in &report.origins {
+                self.learn_origin(origin);
+            }
+        }
+        self.applied_term = report.term;
+    }
+
+    fn learn_origin(&mut self, origin: &AppliedOrigin) {
+        let index = origin.entry.index;
+        let value = OriginValue::parse(origin.number, &origin.value).expect("a record is checked before it is staged");
+        match (value, origin.effect) {
+            (OriginValue::Direct, EntryEffect::Written { existed }) => {
+                self.note(origin.number, || Fate::Applied(WriteResult::Written { version: index, existed }));
+            }
+            (OriginValue::Direct, EntryEffect::Refused { operation, current }) => {
+                self.note(origin.number, || Fate::Applied(WriteResult::Refused { operation, current }));
+            }
+            (OriginValue::Replies(replies), EntryEffect::Written { .. }) => {
+                for reply in replies {
+                    let replied = |bytes: &[u8]| Fate::Replied { index, status: reply.status, bytes: bytes.to_vec() };
+                    self.note(reply.number, || reply.bytes.map_or(Fate::ReplyOmitted, replied));
+                }
+            }
+            // The leader runs these requests again, so a later entry may hold them.
+            (OriginValue::Replies(_), EntryEffect::Refused { .. }) => {}
+            (OriginValue::Fence, _) => {
+                for (_, batch) in self.batches.range_mut(..origin.number) {
+                    batch.is_fenced |= batch.term == origin.entry.term;
+                }
+            }
+        }
+    }
+
+    fn note(&mut self, number: u64, fate: impl FnOnce() -> Fate) {
+        if let Some((_, batch)) = self.batches.range_mut(..=number).next_back()
+            && batch.unanswered.contains(&number)
+        {
+            batch.logged.insert(number, fate());
+        }
+    }
+
+    /// Whether no further entry can hold a request of the batch.
+    fn is_decided(&self, batch: &OpenBatch) -> bool {
+        batch.is_fenced || batch.term < self.applied_term
+    }
+
+    pub(crate) fn knowledge(&self, first: RequestId) -> Knowledge {
+        let batch = &self.batches[&first.number];
+        let is_all_logged = batch.logged.len() as u64 == batch.unanswered.end - batch.unanswered.start;
+        if !is_all_logged && !self.is_decided(batch) {
+            Knowledge::Partial
+        } else if batch.logged.values().any(|fate| *fate == Fate::ReplyOmitted) {
+            Knowledge::LacksReply
+        } else {
+            Knowledge::Complete
+        }
+    }
+
+    /// Closes a batch, and returns the fates of the requests that the link has not answered, in order.
+    pub(crate) fn take_fates(&mut self, first: RequestId) -> Vec<Fate> {
+        let mut batch = self.batches.remove(&first.number).expect("the batch is open");
+        let absent = if self.is_decided(&batch) { Fate::NotExecuted } else { Fate::Open };
+        batch.unanswered.map(|number| batch.logged.remove(&number).unwrap_or_else(|| absent.clone())).collect()
+    }
+}

@@ -1,0 +1,144 @@
+//! Redis clients whose own node survives get the true reply to every request, whatever happens to the leader. Each
+//! client repeats a pipeline whose replies change if a command is lost, repeated or reordered.
+
+use crate::harness::{Cluster, proxy};
+use apexkv_kit::redis::{Redis, Reply};
+use apexkv_kit::{rounds, wait_until};
+use rustix::process::Signal;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::thread::JoinHandle;
+
+/// Commands with their replies. `@` stands for the client's prefix, `#` for the round, and `<` for the round before.
+const PIPELINES: [&[(&str, &str)]; 8] = [
+    &[("SETNX @a 1", "1"), ("SET @a 2 NX", "nil"), ("MSET @b 1 @c 1", "OK"), ("DEL @a @b @d", "2"), ("DEL @c", "1")],
+    &[("GET @n", "<"), ("SET @n x", "OK"), ("PING", "PONG"), ("GET @n", "x"), ("SET @n #", "OK"), ("GET @n", "#")],
+    &[("LPOP @l", "nil"), ("RPUSH @l #", "1"), ("INCR @l", "WRONGTYPE"), ("LPOP @l", "#"), ("INCR @n", "#")],
+    &[("MULTI", "OK"), ("INCR @n", "QUEUED"), ("EXEC", "#"), ("EVAL return(7) 0", "7"), ("INCR @m", "#")],
+    &[("GET @n", "<"), ("EVAL redis.call('INCR','all')return(redis.call('INCR','@n')) 0", "#")],
+    &[("SETNX @a 1", "1"), ("SET @a 1 WRONG", "ERR"), ("KEYS @a", "@a"), ("MGET @a @a", "1 1"), ("DEL @a", "1")],
+    &[("RPUSH @l #", "1"), ("BLPOP @l 0", "@l #")],
+    &[("WATCH @n", "OK"), ("MULTI", "OK"), ("INCR @n", "QUEUED"), ("EXEC", "#")],
+];
+
+fn text_of(reply: &Reply) -> String {
+    match reply {
+        Reply::Nil => "nil".to_owned(),
+        Reply::Text(text) => text.clone(),
+        Reply::Error(text) => text.split(' ').next().unwrap_or_default().to_owned(),
+        Reply::Number(number) => number.to_string(),
+        Reply::List(items) => Vec::from_iter(items.iter().map(text_of)).join(" "),
+    }
+}
+
+fn repeat(mut redis: Redis, prefix: &str, pipeline: &[(&str, &str)], done: &AtomicU64, must_stop: &AtomicBool) {
+    assert_eq!(redis.run(&format!("MSET {prefix}n 0 {prefix}m 0")), Reply::ok());
+    while !must_stop.load(SeqCst) {
+        let before = done.load(SeqCst);
+        let round = (before + 1).to_string();
+        let fill = |text: &str| text.replace('@', prefix).replace('#', &round).replace('<', &before.to_string());
+        let commands = Vec::from_iter(pipeline.iter().map(|(command, _)| fill(command)));
+        let expected = Vec::from_iter(pipeline.iter().map(|(_, reply)| fill(reply)));
+        let replies = redis.pipeline(&commands);
+        assert_eq!(Vec::from_iter(replies.iter().map(text_of)), expected, "{commands:?} got {replies:?}");
+        done.fetch_add(1, SeqCst);
+    }
+}
+
+/// One client for each pipeline at each of some nodes.
+struct Clients {
+    threads: Vec<(JoinHandle<()>, Arc<AtomicU64>)>,
+    must_stop: Arc<AtomicBool>,
+}
+
+impl Clients {
+    fn start(cluster: &Cluster, nodes: &[usize]) -> Clients {
+        let mut clients = Clients { threads: Vec::new(), must_stop: Arc::default() };
+        for node in nodes {
+            for (kind, pipeline) in PIPELINES.iter().enumerate() {
+                let redis = cluster.nodes[*node].redis();
+                let prefix = format!("{node}:{kind}:");
+                let done = Arc::<AtomicU64>::default();
+                let counted = Arc::clone(&done);
+                let must_stop = Arc::clone(&clients.must_stop);
+                let thread = std::thread::spawn(move || repeat(redis, &prefix, pipeline, &counted, &must_stop));
+                clients.threads.push((thread, done));
+            }
+        }
+        clients.wait_for_progress();
+        clients
+    }
+
+    fn wait_for_progress(&self) {
+        let goals = Vec::from_iter(self.threads.iter().map(|(_, done)| done.load(SeqCst) + 2));
+        for ((thread, done), goal) in self.threads.iter().zip(goals) {
+            wait_until("progress of a client", || done.load(SeqCst) >= goal || thread.is_finished());
+            assert!(!thread.is_finished(), "a client has failed");
+        }
+    }
+
+    fn finish(self) {
+        self.wait_for_progress();
+        self.must_stop.store(true, SeqCst);
+        for (thread, _) in self.threads {
+            thread.join().expect("no client fails");
+        }
+    }
+}
+
+/// Its timeouts are so long that only a request that is stuck reaches them.
+fn patient_cluster() -> Cluster {
+    Cluster::new(3).with_flags(&["--redis-timeout", "60s", "--request-timeout", "60s"])
+}
+
+fn others(node: usize) -> [usize; 2] {
+    [(node + 1) % 3, (node + 2) % 3]
+}
+
+#[test]
+fn clients_of_followers_do_not_notice_a_killed_leader() {
+    let mut cluster = patient_cluster();
+    cluster.start_all();
+    for _ in 0..rounds(3, 30) {
+        let (leader, _) = cluster.wait_leader();
+        let clients = Clients::start(&cluster, &others(leader));
+        cluster.nodes[leader].kill();
+        clients.finish();
+        cluster.nodes[leader].start();
+        cluster.nodes[leader].wait_ready();
+    }
+}
+
+#[test]
+fn no_client_notices_a_frozen_leader_a_partition_or_a_broken_link() {
+    let mut cluster = patient_cluster();
+    let links = proxy::between_all(&mut cluster);
+    cluster.start_all();
+    let clients = Clients::start(&cluster, &[0, 1, 2]);
+    let set_isolated = |node: usize, is_isolated: bool| {
+        for other in others(node) {
+            links[&(node, other)].set_partitioned(is_isolated);
+            links[&(other, node)].set_partitioned(is_isolated);
+        }
+    };
+    for _ in 0..rounds(2, 20) {
+        let (leader, before) = cluster.wait_leader();
+        cluster.nodes[leader].signal(Signal::STOP);
+        cluster.wait_new_leader(&others(leader), &before);
+        cluster.nodes[leader].signal(Signal::CONT);
+        clients.wait_for_progress();
+
+        let (leader, before) = cluster.wait_leader();
+        set_isolated(leader, true);
+        cluster.wait_new_leader(&others(leader), &before);
+        set_isolated(leader, false);
+        clients.wait_for_progress();
+
+        for link in links.values() {
+            link.set_forwarding_blocked(true);
+            link.set_forwarding_blocked(false);
+        }
+        clients.wait_for_progress();
+    }
+    clients.finish();
+}
