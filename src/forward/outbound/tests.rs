@@ -4,12 +4,14 @@ use crate::dispatch::node::NodeContext;
 use crate::forward::frames::{FrameKind, SUBSCRIPTIONS_LANE};
 use crate::forward::link::{Frame, FrameHandler};
 use crate::forward::outbound::{Outbound, OutboundReader};
+use crate::forward::outcomes::Outcomes;
 use crate::raft::NodeId;
 use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::pubsub::{self, Subscriber, Subscriptions};
 use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::{FORMAT, NoCluster, queue};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 
