@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `socket`, `tls`, `input` | the socket, its TLS session, and the receive buffer |
 //! | `handle` | the connection as other threads see it: where its replies go, and how long it has been idle |
+//! | `dispatched` | copies of the requests in flight on this node, for the next leader |
 //! | `protocol` | what a protocol implements |
 //! | `client` | runs requests on this node or at the leader, in their order |
 //! | `receive` | the thread's loop |

@@ -7,7 +7,7 @@ use crate::dispatch::write::reply_by_result;
 use crate::forward::forwarder::Forwarder;
 use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES};
 use crate::forward::inquiry::Inquiry;
-use crate::forward::outbound::{BatchEnd, Outbound, Recipient};
+use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
 use crate::forward::outcomes::{Fate, Knowledge};
 use crate::keyspace::command::flags::{LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
@@ -27,11 +27,6 @@ use std::time::{Duration, Instant};
 
 /// A batch ends when its requests have this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
-/// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown
-/// outcome.
-const MARGIN: Duration = Duration::from_millis(100);
-/// How long the old leader may stay silent once another node leads.
-pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The first pause of a batch that waits for the log. After a crash, the next leader commits within milliseconds.
 const LOG_POLL_MIN: Duration = Duration::from_millis(1);
@@ -41,11 +36,6 @@ const COLLECTED_BYTES: usize = 4 << 20;
 
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
 pub(crate) type EncodeRequest<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
-
-/// Returns the timeout at the leader for requests that have this much time left here.
-pub(super) fn leader_timeout_ms(left: Duration) -> u32 {
-    (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1)
-}
 
 /// What a client's next batch needs to know about its earlier ones.
 #[derive(Clone, Copy, Debug, Default)]

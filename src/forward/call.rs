@@ -3,10 +3,9 @@
 //! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the
 //! bytes that it announces. The client's node collects them, and renews the credit once it has memory for all of them.
 
-use crate::forward::batch::{DEPOSED_TIMEOUT, leader_timeout_ms};
 use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
 use crate::forward::link::Reserved;
-use crate::forward::outbound::{BatchEnd, Outbound, Recipient};
+use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};

@@ -31,6 +31,17 @@ const FENCE_INTERVAL: Duration = Duration::from_millis(100);
 /// A silent link is replaced this soon if that costs no write its outcome, so that its requests can still be resent.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
+/// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown
+/// outcome.
+const MARGIN: Duration = Duration::from_millis(100);
+/// How long the old leader may stay silent once another node leads.
+pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Returns the timeout at the leader for requests that have this much time left here.
+pub(super) fn leader_timeout_ms(left: Duration) -> u32 {
+    (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1)
+}
+
 /// Why the rest of a batch's replies will not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BatchEnd {

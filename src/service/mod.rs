@@ -5,6 +5,7 @@
 //! | `reply`, `fault` | the protocol-independent result of a request |
 //! | `format` | reply encoding; streaming of large replies |
 //! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
+//! | `returned` | withholds the errors of requests that the next leader can run |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
 //! | `export_slots` | who may open an export |

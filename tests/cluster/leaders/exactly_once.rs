@@ -1,8 +1,9 @@
 //! Redis clients whose own node survives get the true reply to every request, whatever happens to the leader. Each
 //! client repeats a pipeline whose replies change if a command is lost, repeated or reordered.
 
+use crate::harness::node::STALL_VARIABLE;
 use crate::harness::{Cluster, proxy};
-use apexkv_kit::redis::{Redis, Reply};
+use apexkv_kit::redis::{Redis, Reply, open_socket};
 use apexkv_kit::{rounds, wait_until};
 use rustix::process::Signal;
 use std::sync::Arc;
@@ -95,6 +96,13 @@ fn others(node: usize) -> [usize; 2] {
     [(node + 1) % 3, (node + 2) % 3]
 }
 
+fn set_isolated(links: &proxy::Proxies, node: usize, is_isolated: bool) {
+    for other in others(node) {
+        links[&(node, other)].set_partitioned(is_isolated);
+        links[&(other, node)].set_partitioned(is_isolated);
+    }
+}
+
 #[test]
 fn clients_of_followers_do_not_notice_a_killed_leader() {
     let mut cluster = patient_cluster();
@@ -115,12 +123,6 @@ fn no_client_notices_a_frozen_leader_a_partition_or_a_broken_link() {
     let links = proxy::between_all(&mut cluster);
     cluster.start_all();
     let clients = Clients::start(&cluster, &[0, 1, 2]);
-    let set_isolated = |node: usize, is_isolated: bool| {
-        for other in others(node) {
-            links[&(node, other)].set_partitioned(is_isolated);
-            links[&(other, node)].set_partitioned(is_isolated);
-        }
-    };
     for _ in 0..rounds(2, 20) {
         let (leader, before) = cluster.wait_leader();
         cluster.nodes[leader].signal(Signal::STOP);
@@ -129,9 +131,9 @@ fn no_client_notices_a_frozen_leader_a_partition_or_a_broken_link() {
         clients.wait_for_progress();
 
         let (leader, before) = cluster.wait_leader();
-        set_isolated(leader, true);
+        set_isolated(&links, leader, true);
         cluster.wait_new_leader(&others(leader), &before);
-        set_isolated(leader, false);
+        set_isolated(&links, leader, false);
         clients.wait_for_progress();
 
         for link in links.values() {
@@ -141,4 +143,65 @@ fn no_client_notices_a_frozen_leader_a_partition_or_a_broken_link() {
         clients.wait_for_progress();
     }
     clients.finish();
+}
+
+#[test]
+fn entries_that_the_next_leader_commits_get_their_replies_unless_these_are_too_long_for_the_log() {
+    let mut cluster = patient_cluster().with_flags(&["--election-timeout", "2s", "--disk-stall-handover", "60s"]);
+    let links = proxy::between_all(&mut cluster);
+    for node in &mut cluster.nodes {
+        node.environment.push((STALL_VARIABLE.to_owned(), node.data.with_extension("stall").into()));
+    }
+    cluster.start_all();
+    let (leader, before) = cluster.wait_leader();
+    let [follower, _] = others(leader);
+    let nodes = &cluster.nodes;
+    assert_eq!(nodes[follower].redis().run("MSET a 1 b 1 c 1 d 1"), Reply::ok());
+    let mut last = nodes[leader].wait_status("answers", |_| true).number("last_index");
+    for node in others(leader) {
+        nodes[node].stall_syncs(true);
+    }
+    let cases = [
+        (leader, "DEL a b x", "2"),
+        (leader, "INCR m", "1"),
+        (follower, "DEL c d x", "2"),
+        (follower, "INCR n", "1"),
+        (follower, "EVAL redis.call('INCR','long')return(string.rep('x',2^20)) 0", "UNKNOWN"),
+    ];
+    let mut clients = Vec::new();
+    for (node, command, expected) in cases {
+        let mut redis = nodes[node].redis();
+        redis.send(&[command]).expect("the connection is open");
+        clients.push((redis, command, expected));
+        last += 1;
+        for node in nodes {
+            node.wait_status("has the entry", |status| status.number("last_index") >= last);
+        }
+    }
+    set_isolated(&links, leader, true);
+    for node in others(leader) {
+        nodes[node].stall_syncs(false);
+    }
+    cluster.wait_new_leader(&others(leader), &before);
+    set_isolated(&links, leader, false);
+    for (mut redis, command, expected) in clients {
+        assert_eq!(text_of(&redis.receive().expect("a reply")), expected, "{command}");
+    }
+    assert_eq!(text_of(&nodes[follower].redis().run("MGET m n long")), "1 1 1");
+}
+
+#[test]
+fn a_write_does_not_keep_waiting_for_a_leader_once_its_client_has_hung_up() {
+    let mut cluster = Cluster::new(3).with_flags(&["--request-timeout", "10m"]);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let [survivor, other] = others(leader);
+    cluster.nodes[other].kill();
+    cluster.nodes[leader].kill();
+    cluster.nodes[survivor].wait_status("has no leader", |status| status.text("leader").is_empty());
+    let socket = open_socket(&cluster.nodes[survivor].client_address).expect("the node listens");
+    let mut redis = Redis::over(socket.try_clone().expect("a descriptor"));
+    redis.send(&["INCR n"]).expect("the connection is open");
+    socket.shutdown(std::net::Shutdown::Write).expect("the connection is open");
+    assert_eq!(text_of(&redis.receive().expect("a reply")), "NOLEADER");
 }

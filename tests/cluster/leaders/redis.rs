@@ -1,4 +1,4 @@
-//! Redis clients of followers, while the leader is killed, paused or stopped. Their connections never break, and their
+//! Redis clients of followers, while the leader is stopped. Their connections never break, and their
 //! replies are consistent.
 
 use crate::harness::node::{Node, TIMEOUT};
@@ -31,10 +31,9 @@ impl InlineClient {
     }
 }
 
-/// Libraries give up after a second; `tests/compatibility` keeps the default of `--redis-timeout` below that.
 #[test]
-fn without_a_majority_the_answer_comes_before_libraries_give_up() {
-    let mut cluster = Cluster::new(3).with_flags(&["--request-timeout", "10m"]);
+fn without_a_majority_the_answer_comes_at_the_redis_timeout() {
+    let mut cluster = Cluster::new(3).with_flags(&["--redis-timeout", "900ms", "--request-timeout", "10m"]);
     cluster.start_all();
     cluster.nodes[..2].iter_mut().for_each(Node::kill);
     let reply = InlineClient::connect(&cluster.nodes[2].client_address).call("INCR n");
@@ -69,8 +68,8 @@ fn add(address: &str, acknowledged: &AtomicU64, stop: &AtomicBool) -> IncrOutcom
     outcomes
 }
 
-/// Runs INCR clients on the followers while the leader receives the signal `fault`, three times. Returns the outcomes.
-fn count_through(fault: Signal, flags: &[&str]) -> IncrOutcomes {
+/// Runs INCR clients on the followers while the leader is asked to stop, three times. Returns the outcomes.
+fn count_through_stops(flags: &[&str]) -> IncrOutcomes {
     let mut cluster = Cluster::with_default_timeouts(3).with_flags(flags);
     cluster.start_all();
     let mut all = IncrOutcomes::default();
@@ -91,7 +90,7 @@ fn count_through(fault: Signal, flags: &[&str]) -> IncrOutcomes {
                 });
             };
             progress("clients count");
-            cluster.nodes[leader].signal(fault);
+            cluster.nodes[leader].signal(Signal::TERM);
             progress("clients count after the fault");
             stop.store(true, SeqCst);
             clients.into_iter().map(|client| client.join().expect("the client was served")).collect()
@@ -100,15 +99,10 @@ fn count_through(fault: Signal, flags: &[&str]) -> IncrOutcomes {
             all.sums.extend(told.sums);
             (all.unknown, all.refused) = (all.unknown + told.unknown, all.refused + told.refused);
         }
-        if fault == Signal::STOP {
-            cluster.nodes[leader].signal(Signal::CONT);
-        } else {
-            cluster.nodes[leader].wait_exit();
-            cluster.nodes[leader].start();
-            cluster.nodes[leader].wait_status("follows a leader", |status| !status.text("leader").is_empty());
-        }
+        cluster.nodes[leader].wait_exit();
+        cluster.nodes[leader].start();
+        cluster.nodes[leader].wait_status("follows a leader", |status| !status.text("leader").is_empty());
     }
-    // A leader that has just been resumed learns with its first command that it was deposed.
     let mut client = InlineClient::connect(&cluster.nodes[0].client_address);
     let value: u64 = wait_for("the sum", TIMEOUT, || client.call("INCRBY n 0").strip_prefix(':')?.parse().ok());
     let (acknowledged, distinct) = (all.sums.len() as u64, all.sums.iter().collect::<BTreeSet<_>>().len() as u64);
@@ -122,21 +116,9 @@ fn count_through(fault: Signal, flags: &[&str]) -> IncrOutcomes {
 }
 
 #[test]
-fn clients_at_followers_count_through_kills_of_the_leader() {
-    count_through(Signal::KILL, &[]);
-}
-
-#[test]
-fn clients_at_followers_count_through_pauses_of_the_leader() {
-    count_through(Signal::STOP, &[]);
-}
-
-#[test]
 fn clients_at_followers_notice_nothing_of_a_leader_that_is_asked_to_stop() {
     // A slow machine must cause neither an election nor a timeout.
-    let outcomes = count_through(
-        Signal::TERM,
-        &["--election-timeout", "2s", "--redis-timeout", "60s", "--request-timeout", "60s"],
-    );
+    let outcomes =
+        count_through_stops(&["--election-timeout", "2s", "--redis-timeout", "60s", "--request-timeout", "60s"]);
     assert_eq!((outcomes.unknown, outcomes.refused), (0, 0), "additions with an unknown outcome, and refused ones");
 }

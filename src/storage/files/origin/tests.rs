@@ -1,5 +1,6 @@
 use super::*;
 use crate::raft::EntryId;
+use crate::storage::files::origin_layout::RecordedReply;
 
 const ID: RequestId = RequestId { source: 0x0807_0605_0403_0201, number: 9 };
 
