@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use apexkv::storage::files::membership::Membership;
+use apexkv::storage::files::membership::{LEVEL_MAX, Membership};
 use apexkv::storage::files::record::{self, Change, Kind};
 use apexkv::storage::files::reserved::{DATABASES, ELEMENTS, LEASED, LEASES, SESSIONS, SETTINGS};
 
@@ -15,9 +15,9 @@ use crate::simulation::world::node::position_of;
 /// What the oracle knows about the feature level.
 #[derive(Debug, Default)]
 pub(crate) struct Levels {
-    /// The nodes that have started with a release that supports level 2.
+    /// The nodes that have started with a release that supports the newest level.
     pub(crate) supported: BTreeSet<usize>,
-    /// The index of the first committed membership of level 2.
+    /// The index of the first committed membership of that level.
     pub(crate) raised_at: Option<u64>,
     /// Whether a command was committed before it.
     pub(crate) has_old_commands: bool,
@@ -33,11 +33,11 @@ impl Oracle {
             let membership = Membership::decode(view.payload)
                 .unwrap_or_else(|error| panic!("entry {index} is malformed: {error:?}"));
             assert!(
-                membership.level == 2 || levels.raised_at.is_none(),
+                membership.level == LEVEL_MAX || levels.raised_at.is_none(),
                 "entry {index} goes back to level {}",
                 membership.level
             );
-            if membership.level == 2 && levels.raised_at.is_none() {
+            if membership.level == LEVEL_MAX && levels.raised_at.is_none() {
                 let old =
                     membership.members.iter().find(|member| !levels.supported.contains(&position_of(member.number)));
                 assert!(old.is_none(), "entry {index} raises the level, which {old:?} does not support");
@@ -59,7 +59,7 @@ impl Oracle {
 
     /// Checks the level that a node publishes with this commit index.
     pub(crate) fn observe_level(&self, node: usize, commit: u64, level: u32) {
-        let expected = if self.levels.raised_at.is_some_and(|index| index <= commit) { 2 } else { 1 };
+        let expected = if self.levels.raised_at.is_some_and(|index| index <= commit) { LEVEL_MAX } else { 1 };
         assert!(
             level == expected,
             "{node} is at level {level} with commit {commit}, and the upgrade is {:?}",

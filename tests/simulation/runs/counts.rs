@@ -145,7 +145,7 @@ pub(crate) struct Counts {
     pub(crate) handovers: u64,
     /// States of followers whose age was known.
     pub(crate) peeks: u64,
-    /// Clusters that reached feature level 2.
+    /// Clusters that reached the newest feature level.
     pub(crate) upgrades: u64,
     /// Of these, clusters that had committed commands before.
     pub(crate) upgrades_with_data: u64,
@@ -268,7 +268,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 100] = [
     ("rounds of draining", |all| &mut all.drain_waits),
     ("drained handovers", |all| &mut all.handovers),
     ("ages of states", |all| &mut all.peeks),
-    ("upgrades to level 2", |all| &mut all.upgrades),
+    ("upgrades of the level", |all| &mut all.upgrades),
     ("of these with data", |all| &mut all.upgrades_with_data),
     ("segments without fill", |all| &mut all.segments_without_fill),
     ("their batches interrupted", |all| &mut all.marked_batches_interrupted),

@@ -12,7 +12,7 @@ use apexkv::peers::members::identity::ThisNode;
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
-use apexkv::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, bare_hello};
+use apexkv::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, bare_hello};
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
@@ -31,7 +31,7 @@ use apexkv::storage::compaction::scrub::Scrubber;
 use apexkv::storage::compaction::snapshot::{SnapshotMaker, SnapshotWriter};
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
 use apexkv::storage::files::cluster_id;
-use apexkv::storage::files::membership::MembershipEntry;
+use apexkv::storage::files::membership::{LEVEL_MAX, MembershipEntry};
 use apexkv::storage::files::slots::SlotFile;
 use apexkv::storage::index::store::Store;
 use apexkv::storage::log::jobs::Discarded;
@@ -176,7 +176,7 @@ pub(crate) struct NodeProcess {
     pub(crate) coordination: Requests,
     /// `None` if the plan has no watchers.
     pub(crate) watches: Option<NodeWatches>,
-    pub(crate) supports_level_2: bool,
+    pub(crate) has_new_release: bool,
     /// The freshness of the state, as the Raft thread has published it.
     pub(crate) fresh_at: u64,
     /// For how many milliseconds the Raft thread meant to wait after its last round.
@@ -191,6 +191,8 @@ pub(crate) struct NodeProcess {
     /// When the process was asked to stop, and how long it stays down afterwards.
     pub(crate) stopping: Option<(Time, Time)>,
     pub(crate) leads: Option<u64>,
+    /// The last client write that the oracle was told of.
+    pub(crate) last_proposal: EntryId,
     /// Whether the process exits as soon as the manifest records its corruption.
     pub(crate) exiting: bool,
     _lock: Lock,
@@ -208,7 +210,7 @@ pub(crate) struct SimulatedNode {
     pub(crate) repairing: Option<Box<Repairing>>,
     /// The number of starts, including failed ones.
     pub(crate) incarnations: u64,
-    /// Whether its next process supports feature level 2.
+    /// Whether its next process supports the newest feature level.
     pub(crate) has_new_release: bool,
     /// Whether a snapshot was installed while the node had a vote floor.
     pub(crate) filled_by_snapshot: bool,
@@ -305,7 +307,7 @@ pub(crate) fn bootstrap_cluster(nodes: usize, has_new_release: bool) -> Result<(
     let members = directories.iter().enumerate();
     let members =
         members.map(|(node, directory)| InitialMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
-    let cluster = if has_new_release { cluster_id::marked(0xC1, 2) } else { 0xC1 };
+    let cluster = if has_new_release { cluster_id::marked(0xC1, LEVEL_MAX) } else { 0xC1 };
     let bootstrap = BootstrapRecord { cluster, members };
     for directory in &mut directories {
         directory.found(&bootstrap)?;
@@ -426,7 +428,7 @@ pub(crate) fn assemble(
         executor: Evaluator::new(TEXT_MAX),
         coordination: Requests::new(),
         watches,
-        supports_level_2: member.has_new_release,
+        has_new_release: member.has_new_release,
         fresh_at: NO_STATE,
         planned_wait: 0,
         stamps: BTreeMap::new(),
@@ -436,6 +438,7 @@ pub(crate) fn assemble(
         links,
         stopping: None,
         leads: None,
+        last_proposal: EntryId::default(),
         exiting: false,
         _lock: opened.lock,
     };
@@ -452,7 +455,7 @@ impl NodeProcess {
             term: position.term,
             last: position.last_promised(),
             attempt: self.attempts,
-            features: if self.supports_level_2 { SUPPORTS_LEVEL_2 } else { 0 },
+            features: if self.has_new_release { SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 } else { 0 },
             ..bare_hello(&self.name, "", self.identity, Vec::new(), link)
         }
     }

@@ -55,7 +55,7 @@ impl World {
     /// Puts a process that has opened its log into service.
     pub(crate) fn has_started(&mut self, node: usize, process: NodeProcess, found: RecoveredState) {
         self.counts.starts += 1;
-        self.oracle.levels.supported.extend(process.supports_level_2.then_some(node));
+        self.oracle.levels.supported.extend(process.has_new_release.then_some(node));
         let rolled_back = self.is_rolled_back(node, &found);
         if !rolled_back {
             let guessed = self.oracle.never_reached(node, found.floor);
@@ -264,10 +264,9 @@ impl World {
         }
         self.pass_time(node);
         let Some(process) = &mut self.members[node].process else { return };
-        let before = process.replica.node().last();
         let actions = process.replica.flush();
         self.counts.events += 1;
-        self.note_proposals(node, before);
+        self.note_proposals(node);
         self.publish(node);
         self.check_read_leases();
         self.follow_members(node);
@@ -332,19 +331,21 @@ impl World {
         if let Event::Note(_, ReplicaMessage::LeaderTime { term, stamp, .. }) = event {
             process.stamps.entry(stamp).or_insert(term);
         }
-        let (before, floor) = (process.replica.node().last(), process.replica.node().floor());
+        let floor = process.replica.node().floor();
         process.replica.handle(event);
         let core = process.replica.node();
         self.counts.floors_lowered += u64::from(core.floor() < floor && core.floor().term > 0);
-        self.note_proposals(node, before);
+        self.note_proposals(node);
         self.note_leadership(node);
     }
 
-    /// Tells the oracle about the client writes that have entered the log after the entry `before`.
-    fn note_proposals(&mut self, node: usize, before: EntryId) {
+    /// Tells the oracle about the client writes that have entered the log since the last call.
+    fn note_proposals(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
+        let before = process.last_proposal;
         let new: Vec<_> = process.replica.waiting.writes().rev().take_while(|(entry, ..)| *entry > before).collect();
         for (entry, &client, slot) in new.into_iter().rev() {
+            process.last_proposal = entry;
             process.traffic.proposed((client, slot), entry);
             match client {
                 EXECUTOR | DISPATCHER | DIRECT => {}
@@ -456,6 +457,7 @@ impl World {
         for reply in replies {
             self.answer(node, reply);
         }
+        self.wake_scheduler(node);
         if ask_peers {
             let time = self.random.spread(REQUEST_TIME);
             self.schedule(self.now + time, SimEvent::AskPeers { node, incarnation });

@@ -68,7 +68,7 @@ impl World {
         let leader = self.leader().and_then(|leader| Some((leader, self.members[leader].process.as_ref()?)));
         let setting = leader.map(|(_, process)| process.replica.read_leases.promise_ms);
         // An old release does not know the command.
-        let leader = leader.filter(|(_, process)| process.supports_level_2).map(|(leader, _)| leader);
+        let leader = leader.filter(|(_, process)| process.has_new_release).map(|(leader, _)| leader);
         self.wanted_promise_ms = self.wanted_promise_ms.filter(|wanted| Some(*wanted) != setting && !self.quiet);
         let Some(wanted) = self.wanted_promise_ms else { return };
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::OrderReadLeases);

@@ -351,6 +351,13 @@ impl World {
         self.run_scheduler(node, finished);
     }
 
+    /// Lets a scheduler notice deadlines and the end of a term. A deposed leader does not answer its entries at once.
+    pub(crate) fn wake_scheduler(&mut self, node: usize) {
+        if self.members[node].process.as_ref().is_some_and(|process| !process.coordination.scheduler.is_idle()) {
+            self.run_scheduler(node, Vec::new());
+        }
+    }
+
     /// Runs the waiting calls and answers the finished ones, as the executor thread does.
     fn run_scheduler(&mut self, node: usize, mut finished: Finished<CallJob>) {
         while self.run_batch(node, &mut finished) {}
@@ -384,6 +391,7 @@ impl World {
         let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
         let scheduler = &mut process.coordination.scheduler;
         scheduler.set_now(now);
+        scheduler.note_serving(term, finished);
         scheduler.expire(finished);
         let Some(entries) = scheduler.run(&mut source, start, shared, finished) else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } =

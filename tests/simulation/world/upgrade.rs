@@ -21,7 +21,7 @@ impl World {
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::Upgrade);
         let Some(leader) = self.leader() else { return };
         // An old release does not know the command.
-        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.supports_level_2) else {
+        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.has_new_release) else {
             return;
         };
         process.read_queue.request_upgrade(bounded(1).0);
@@ -34,7 +34,7 @@ impl World {
 pub(crate) fn upgrade_is_due(world: &World, isolated: u64) -> bool {
     let allows = |node: usize| {
         let process = world.members.get(node).and_then(|member| member.process.as_ref());
-        isolated >> node & 1 == 0 && process.is_some_and(|process| process.supports_level_2)
+        isolated >> node & 1 == 0 && process.is_some_and(|process| process.has_new_release)
     };
     let all_allow = || {
         world
