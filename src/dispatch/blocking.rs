@@ -12,13 +12,15 @@ use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
-use crate::service::limits::timeout_ms;
+use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, timeout_ms};
 use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{Operation, bind_index, encode_operations};
+use crate::storage::files::origin::{OriginReplies, RequestId};
+use crate::storage::files::record::{Operation, bind_index, bind_term, encode_operations};
+use apexkv_client::protocol::Status;
 use apexkv_client::user::{Need, User};
 use std::time::{Duration, Instant};
 
@@ -50,6 +52,9 @@ pub(crate) struct Blocking<'a> {
     pub(super) attached: &'a Attached,
     pub(super) principal: &'a Principal,
     deadline: Instant,
+    /// See [`Blocking::bind`].
+    term: Option<u64>,
+    id: Option<RequestId>,
 }
 
 impl<'a> Blocking<'a> {
@@ -64,9 +69,21 @@ impl<'a> Blocking<'a> {
         pipeline.wait_for_replies()?;
         let attached = node.attached.get().ok_or(Fault::NO_LEADER)?;
         let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
-        let mut request = Blocking { pipeline, node, attached, principal, deadline };
+        let mut request = Blocking { pipeline, node, attached, principal, deadline, term: None, id: None };
         request.check(|_, _| Feature::Leases.require(node.level()).map_err(Fault::from))?;
         Ok(request)
+    }
+
+    /// Binds its writes to `term`, for a client that cannot retry safely. If this node is deposed, they then wait for
+    /// the fate of their entries. With an `id`, each entry names the request, and records its own key as the reply.
+    pub(crate) fn bind(&mut self, term: u64, id: Option<RequestId>) {
+        self.term = Some(term);
+        self.id = id;
+    }
+
+    /// Whether it goes on waiting when this node is deposed.
+    pub(super) fn is_patient(&self) -> bool {
+        self.term.is_some()
     }
 
     /// Runs a check against this node's state, and returns its result with the client's permissions. The state may be
@@ -142,8 +159,7 @@ impl<'a> Blocking<'a> {
         let now = self.node.shared.time.moment();
         let operations =
             [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
-        let mut records = Vec::new();
-        encode_operations(&mut records, &operations);
+        let mut records = self.encode(&operations);
         bind_index(&mut records, since);
         self.commit_record(records, Some(now), permissions)
     }
@@ -156,9 +172,26 @@ impl<'a> Blocking<'a> {
         now: Option<LeaderTimeSample>,
         rights: Permissions,
     ) -> Result<Option<u64>, Failure> {
-        let mut records = Vec::new();
-        encode_operations(&mut records, operations);
-        self.commit_record(records, now, rights)
+        self.commit_record(self.encode(operations), now, rights)
+    }
+
+    /// Returns the record of operations on one key.
+    fn encode(&self, operations: &[Operation<'_>]) -> Vec<u8> {
+        let mut record = Vec::new();
+        encode_operations(&mut record, operations);
+        if let Some(id) = self.id {
+            let mut origin = OriginReplies::new(id);
+            origin.push(id, RECORDED_REPLY_BYTES_MAX, |out| {
+                out.extend_from_slice(operations[0].key());
+                Status::Ok as u8
+            });
+            let fits = origin.append_to(&mut record, 0);
+            assert!(fits, "the record of a system key is small");
+        }
+        if let Some(term) = self.term {
+            bind_term(&mut record, term);
+        }
+        record
     }
 
     fn commit_record(

@@ -13,7 +13,9 @@ use crate::service::memory::Reservation;
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_key, lease_of_key};
+use crate::storage::index::store::Store;
 use apexkv_client::user::Need;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The pauses between two checks whether the keys of a revoked lease are gone. That normally takes one commit.
@@ -110,17 +112,23 @@ pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure>
 pub(crate) fn revoke(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
     let result = remove(request, id);
     if let Ok(()) | Err(Failure::Fault(Fault { kind: FaultKind::LeaseGone, .. })) = result {
-        let mut pause = POLL_MIN;
-        while request.attached.values.store.has_leased_keys(id) {
-            let left = match request.time_left() {
-                Some(left) if request.node.serving() > 0 => left,
-                _ => return Err(Fault::new(FaultKind::Unknown, KEYS_REMAIN).into()),
-            };
-            std::thread::sleep(pause.min(left));
-            pause = POLL_MAX.min(pause * 3 / 2);
-        }
+        let node = request.node;
+        let may_wait = || node.serving() > 0 || (request.is_patient() && !node.is_stopping.load(Relaxed));
+        wait_for_keys(&request.attached.values.store, id, || request.time_left().filter(|_| may_wait()))?;
     }
     result
+}
+
+/// Waits, in any role, until this node has applied the deletion of a removed lease's keys.
+pub(crate) fn wait_for_keys(store: &Store, id: u64, time_left: impl Fn() -> Option<Duration>) -> Result<(), Fault> {
+    let mut pause = POLL_MIN;
+    // The id is granted again only once they are gone.
+    while store.has_leased_keys(id) && store.lookup(&lease_key(id)).is_none() {
+        let left = time_left().ok_or(Fault::new(FaultKind::Unknown, KEYS_REMAIN))?;
+        std::thread::sleep(pause.min(left));
+        pause = POLL_MAX.min(pause * 3 / 2);
+    }
+    Ok(())
 }
 
 fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {

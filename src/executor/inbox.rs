@@ -18,6 +18,7 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::slots::Wait;
 use crate::service::users::caller::Principal;
+use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -174,14 +175,17 @@ impl Job for ExecutorJob {
     fn numbered(&self) -> Option<&NumberedRequest> {
         match self {
             ExecutorJob::Client(job) => job.numbered(),
-            ExecutorJob::Solo(_) => None,
+            ExecutorJob::Solo(job) => job.numbered.as_ref(),
         }
     }
 
     fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
         match self {
             ExecutorJob::Client(job) => job.record(result, out),
-            ExecutorJob::Solo(_) => unreachable!("a solo job has no number"),
+            ExecutorJob::Solo(job) => {
+                job.procedure.record(out);
+                Status::Ok as u8
+            }
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Solo jobs. One belongs to no pipeline, so it is ordered with no other job, and it shares its entry with none.
 //! Entries of one batch still share a commit.
 
+use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::users::caller::Principal;
+use crate::storage::files::origin::RequestId;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -17,6 +19,9 @@ pub(crate) trait SoloProcedure: Send + Sync {
     /// See [`Job::likely_key`](crate::executor::job::Job::likely_key).
     fn likely_key(&self) -> Option<&[u8]>;
 
+    /// Appends what another node needs to answer the last run from its entry.
+    fn record(&self, out: &mut Vec<u8>);
+
     /// Takes the outcome: the index of the entry, or 0 if the last run proposed none and was confirmed. It must not
     /// block.
     fn finish(self: Box<Self>, outcome: Result<u64, Fault>);
@@ -28,13 +33,21 @@ pub(crate) struct SoloJob {
     pub(super) principal: Arc<Principal>,
     /// It runs only in this term.
     pub(super) term: u64,
+    pub(super) numbered: Option<NumberedRequest>,
     pub(super) procedure: Box<dyn SoloProcedure>,
 }
 
 impl SoloJob {
-    pub(crate) fn new(procedure: Box<dyn SoloProcedure>, principal: Arc<Principal>, term: u64) -> SoloJob {
+    /// With an `id`, its entry names it.
+    pub(crate) fn new(
+        procedure: Box<dyn SoloProcedure>,
+        principal: Arc<Principal>,
+        term: u64,
+        id: Option<RequestId>,
+    ) -> SoloJob {
         static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
-        SoloJob { client: NEXT_CLIENT.fetch_add(2, Relaxed), principal, term, procedure }
+        let numbered = id.map(|id| NumberedBatch::new(id, [true]).request(id.number));
+        SoloJob { client: NEXT_CLIENT.fetch_add(2, Relaxed), principal, term, numbered, procedure }
     }
 
     /// See [`SoloProcedure::finish`].

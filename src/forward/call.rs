@@ -2,10 +2,13 @@
 //!
 //! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the
 //! bytes that it announces. The client's node collects them, and renews the credit once it has memory for all of them.
+//! A write is numbered if the feature level allows it, so that the log shows its fate if that reply does not come.
 
 use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
+use crate::forward::inquiry::Inquiry;
 use crate::forward::link::Reserved;
 use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
+use crate::forward::outcomes::{Fate, Knowledge};
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
@@ -14,6 +17,7 @@ use crate::service::reply_queue::ReplyQueue;
 use crate::service::slots::ReplySlot;
 use crate::service::users::caller::Principal;
 use crate::storage::files::fields::Malformed;
+use crate::storage::files::origin::RequestId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,6 +34,8 @@ pub(crate) struct InboundCall {
     pub(crate) peer: NodeId,
     /// It may run only in this term.
     pub(crate) term: u64,
+    /// Set if its entry must name it.
+    pub(crate) id: Option<RequestId>,
     /// What the protocol needs to decode the request.
     pub(crate) context: u64,
     pub(crate) deadline: Instant,
@@ -77,6 +83,8 @@ pub(crate) struct CallRequest<'a> {
     /// What the protocol needs to decode it.
     pub(crate) context: u64,
     pub(crate) bytes: &'a [u8],
+    /// Whether it must not run twice.
+    pub(crate) writes: bool,
 }
 
 /// A call in flight, at the client's node. Dropping it tells the leader to send no more of the reply.
@@ -84,6 +92,8 @@ pub(crate) struct ForwardedCall {
     id: u64,
     link: Arc<Outbound>,
     reply: Arc<CallReply>,
+    /// Set for a numbered call, until its fate is taken.
+    inquiry: Option<Inquiry>,
     /// When a leader of a later term was first known.
     deposed_since: Option<Instant>,
 }
@@ -94,13 +104,14 @@ impl ForwardedCall {
     pub(crate) fn send(
         link: Arc<Outbound>,
         term: u64,
-        CallRequest { context, bytes }: CallRequest<'_>,
+        CallRequest { context, bytes, writes }: CallRequest<'_>,
         principal: &Principal,
         time_left: Duration,
         memory: Reservation,
         wake: &Waker,
     ) -> Option<ForwardedCall> {
         let timeout_ms = leader_timeout_ms(time_left);
+        let inquiry = if writes { link.number(term, 1) } else { None };
         let header = BatchHeader {
             client: NO_CLIENT,
             term,
@@ -109,13 +120,13 @@ impl ForwardedCall {
             has_scripts: false,
             follows_gap: false,
             is_call: true,
-            first: None,
+            first: inquiry.as_ref().map(|inquiry| inquiry.first),
         };
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
         let reply = Arc::new(CallReply::new(term, memory, wake));
         let id = link.send(&[&head, bytes], Arc::clone(&reply) as Arc<dyn Recipient>)?;
-        Some(ForwardedCall { id, link, reply, deposed_since: None })
+        Some(ForwardedCall { id, link, reply, inquiry, deposed_since: None })
     }
 
     pub(crate) fn term(&self) -> u64 {
@@ -127,6 +138,21 @@ impl ForwardedCall {
         let (end, credit) = self.reply.poll();
         self.link.grant(self.id, credit);
         end
+    }
+
+    pub(crate) fn is_numbered(&self) -> bool {
+        self.inquiry.is_some()
+    }
+
+    /// Returns the fate of a numbered call, once, as soon as the log shows it. Until then it must be called repeatedly.
+    pub(crate) fn poll_log(&mut self, ask_for_fence: impl FnOnce(u64)) -> Option<Fate> {
+        if self.inquiry.as_ref()?.knowledge() != Knowledge::Partial {
+            return self.inquiry.take()?.into_fates().pop();
+        }
+        if !self.link.is_open() {
+            ask_for_fence(self.term());
+        }
+        None
     }
 
     /// Returns when a part of the reply last arrived.

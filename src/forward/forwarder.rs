@@ -90,7 +90,7 @@ impl Forwarder {
 
     /// Asks the leader of `term`, if it still leads, for a fence against the requests of the links that have broken.
     /// The request may get lost, so it must be repeated until the log shows their fates.
-    pub(super) fn ask_for_fence(&self, term: u64) {
+    pub(crate) fn ask_for_fence(&self, term: u64) {
         if let Route::Link(link, current) = self.route()
             && current == term
         {

@@ -183,6 +183,7 @@ impl InboundReader<'_> {
             self.calls.push(InboundCall {
                 peer: link.peer,
                 term: header.term,
+                id: header.first,
                 context: header.context,
                 deadline: Instant::now() + Duration::from_millis(header.timeout_ms.into()),
                 principal,

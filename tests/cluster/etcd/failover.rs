@@ -2,8 +2,8 @@
 //! often it was applied.
 
 use super::{Etcd, Refusal, attempt, below, call, named, pair, refusal, value, with};
-use crate::harness::node::{STALL_VARIABLE, TIMEOUT};
-use crate::harness::{proxy, wait_for};
+use crate::harness::node::TIMEOUT;
+use crate::harness::wait_for;
 use apexkv_chaos::etcd::{Client, decode, list, number};
 use rustix::process::Signal;
 use serde_json::json;
@@ -19,8 +19,8 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// Puts and reads through `nodes` before, during and after `disturb`. Checks that no read fails, that each acknowledged
-/// put was applied once, and no other twice. Returns the errors of the puts.
+/// Puts, reads and uses leases through `nodes` before, during and after `disturb`. Checks that only puts fail, that
+/// each acknowledged one was applied once, and no other twice. Returns the errors of the puts.
 fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etcd)) -> Vec<Refusal> {
     let (is_done, rounds) = (AtomicBool::new(false), [(); 6].map(|()| AtomicUsize::new(0)));
     let write = |writer: usize, mut client: Client| {
@@ -29,6 +29,10 @@ fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etc
             let key = format!("put/{writer}/{}", outcomes.len());
             let outcome = attempt(&mut client, "kv/put", &pair(&key, "1")).map(drop);
             assert!(value(&call(&mut client, "kv/range", &named(&key))) == "1" || outcome.is_err(), "{key} is missing");
+            let lease = json!({"ID": writer + 1, "TTL": 600});
+            call(&mut client, "lease/grant", &lease);
+            assert_eq!(call(&mut client, "lease/keepalive", &json!({"ID": writer + 1}))["TTL"], "600");
+            call(&mut client, "lease/revoke", &json!({"ID": writer + 1}));
             outcomes.push((key, outcome));
             rounds[writer].fetch_add(1, SeqCst);
         }
@@ -64,14 +68,12 @@ fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etc
 }
 
 #[test]
-fn when_the_leader_dies_only_the_writes_in_flight_fail() {
+fn a_killed_or_frozen_leader_fails_no_call() {
     for signal in [Signal::KILL, Signal::STOP] {
         let mut etcd = Etcd::started(3);
         let [leader, followers @ ..] = etcd.roles();
         let errors = errors_during(&mut etcd, &followers, |etcd| etcd.cluster.nodes[leader].signal(signal));
-        // A writer may send one more put before its node has noticed that the link is closed.
-        assert!(errors.len() <= 12, "{errors:?}");
-        errors.into_iter().for_each(|error| assert_eq!(Err::<(), _>(error), refusal(14, "request timed out")));
+        assert_eq!(errors, []);
     }
 }
 
@@ -82,36 +84,6 @@ fn a_planned_handover_fails_no_call() {
     assert_eq!(errors_during(&mut etcd, &[first, second, third], |etcd| etcd.cluster.transfer_to(second)), []);
     call(&mut etcd.gateway(first), "kv/deleterange", &below("put"));
     assert_eq!(errors_during(&mut etcd, &[first, third], |etcd| etcd.cluster.nodes[second].stop()), []);
-}
-
-#[test]
-fn a_write_whose_link_breaks_is_not_sent_again() {
-    let mut etcd = Etcd::new(3);
-    let links = proxy::between_all(&mut etcd.cluster);
-    for node in &mut etcd.cluster.nodes {
-        node.environment.push((STALL_VARIABLE.to_owned(), node.data.with_extension("stall").into()));
-        node.flags.extend(["--disk-stall-handover".to_owned(), "60s".to_owned()]);
-    }
-    let etcd = etcd.start();
-    let ([leader, follower, other], nodes) = (etcd.roles(), &etcd.cluster.nodes);
-    for (path, request) in [("kv/put", pair("key", "1")), ("lease/grant", json!({"TTL": 600}))] {
-        // The reply proves that the link is open.
-        call(&mut etcd.gateway(follower), "kv/range", &named("key"));
-        let before = nodes[leader].wait_status("answers", |_| true).number("last_index");
-        [follower, other].iter().for_each(|node| nodes[*node].stall_syncs(true));
-        let mut client = etcd.gateway(follower);
-        let call = std::thread::spawn(move || attempt(&mut client, path, &request));
-        nodes[leader].wait_status("has the entry", |status| status.number("last_index") > before);
-        [true, false].into_iter().for_each(|is_blocked| links[&(follower, leader)].set_forwarding_blocked(is_blocked));
-        [follower, other].iter().for_each(|node| nodes[*node].stall_syncs(false));
-        assert_eq!(call.join().expect("it does not panic"), refusal(14, "request timed out"), "{path}");
-        nodes[leader].wait_status("has applied the entry", |status| {
-            status.number("applied_index") == status.number("last_index")
-        });
-    }
-    let mut client = etcd.gateway(follower);
-    assert_eq!(call(&mut client, "kv/range", &named("key"))["kvs"][0]["version"], "1");
-    assert_eq!(list(&call(&mut client, "lease/leases", &json!({}))["leases"]).len(), 1);
 }
 
 #[test]

@@ -5,10 +5,7 @@ use crate::harness::node::TIMEOUT;
 use crate::harness::wait_for;
 use apexkv_chaos::etcd::{decode, encode, list, number};
 use apexkv_client::MemberProgress;
-use apexkv_client::backup::Header;
-use apexkv_client::backup_file::BackupFile;
 use serde_json::{Value, json};
-use std::process::Command;
 
 #[test]
 fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
@@ -140,16 +137,7 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
 
 #[test]
 fn below_feature_level_2_calls_fail_with_the_command_that_upgrades() {
-    let etcd = Etcd::new(2);
-    let file = etcd.cluster.scratch().join("backup");
-    let empty =
-        BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 }).and_then(BackupFile::finish);
-    empty.expect("the scratch directory is writable");
-    for node in &etcd.cluster.nodes {
-        let output = Command::new(&node.binary).env_clear().arg("restore").arg(&file).args(node.arguments()).output();
-        assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
-    }
-    let etcd = etcd.start();
+    let etcd = Etcd::new(2).at_level(1).start();
     let serializable = with(named("a"), "serializable", true);
     let calls = [
         ("kv/put", pair("a", "1")),

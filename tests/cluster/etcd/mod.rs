@@ -3,13 +3,15 @@
 //! | file | covers |
 //! |---|---|
 //! | `forwarding` | calls at a follower: headers, large messages, reading one's own writes; members, status and health |
-//! | `failover` | leaders that crash, freeze or hand over, and links that break |
+//! | `failover` | leaders that crash, freeze or hand over, under load |
+//! | `exactly_once` | each kind of write in flight when its link breaks or its leader is deposed |
 //! | `kv` | deletes that race with inserts; keys that other protocols share |
 //! | `leases` | the Lease service |
 //! | `port` | sockets, TLS, the connection limit, stopping |
 //! | `users` | tokens, certificates and each permission |
 //! | `withdrawal` | all ports of a node that cannot serve |
 
+mod exactly_once;
 mod failover;
 mod forwarding;
 mod kv;
@@ -21,9 +23,12 @@ mod withdrawal;
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_chaos::etcd::{Client, Error, decode, encode, number};
+use apexkv_client::backup::{Header, level_record};
+use apexkv_client::backup_file::BackupFile;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 
 /// An error: its gRPC code and its text.
 type Refusal = (i64, String);
@@ -44,6 +49,23 @@ impl Etcd {
             node.flags.extend(["--listen-etcd".to_owned(), address.clone()]);
         }
         Etcd { cluster, addresses }
+    }
+
+    /// Restores an empty backup on all nodes, so that the cluster stays at its feature level.
+    fn at_level(self, level: u32) -> Etcd {
+        let file = self.cluster.scratch().join("backup");
+        let header = Header { cluster: 1, term: 1, index: 1 };
+        let mut backup = BackupFile::create(&file, false, &header).expect("the scratch directory is writable");
+        if level > 1 {
+            backup.add(1, &level_record(level)).expect("the scratch directory is writable");
+        }
+        backup.finish().expect("the scratch directory is writable");
+        for node in &self.cluster.nodes {
+            let output =
+                Command::new(&node.binary).env_clear().arg("restore").arg(&file).args(node.arguments()).output();
+            assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+        }
+        self
     }
 
     fn started(count: usize) -> Etcd {

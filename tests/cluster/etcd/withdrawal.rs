@@ -7,7 +7,7 @@ use apexkv_kit::wait_until;
 use rustix::process::Signal;
 use serde_json::json;
 
-const WITHDRAWN: &str = "clients are sent to other nodes";
+pub(super) const WITHDRAWN: &str = "clients are sent to other nodes";
 
 #[track_caller]
 fn assert_closed(mut redis: Redis) {

@@ -69,8 +69,9 @@ impl Node {
         let pending = Pending::default();
         let filled = Arc::clone(&pending);
         let (sender, receiver) = mailbox::unbounded();
-        write
-            .submit(&sender, Arc::clone(&self.principal), TERM, Instant::now(), move |done| *filled.lock() = done.ok());
+        write.submit(&sender, Arc::clone(&self.principal), TERM, None, Instant::now(), move |done| {
+            *filled.lock() = done.ok()
+        });
         let Some(inbox::Message::Commands(commands)) = receiver.try_iter().next() else { panic!("no job was sent") };
         for job in commands.jobs {
             self.scheduler.add(job.client(), ScheduledJob::new(job, u64::MAX, 0));

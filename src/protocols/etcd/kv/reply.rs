@@ -9,7 +9,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     DeleteRangeResponse, KeyValue, PutResponse, RangeRequest, RangeResponse, Request, ResponseHeader, TxnResponse,
 };
-use crate::protocols::etcd::status::Status;
+use crate::protocols::etcd::status::{Code, Status};
 use crate::service::values::Values;
 use crate::storage::index::state::Located;
 use prost::Message as _;
@@ -23,6 +23,8 @@ const DELETE_PREV_KVS: u32 = 3;
 const TXN_RESPONSES: u32 = 3;
 /// The most that an encoded `KeyValue` adds to its key and value: seven tags, three lengths and four numbers.
 const KEY_VALUE_OVERHEAD: usize = 7 + 3 * 4 + 4 * 10;
+/// A decision may come from another node.
+const UNDECIDED: Status = Status::constant(Code::Internal, "the decision does not match the request");
 
 /// Reads a key with all fields.
 pub(in crate::protocols::etcd) fn key_value(values: &Values, key: &[u8], found: &Located) -> Result<KeyValue, Status> {
@@ -107,7 +109,7 @@ impl Encoder<'_> {
                 self.key_values(PUT_PREV_KV, previous, false)
             }
             Request::RequestDeleteRange(delete) => {
-                let deleted = *self.deleted.next().expect("each delete of the branch is decided") as i64;
+                let deleted = *self.deleted.next().ok_or(UNDECIDED)? as i64;
                 let previous = self.previous(delete.prev_kv && deleted > 0, &delete.key, &delete.range_end)?;
                 if deleted > 0 {
                     self.moment.written.push(key_range(&delete.key, &delete.range_end));
@@ -117,7 +119,7 @@ impl Encoder<'_> {
                 self.key_values(DELETE_PREV_KVS, previous, false)
             }
             Request::RequestTxn(txn) => {
-                let succeeded = *self.succeeded.next().expect("each Txn of the branch is decided");
+                let succeeded = *self.succeeded.next().ok_or(UNDECIDED)?;
                 TxnResponse { header: Some(header.unwrap_or_default()), succeeded, responses: Vec::new() }
                     .encode_raw(&mut self.out);
                 for nested in shape::requests(if succeeded { &txn.success } else { &txn.failure }) {

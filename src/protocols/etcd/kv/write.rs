@@ -20,6 +20,7 @@ use crate::service::limits::{BULK_OPERATIONS_MAX, WORKING_BYTES_MAX};
 use crate::service::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
+use crate::storage::files::origin::RequestId;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::NEVER;
 use parking_lot::Mutex;
@@ -56,12 +57,13 @@ impl Write {
     }
 
     /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that
-    /// is unknown.
+    /// is unknown. With an `id`, its entry names it, and has a record for [`Write::logged`].
     pub(in crate::protocols::etcd) fn submit(
         &self,
         executor: &Sender<inbox::Message>,
         principal: Arc<Principal>,
         term: u64,
+        id: Option<RequestId>,
         deadline: Instant,
         done: impl FnOnce(Result<Executed, Fault>) + Send + Sync + 'static,
     ) {
@@ -71,8 +73,26 @@ impl Write {
             decision: Mutex::new(Err(Status::TIMED_OUT)),
             done,
         };
-        inbox::submit_solo(executor, SoloJob::new(Box::new(procedure), principal, term), deadline);
+        inbox::submit_solo(executor, SoloJob::new(Box::new(procedure), principal, term, id), deadline);
     }
+
+    /// Returns it as executed by the applied entry `index`, whose origin has this `record`.
+    pub(in crate::protocols::etcd) fn logged(&self, index: u64, record: &[u8]) -> Executed {
+        let decision = match RecordedDecision::decode(record) {
+            Ok(RecordedDecision { succeeded, deleted }) => Ok(Decision { revision: index - 1, succeeded, deleted }),
+            Err(_) => Err(Status::TIMED_OUT),
+        };
+        Executed { request: Arc::clone(&self.request), decision, entry: Some(index) }
+    }
+}
+
+/// A [`Decision`] in an origin, as protobuf. That of a Put is empty. The history has the rest of the reply.
+#[derive(prost::Message)]
+struct RecordedDecision {
+    #[prost(bool, repeated, tag = "1")]
+    succeeded: Vec<bool>,
+    #[prost(uint64, repeated, tag = "2")]
+    deleted: Vec<u64>,
 }
 
 struct WriteProcedure<F> {
@@ -156,6 +176,12 @@ impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WritePr
             WriteRequest::Keys(Request::RequestPut(put)) => Some(&put.key),
             WriteRequest::Keys(Request::RequestTxn(txn)) => txn.compare.first().map(|compare| &compare.key[..]),
             _ => None,
+        }
+    }
+
+    fn record(&self, out: &mut Vec<u8>) {
+        if let Ok(Decision { succeeded, deleted, .. }) = &*self.decision.lock() {
+            RecordedDecision { succeeded: succeeded.clone(), deleted: deleted.clone() }.encode_raw(out);
         }
     }
 

@@ -3,7 +3,7 @@
 use crate::dispatch::nonblocking;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
-use crate::protocols::etcd::service::operation::{LeaseOperation, Operation, Placement};
+use crate::protocols::etcd::service::operation::{Operation, Placement};
 use crate::protocols::etcd::service::{cluster, lease, login};
 use crate::protocols::etcd::status::{Status, denial};
 use crate::runtime::promise::Promise;
@@ -49,16 +49,26 @@ impl Attempt {
                 let executed = Arc::clone(&promise);
                 let outlet = Arc::clone(&node.outlet);
                 let began = job.began;
-                write.submit(&attached.executor, Arc::clone(&job.principal), term, job.deadline, move |result| {
-                    outlet.memory.in_flight.release(cost);
-                    if result.is_ok() {
-                        outlet.metrics.write_duration.observe(began.elapsed());
-                    }
-                    executed.fulfil(result);
-                });
+                write.submit(
+                    &attached.executor,
+                    Arc::clone(&job.principal),
+                    term,
+                    job.id,
+                    job.deadline,
+                    move |result| {
+                        outlet.memory.in_flight.release(cost);
+                        if result.is_ok() {
+                            outlet.metrics.write_duration.observe(began.elapsed());
+                        }
+                        executed.fulfil(result);
+                    },
+                );
                 Attempt::Executor(term, promise)
             }
-            Operation::Lease(operation) if is_user() => Attempt::on_lease_worker(job, term, operation.clone()),
+            Operation::Lease(operation) if is_user() => {
+                let operation = operation.clone();
+                Attempt::on_lease_worker(job, move |job| lease::run(&operation, job, term))
+            }
             // The write of an unauthenticated client gets here too: its denial is confirmed like a read.
             operation
                 if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) =>
@@ -72,6 +82,19 @@ impl Attempt {
                 Attempt::Confirmation(term, confirmation.map_err(|fault| job.setback(fault))?)
             }
         })
+    }
+
+    /// Answers a forwarded write from its entry `index`, which this node has applied, and the `record` in its origin.
+    /// Any failure is final.
+    pub(super) fn from_log(job: &Arc<Job>, index: u64, record: Vec<u8>) -> Attempt {
+        match &job.operation {
+            Operation::Write(write) => Attempt::answer(job, 0, Some(write.logged(index, &record))),
+            Operation::Lease(operation) => {
+                let operation = operation.clone();
+                Attempt::on_lease_worker(job, move |job| lease::answer_logged(&operation, job, &record))
+            }
+            _ => unreachable!("only writes are numbered"),
+        }
     }
 
     /// Returns the outcome once there is one.
@@ -111,18 +134,12 @@ impl Attempt {
         Attempt::Worker(promise)
     }
 
-    fn on_lease_worker(job: &Arc<Job>, term: u64, operation: LeaseOperation) -> Attempt {
+    fn on_lease_worker(job: &Arc<Job>, work: impl FnOnce(&Job) -> Outcome + Send + 'static) -> Attempt {
         let workers = &job.services.lease_workers;
         let job = Arc::clone(job);
         let promise = Promise::new(&job.wake);
         let outcome = Arc::clone(&promise);
-        let run = move || {
-            outcome.fulfil(if job.is_over() {
-                Err(Status::TIMED_OUT.into())
-            } else {
-                lease::run(&operation, &job, term)
-            })
-        };
+        let run = move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { work(&job) });
         workers.submit([Box::new(run) as BoxedTask]);
         Attempt::Worker(promise)
     }

@@ -66,8 +66,8 @@ fn run(services: &Arc<Services>, inbox: &Inbox) {
     let mut open = Vec::new();
     while !inbox.is_closed.load(SeqCst) {
         std::mem::swap(&mut arrived, &mut inbox.calls.lock());
-        for InboundCall { peer, term, context, deadline, principal, request, path } in arrived.drain(..) {
-            let origin = Origin::Peer { peer, term, deadline };
+        for InboundCall { peer, term, id, context, deadline, principal, request, path } in arrived.drain(..) {
+            let origin = Origin::Peer { peer, term, id, deadline };
             let sender = Sender { services: Arc::clone(services), principal, origin, wake: Arc::clone(&wake) };
             match wire::method_of(context).and_then(|method| Unary::new(sender, method, request)) {
                 Ok(call) => open.push((call, path)),

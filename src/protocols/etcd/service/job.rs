@@ -13,9 +13,16 @@ use crate::runtime::promise::Waker;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::memory::Reservation;
 use crate::service::users::caller::Principal;
+use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// The pause between two attempts is this part of the call's age, within these bounds. So a call resumes at once after
+/// a quick election, and many calls cost little during a long outage.
+const PAUSE_DIVISOR: u32 = 8;
+const PAUSE_MIN: Duration = Duration::from_micros(500);
+const PAUSE_MAX: Duration = Duration::from_millis(8);
 
 /// A call, as the threads that work for it see it.
 pub(super) struct Job {
@@ -24,6 +31,8 @@ pub(super) struct Job {
     pub(super) principal: Arc<Principal>,
     /// The client's node, if that is another one.
     pub(super) peer: Option<NodeId>,
+    /// Set if that node looks for the call in its log.
+    pub(super) id: Option<RequestId>,
     pub(super) began: Instant,
     pub(super) deadline: Instant,
     pub(super) wake: Waker,
@@ -56,6 +65,12 @@ impl Job {
         self.is_abandoned.load(Relaxed) || Instant::now() >= self.deadline
     }
 
+    /// Returns how long to wait before the next attempt, or the next look at the log.
+    pub(super) fn pause(&self, now: Instant) -> Duration {
+        let age = now.saturating_duration_since(self.began);
+        (age / PAUSE_DIVISOR).clamp(PAUSE_MIN, PAUSE_MAX)
+    }
+
     pub(super) fn member(&self) -> (&Attached, &Arc<Headers>) {
         self.services.member().expect("an attempt starts only on a member")
     }
@@ -67,14 +82,19 @@ impl Job {
         if term == 0 { headers.at(applied) } else { headers.of(self.peer.unwrap_or(headers.member), term, applied) }
     }
 
-    /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed
-    /// out".**
+    /// Returns the setback for an attempt that may have run.
+    pub(super) fn unknown_outcome(&self) -> Setback {
+        if self.operation.writes() { Setback::Final(Status::TIMED_OUT) } else { Setback::Passing(Status::TIMED_OUT) }
+    }
+
+    /// Translates a fault. **For a write, only one that rules out an effect is passing, or has another status than
+    /// "request timed out".**
     pub(super) fn setback(&self, fault: Fault) -> Setback {
         match fault.kind {
             FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
             FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
-            FaultKind::Unknown => Status::TIMED_OUT.into(),
+            FaultKind::Unknown => self.unknown_outcome(),
             FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
             FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => {
                 denial(&self.principal).into()

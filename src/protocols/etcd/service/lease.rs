@@ -8,6 +8,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
     LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    ResponseHeader,
 };
 use crate::protocols::etcd::service::job::{Job, Outcome, message};
 use crate::protocols::etcd::service::operation::LeaseOperation;
@@ -15,7 +16,9 @@ use crate::protocols::etcd::status::Status;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::timeout_ms;
 use crate::service::reply_queue::ReplyQueue;
+use crate::storage::files::reserved::lease_of_key;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 /// Runs an operation, provided that this node serves in `term`.
@@ -32,24 +35,44 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     }
 }
 
+/// Answers a forwarded grant or revocation whose entry this node has applied. `key` is what its origin records.
+pub(super) fn answer_logged(operation: &LeaseOperation, job: &Job, key: &[u8]) -> Outcome {
+    let id = lease_of_key(key).ok_or(Status::TIMED_OUT)?;
+    if let LeaseOperation::Grant { ttl, .. } = *operation {
+        return Ok(granted(job.header(0), id, ttl));
+    }
+    let (attached, _) = job.member();
+    let is_stopping = &job.services.node().is_stopping;
+    let time_left = || job.deadline.checked_duration_since(Instant::now()).filter(|_| !is_stopping.load(Relaxed));
+    lease::wait_for_keys(&attached.values.store, id, time_left).map_err(|_| Status::TIMED_OUT)?;
+    Ok(message(&LeaseRevokeResponse { header: Some(job.header(0)) }))
+}
+
+fn granted(header: ResponseHeader, id: u64, ttl: i64) -> ReplyMessage {
+    message(&LeaseGrantResponse { header: Some(header), id: id as i64, ttl, error: String::new() })
+}
+
 fn reply(
     operation: &LeaseOperation,
     request: &mut Blocking<'_>,
     job: &Job,
     term: u64,
 ) -> Result<Result<ReplyMessage, Status>, Failure> {
+    if job.operation.writes() {
+        request.bind(term, job.id);
+    }
     let header = || Some(job.header(term));
     let mut memory = job.services.node().outlet.memory.output.reservation();
     let reply = match *operation {
         LeaseOperation::Grant { id: 0, ttl } => {
             let id = lease::grant(request, ttl as u64 * 1000)?;
-            message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
+            granted(job.header(term), id, ttl)
         }
         LeaseOperation::Grant { id, ttl } => {
             if !lease::grant_with_id(request, id, ttl as u64 * 1000)? {
                 return Ok(Err(Status::LEASE_EXISTS));
             }
-            message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
+            granted(job.header(term), id, ttl)
         }
         LeaseOperation::Revoke(LeaseRevokeRequest { id }) => {
             lease::revoke(request, id as u64)?;

@@ -15,7 +15,7 @@
 //! | `connection`, `login` | the calls of a connection, and who makes them |
 //! | `operation`, `job` | a decoded unary call; what its attempts share, and why they fail |
 //! | `unary` | finds the leader, and tries again while that is safe |
-//! | `attempt` | one try on this node |
+//! | `attempt`, `remote` | one try on this node, and one at another |
 //! | `wire`, `forwarded` | calls on the forwarding link, and the thread that polls those of other nodes |
 //! | `lease`, `keep_alive`, `cluster` | the Lease service; Status, MemberList, Alarm and health |
 
@@ -29,6 +29,7 @@ mod lease;
 mod login;
 mod node;
 mod operation;
+mod remote;
 mod unary;
 mod wire;
 

@@ -84,6 +84,11 @@ impl Services {
         self.node().attached.get().zip(self.headers.get())
     }
 
+    /// Whether a leader of a later term is known.
+    pub(super) fn is_deposed(&self, term: u64) -> bool {
+        self.host.forwarder().is_some_and(|forwarder| forwarder.is_deposed(term))
+    }
+
     /// Returns the route to the leader. [`Route::Relay`] means that the leader runs release 0.1.0.
     pub(super) fn route(&self) -> Route {
         if self.host.forwarder().is_some() { self.host.route() } else { Route::None }

@@ -112,7 +112,7 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
 fn the_call_of_another_node_is_returned_at_once() {
     let services = services();
     let now = Instant::now();
-    let origin = Origin::Peer { peer: NodeId(2), term: 1, deadline: now + Duration::from_secs(3_600) };
+    let origin = Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: now + Duration::from_secs(3_600) };
     let (times, error) = polls(put(&services, origin, 1).expect("it fits"), now);
     assert_eq!((times.len(), error), (1, Some(Status::NO_LEADER)));
 }
@@ -169,7 +169,7 @@ fn leader() -> Arc<Services> {
 /// Creates a serializable read that another node has forwarded.
 fn get(services: &Arc<Services>, key: &str) -> Unary {
     let principal = Principal::new(&services.node().users, Default::default());
-    let origin = Origin::Peer { peer: NodeId(2), term: 1, deadline: Instant::now() + TIMEOUT };
+    let origin = Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: Instant::now() + TIMEOUT };
     let request = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }.encode_to_vec();
     Unary::new(
         Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) },

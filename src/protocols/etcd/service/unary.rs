@@ -1,14 +1,15 @@
 //! A unary call from its request to its reply. It runs here if this node leads, and otherwise goes over the forwarding
-//! link. It is tried again, until its deadline, while it has had no effect. **A write without a reply is never sent
-//! again.**
+//! link. It is tried again, until its deadline, while it has had no effect. **A write without a reply is sent again
+//! only if the log shows that it has not run.**
 
-use crate::forward::call::{CallEnd, CallRequest, ForwardedCall};
+use crate::forward::call::{CallRequest, ForwardedCall};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::service::attempt::Attempt;
-use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
+use crate::protocols::etcd::service::job::{Job, Setback};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::operation::{Operation, Placement};
+use crate::protocols::etcd::service::remote::{RemoteAttempt, RemoteStep};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
@@ -17,21 +18,13 @@ use crate::service::limits::ETCD_CALL_OVERHEAD;
 use crate::service::standing::Standing;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
+use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// The pause between two attempts is this part of the call's age, within these bounds. So a call resumes at once after
-/// a quick election, and many calls cost little during a long outage.
-const PAUSE_DIVISOR: u32 = 8;
-const PAUSE_MIN: Duration = Duration::from_micros(500);
-const PAUSE_MAX: Duration = Duration::from_millis(8);
 /// The pause after the leader had no memory for a request. Such a request is large.
 const CONGESTION_PAUSE: Duration = Duration::from_millis(100);
-/// How long a client that requires a leader waits for one all the same. That covers an election or a handover.
-const ELECTION_TIME: Duration = Duration::from_millis(700);
-/// How often a forwarded call checks that its leader still leads.
-const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// The threads that work for a call answer by its deadline, unless the node is stopping. The call waits this much
 /// longer.
 const GRACE: Duration = Duration::from_millis(200);
@@ -42,7 +35,7 @@ pub(super) enum Origin {
     /// A client of this node, with its own deadline.
     Client { deadline: Option<Instant>, requires_leader: bool, leaves_at: Standing },
     /// Another node. The call runs only in this term, and is returned with "no leader" if it cannot.
-    Peer { peer: NodeId, term: u64, deadline: Instant },
+    Peer { peer: NodeId, term: u64, id: Option<RequestId>, deadline: Instant },
 }
 
 /// Who makes a call, and who polls it.
@@ -70,6 +63,11 @@ pub(super) struct Unary {
     state: UnaryState,
     /// A serializable read has failed on this node, whose state may be stale.
     has_failed_here: bool,
+    /// When the last attempt began, and the term of the last one that went to a leader.
+    tried_at: Instant,
+    tried_term: Option<u64>,
+    /// The duration of its attempts, which does not count as waiting for a leader.
+    tried_for: Duration,
 }
 
 enum UnaryState {
@@ -79,8 +77,7 @@ enum UnaryState {
         attempt: Attempt,
         is_leader: bool,
     },
-    /// The time is that of the next check of the leader.
-    Forwarded(ForwardedCall, Instant),
+    Forwarded(RemoteAttempt),
 }
 
 impl Unary {
@@ -101,18 +98,30 @@ impl Unary {
             Origin::Client { deadline, .. } => (None, deadline.map_or(latest, |deadline| deadline.min(latest))),
             Origin::Peer { peer, deadline, .. } => (Some(peer), deadline),
         };
+        let id = if let Origin::Peer { id, .. } = origin { id } else { None };
         let job = Arc::new(Job {
             services,
             operation,
             principal,
             peer,
+            id,
             began,
             deadline,
             wake,
             is_abandoned: AtomicBool::new(false),
             _memory: memory,
         });
-        Ok(Unary { job, origin, method, message, state: UnaryState::Paused(began, None), has_failed_here: false })
+        Ok(Unary {
+            job,
+            origin,
+            method,
+            message,
+            state: UnaryState::Paused(began, None),
+            has_failed_here: false,
+            tried_at: began,
+            tried_term: None,
+            tried_for: Duration::ZERO,
+        })
     }
 
     /// Advances the call. It must not be polled again once it is done.
@@ -141,15 +150,12 @@ impl Unary {
                     }
                     Some(outcome) => outcome,
                 },
-                UnaryState::Forwarded(call, check_at) => match call.poll() {
-                    Some(end) => self.ended(end),
-                    None if now < *check_at => return UnaryStep::Pending(*check_at),
-                    None if is_in_vain(call, &self.job, now) => {
-                        let end = call.give_up();
-                        self.ended(end)
-                    }
-                    None => {
-                        *check_at = now + CHECK_INTERVAL;
+                UnaryState::Forwarded(attempt) => match attempt.poll(&self.job, now) {
+                    RemoteStep::Pending(time) => return UnaryStep::Pending(time),
+                    RemoteStep::Ended(outcome) => outcome,
+                    RemoteStep::Logged { index, record } => {
+                        let attempt = Attempt::from_log(&self.job, index, record);
+                        self.state = UnaryState::Here { attempt, is_leader: false };
                         continue;
                     }
                 },
@@ -157,12 +163,10 @@ impl Unary {
             let (status, pause) = match outcome {
                 Ok(message) => return UnaryStep::Done(Ok(message)),
                 Err(Setback::Final(status)) => return UnaryStep::Done(Err(status)),
-                Err(Setback::Passing(status)) => {
-                    let age = now.saturating_duration_since(self.job.began);
-                    (status, (age / PAUSE_DIVISOR).clamp(PAUSE_MIN, PAUSE_MAX))
-                }
+                Err(Setback::Passing(status)) => (status, self.job.pause(now)),
                 Err(Setback::Congested) => (Status::TOO_MANY_REQUESTS, CONGESTION_PAUSE),
             };
+            self.tried_for += now.saturating_duration_since(self.tried_at);
             if !self.may_retry(&status, now) {
                 return UnaryStep::Done(Err(status));
             }
@@ -176,12 +180,13 @@ impl Unary {
         match &self.state {
             UnaryState::Paused(..) => false,
             UnaryState::Here { attempt, .. } => attempt.is_running(),
-            UnaryState::Forwarded(call, _) => call.is_running(),
+            UnaryState::Forwarded(attempt) => attempt.is_running(),
         }
     }
 
     /// Starts an attempt, here or at the leader.
-    fn start(&self, now: Instant) -> Result<UnaryState, Setback> {
+    fn start(&mut self, now: Instant) -> Result<UnaryState, Setback> {
+        self.tried_at = now;
         let job = &self.job;
         let services = &job.services;
         let placement = job.operation.placement();
@@ -192,6 +197,9 @@ impl Unary {
             Origin::Client { .. } if placement == Placement::Local => return here(0),
             Origin::Client { .. } => services.route(),
         };
+        if let Route::Local(term) | Route::Link(_, term) = route {
+            self.tried_term = Some(term);
+        }
         match route {
             Route::Local(term) => here(term),
             _ if placement == Placement::Anywhere && job.peer.is_none() && self.may_read_here(&route) => here(0),
@@ -203,11 +211,16 @@ impl Unary {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
-                let request = CallRequest { context: wire::context_of(self.method), bytes: &self.message };
+                let request = CallRequest {
+                    context: wire::context_of(self.method),
+                    bytes: &self.message,
+                    writes: job.operation.writes(),
+                };
                 let memory = services.node().outlet.memory.output.reservation();
                 let call =
                     ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
-                Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
+                let call = call.ok_or(Setback::Passing(Status::NO_LEADER))?;
+                Ok(UnaryState::Forwarded(RemoteAttempt::new(call, now)))
             }
             Route::Relay => Err(Status::old_leader().into()),
             Route::None => Err(Setback::Passing(Status::NO_LEADER)),
@@ -230,34 +243,17 @@ impl Unary {
     }
 
     fn may_retry(&self, status: &Status, now: Instant) -> bool {
-        let election_time = ELECTION_TIME + self.job.services.node().shared.time.election_delay();
+        let services = &self.job.services;
+        let is_within_election = now < self.job.began + self.tried_for + services.node().shared.election_time();
         let waits_for_leader = match self.origin {
-            Origin::Client { leaves_at, .. } if self.job.services.standing() >= leaves_at => false,
-            Origin::Client { requires_leader, .. } => !requires_leader || now < self.job.began + election_time,
+            // The standing lags when a call is returned because this node has just heard from the next leader.
+            Origin::Client { leaves_at, .. } if services.standing() >= leaves_at => {
+                is_within_election && self.tried_term.is_some_and(|term| services.is_deposed(term))
+            }
+            Origin::Client { requires_leader, .. } => !requires_leader || is_within_election,
             Origin::Peer { .. } => false,
         };
         now < self.job.deadline && (waits_for_leader || *status != Status::NO_LEADER)
-    }
-
-    /// Returns the outcome of a forwarded attempt.
-    fn ended(&self, end: CallEnd) -> Outcome {
-        match end {
-            CallEnd::Replied(summary, bytes, memory) => {
-                if let Some(headers) = self.job.services.headers.get() {
-                    headers.note_forwarded(summary.index);
-                }
-                match wire::read_error(summary, &bytes) {
-                    None => Ok(ReplyMessage { bytes, reservation: Some(Box::new(memory)) }),
-                    // The leader sends only a code and a text; see `wire`.
-                    Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
-                    Some(status) => Err(status.into()),
-                }
-            }
-            CallEnd::NotExecuted => Err(Setback::Passing(Status::NO_LEADER)),
-            CallEnd::Congested => Err(Setback::Congested),
-            CallEnd::Lost if self.job.operation.writes() => Err(Status::TIMED_OUT.into()),
-            CallEnd::Lost => Err(Setback::Passing(Status::TIMED_OUT)),
-        }
     }
 }
 
@@ -265,23 +261,4 @@ impl Drop for Unary {
     fn drop(&mut self) {
         self.job.is_abandoned.store(true, Relaxed);
     }
-}
-
-/// Whether to stop waiting for the reply to a forwarded call.
-fn is_in_vain(call: &mut ForwardedCall, job: &Job, now: Instant) -> bool {
-    let services = &job.services;
-    // A large reply may take longer than the timeout, as long as it keeps arriving.
-    if let Some(progress) = call.progress() {
-        return now > progress + services.node().shared.limits.request_timeout;
-    }
-    if now >= job.deadline {
-        return true;
-    }
-    if !job.operation.writes() {
-        return !matches!(services.route(), Route::Link(_, term) if term == call.term());
-    }
-    if !services.host.forwarder().is_some_and(|forwarder| forwarder.is_deposed(call.term())) {
-        return false;
-    }
-    call.note_deposed(now)
 }

@@ -2,7 +2,7 @@
 //!
 //! The context of a call is its method, and its request is the client's protobuf. The reply is the protobuf for the
 //! client, or a gRPC code (1 byte) and a text. Its envelope has the leader's applied index. "No leader" means that the
-//! call had no effect.
+//! call had no effect, and "request timed out" says nothing about that.
 
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::status::{Code, Status};
