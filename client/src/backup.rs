@@ -11,7 +11,7 @@
 //! ```text
 //! offset size field
 //!      0    8 magic          "ApexKVbk"
-//!      8    4 version        2; 3 if the cluster is at feature level 2
+//!      8    4 version        2; 3 if the cluster is above feature level 1
 //!     12   16 cluster id     of the source cluster
 //!     28    8 term           of the last entry in the state
 //!     36    8 index          of that entry; no version in the file is higher

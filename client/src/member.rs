@@ -77,16 +77,17 @@ impl Client {
         self.perform(Command::Member, &[], &[&request.encode()], decode())
     }
 
-    /// Raises the cluster's feature level to the highest that the leader supports. Leases and exactly-once writes need
-    /// level 2, at which new clusters start. **There is no way back**: afterwards, release 0.1.0 can neither join the
-    /// cluster nor open its files.
+    /// Raises the cluster's feature level to the highest that all members support. A new cluster does that by itself.
+    /// **There is no way back**: afterwards, a release without that level can neither join the cluster nor open its
+    /// files.
     ///
     /// Repeat the call until it returns [`MemberProgress::Done`]. Every member must be running, learners included;
     /// until then, [`MemberProgress::UnderWay`] names those that are down. In a cluster that is upgraded already, the
     /// call changes nothing.
     ///
     /// # Errors
-    /// [`Error::Refused`], which names the nodes, if any of them runs an older release.
+    /// [`Error::Refused`], which names the nodes, if any of them runs release 0.1.0. Nodes of a later release that
+    /// hold the level down are named by [`MemberProgress::Done`].
     pub fn upgrade(&mut self) -> Result<MemberProgress, Error> {
         self.member_since_level_2(&[&UPGRADE], "an upgrade of the feature level")
     }

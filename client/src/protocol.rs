@@ -126,7 +126,7 @@
 //! | 3 promote a learner to voter | | the member | |
 //! | 4 replace | | the member to replace | the `--id` of the new node; empty to keep the same id |
 //! | 5 transfer leadership | | the new leader | |
-//! | 6 raise the feature level to the highest that the leader supports | | 0 | |
+//! | 6 raise the feature level to the highest that all members support | | 0 | |
 //! | 7 turn read leases on or off | 1: on | with flag 1, the promise time in ms; 0 for the election timeout | |
 //!
 //! *Progress* is 0 if the change is complete, 1 while it is in progress or waiting, and 2 if it must be confirmed with

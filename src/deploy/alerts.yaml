@@ -97,7 +97,7 @@ groups:
         expr: max by (cluster) (max_over_time(apexkv_problem{cause="feature_level"}[10m])) > 0
         for: 1d
         labels: { severity: info }
-        annotations: { summary: "The cluster refuses the newest features: apexkv-client status says what an upgrade needs" }
+        annotations: { summary: "The cluster lacks the newest features: apexkv-client status says what an upgrade needs" }
       - alert: ApexKVDiskFullSoon
         expr: predict_linear(apexkv_disk_free_bytes[2h], 4 * 3600) < 0 and apexkv_disk_free_bytes / apexkv_disk_size_bytes < 0.2
         for: 15m

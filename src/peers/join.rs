@@ -26,7 +26,7 @@ use crate::replica::controller::JoinMode;
 use crate::runtime::notices::{Notices, Throttle};
 use crate::runtime::notify;
 use crate::storage::files::cluster_id;
-use crate::storage::files::membership::{LEVEL_MAX, MembershipEntry};
+use crate::storage::files::membership::{LEVEL, LEVEL_MAX, MembershipEntry};
 use crate::storage::recovery::directory::InitialMember;
 
 /// Pause between polling rounds.
@@ -166,8 +166,9 @@ impl JoinPoller<'_> {
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return PollOutcome::Changed;
                 } else {
-                    if self.levels.values().all(|level| *level >= LEVEL_MAX) {
-                        record.cluster = cluster_id::marked(record.cluster, LEVEL_MAX);
+                    let common_level = self.levels.values().copied().fold(LEVEL_MAX, u32::min);
+                    if common_level > LEVEL {
+                        record.cluster = cluster_id::marked(record.cluster, common_level);
                     }
                     let cluster = record.cluster;
                     let members = record.members.len();

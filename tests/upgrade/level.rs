@@ -1,12 +1,16 @@
-//! The upgrade for good: a cluster of 0.1.0 under load gets this version and then feature level 2, and keeps 0.1.0 out
-//! from then on.
+//! The upgrade for good: a cluster of a release, under load, gets this version and then feature level 3, and keeps that
+//! release out from then on.
 
 use crate::harness::files::copy_directory;
 use crate::harness::ledger::{self, Load};
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::{ToolResult, run};
 use crate::harness::{Cluster, wait_for};
-use crate::nodes::{client_command, new, old, restart, send_snapshot, use_command_line};
+use crate::load::NodeClients;
+use crate::nodes::{client_command, new, old, old_level, restart, send_snapshot, use_command_line};
+use crate::pubsub::PubSub;
+use apexkv_client::backup::Header;
+use apexkv_client::backup_file::BackupFile;
 use apexkv_client::{Client, Error, MemberProgress, WatchOptions};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,14 +18,54 @@ use std::process::Command;
 use std::time::Duration;
 
 const LEASE_TTL: Duration = Duration::from_secs(3600);
-const TOO_OLD: &str = "supports only level 1: restart that node with a newer release";
+
+#[test]
+fn a_mixed_cluster_at_level_1_is_upgraded_as_far_as_the_old_version_goes() {
+    let mut cluster = Cluster::new(3);
+    let file = cluster.scratch().join("empty");
+    let empty = BackupFile::create(&file, false, &Header { cluster: 1, term: 1, index: 1 });
+    empty.and_then(BackupFile::finish).expect("the scratch directory is writable");
+    cluster.nodes[2].binary = old();
+    for node in &cluster.nodes {
+        let restored = run(Command::new(&node.binary).arg("restore").arg(&file).args(node.arguments()));
+        assert_eq!(restored.code, Some(0), "{}", restored.output());
+    }
+    cluster.start_all();
+    cluster.transfer_to(0);
+    assert_upgrade_names_node_2(&cluster, 0);
+}
+
+/// Node 2 must be the only one that runs the old version.
+fn assert_upgrade_names_node_2(cluster: &Cluster, leader: usize) {
+    let ended = run(client_command(cluster, &cluster.nodes[leader], &new()).arg("upgrade"));
+    assert!(ended.output().contains(&format!("too old: {} (", cluster.nodes[2].id)), "{}", ended.output());
+    assert_eq!(ended.code == Some(0), old_level() > 1, "{}", ended.output());
+    wait_for_level(&cluster.nodes[leader], old_level());
+}
+
+pub(crate) fn wait_for_level(node: &Node, level: u32) {
+    node.wait_status(&format!("is at level {level}"), |status| status.0["feature_level"] == level);
+}
+
+/// All nodes must run this version.
+pub(crate) fn assert_upgrade_is_offered(cluster: &Cluster) {
+    let offer = "all members support level 3. Run `apexkv-client upgrade`";
+    let status = wait_for("the notice", TIMEOUT, || {
+        let (_, status) = cluster.wait_leader();
+        status.0["problems"].to_string().contains(offer).then_some(status)
+    });
+    assert_eq!(status.0["feature_level"], old_level());
+}
 
 /// The nodes must be stopped, and run the old version.
 pub(crate) fn raise(cluster: &mut Cluster) {
     cluster.start_all();
     let (writers, mut client) = (Load::with_length(cluster, 64), cluster.client(TIMEOUT));
-    assert_refused(client.upgrade(), "is too old for an upgrade");
-    let copy = cluster.scratch().join("copy at level 1");
+    let clients = NodeClients::start(cluster);
+    if old_level() == 1 {
+        assert_refused(client.upgrade(), "is too old for an upgrade");
+    }
+    let copy = cluster.scratch().join("copy from before the upgrade");
     for number in 0..3 {
         cluster.nodes[number].stop();
         if number == 2 {
@@ -34,33 +78,44 @@ pub(crate) fn raise(cluster: &mut Cluster) {
         restart(cluster, number);
         cluster.transfer_to(number);
         writers.wait_progress(100);
+        clients.wait_progress(20);
         // A client of this leader only: a node of 0.1.0 does not understand the requests well enough to redirect them.
         client = cluster.nodes[number].client(TIMEOUT);
-        assert_refused(client.grant_lease(LEASE_TTL), "apexkv-client upgrade");
+        if old_level() == 1 {
+            assert_refused(client.grant_lease(LEASE_TTL), "apexkv-client upgrade");
+        }
         if number == 1 {
-            assert_refused(client.upgrade(), &format!("too old: {} (", cluster.nodes[2].id));
+            assert_upgrade_names_node_2(cluster, number);
         }
     }
-    assert_eq!(sessions_and_leases(cluster, &mut client), [0, 0]);
+    if old_level() == 1 {
+        assert_eq!(sessions_and_leases(cluster, &mut client), [0, 0]);
+    }
+    assert_upgrade_is_offered(cluster);
     old_tools_accept_a_backup(cluster);
 
+    let pubsub = PubSub::start(cluster);
+    pubsub.wait_progress();
     let upgraded = run(client_command(cluster, &cluster.nodes[0], &new()).arg("upgrade"));
     assert!(
-        upgraded.code == Some(0) && upgraded.out.contains("the cluster is at feature level 2"),
+        upgraded.code == Some(0) && upgraded.out.contains("the cluster is at feature level 3"),
         "{}",
         upgraded.output()
     );
     writers.wait_progress(100);
+    clients.wait_progress(20);
+    pubsub.wait_progress();
+    pubsub.finish();
     features_work(cluster);
     use_command_line(cluster, &old());
     // Afterwards, node 2 has the level only from a snapshot.
     send_snapshot(cluster, 0, 2);
-    cluster
-        .nodes
-        .iter()
-        .for_each(|node| drop(node.wait_status("is at level 2", |status| status.0["feature_level"] == 2)));
+    for node in &cluster.nodes {
+        wait_for_level(node, 3);
+    }
     old_tools_refuse_a_backup(cluster);
     old_node_is_kept_out(cluster, &copy);
+    clients.finish(cluster);
     ledger::verify(cluster, &writers.finish());
 }
 
@@ -79,7 +134,7 @@ fn sessions_and_leases(cluster: &Cluster, client: &mut Client) -> [usize; 2] {
 fn features_work(cluster: &Cluster) {
     let mut client = cluster.client(TIMEOUT);
     let mut watch = client.watch(&WatchOptions::key(b"leased")).expect("the cluster serves");
-    let lease = client.grant_lease(LEASE_TTL).expect("the cluster is at level 2");
+    let lease = client.grant_lease(LEASE_TTL).expect("the cluster is at level 3");
     let version = client.set_leased(b"leased", b"value", lease).expect("the lease exists");
     assert!(sessions_and_leases(cluster, &mut client).iter().all(|records| *records > 0));
     client.revoke_lease(lease).expect("the lease exists");
@@ -118,12 +173,16 @@ fn old_tools_accept_a_backup(cluster: &Cluster) {
 
 /// The old client still takes backups, which only this version restores.
 fn old_tools_refuse_a_backup(cluster: &Cluster) {
-    for (client, reason) in [(new(), "it has format version 3"), (old(), "at offset 48")] {
+    let reasons =
+        if old_level() == 1 { ["it has format version 3", "at offset 48"] } else { ["it has feature level 3"; 2] };
+    for (client, reason) in [new(), old()].into_iter().zip(reasons) {
         let file = back_up(cluster, &client);
         let (refused, was_created) = restore(cluster, &old(), &file);
         assert!(refused.code == Some(7) && refused.err.contains(reason) && !was_created, "{}", refused.output());
         let checked = run(Command::new(new()).arg("check").arg(&file));
-        assert!(checked.code == Some(0) && checked.out.contains("level     2\n"), "{}", checked.output());
+        let (restored, _) = restore(cluster, &new(), &file);
+        assert_eq!(restored.code, Some(0), "{}", restored.output());
+        assert!(checked.code == Some(0) && checked.out.contains("level     3\n"), "{}", checked.output());
     }
 }
 
@@ -138,11 +197,12 @@ fn files(node: &Node) -> BTreeMap<PathBuf, Vec<u8>> {
 fn old_node_is_kept_out(cluster: &mut Cluster, copy: &Path) {
     let (aside, node) = (cluster.scratch().join("aside"), &mut cluster.nodes[2]);
     node.stop();
+    let too_old = format!("supports only level {}: restart that node with a newer release", old_level());
     let before = files(node);
     node.binary = old();
     let (code, said) = node.start_expecting_exit();
     assert!(
-        code == Some(7) && said.contains("manifest has format version 6") && said.contains("newer apexkv"),
+        code == Some(7) && said.contains("manifest has format version 7") && said.contains("newer apexkv"),
         "{said}"
     );
     assert!(files(node) == before, "the old version has changed the directory");
@@ -151,13 +211,13 @@ fn old_node_is_kept_out(cluster: &mut Cluster, copy: &Path) {
     copy_directory(copy, &node.data);
     for _ in ["the copy", "an empty directory"] {
         node.start();
-        node.wait_logged(TOO_OLD);
+        node.wait_logged(&too_old);
         node.stop();
         std::fs::remove_dir_all(&node.data).expect("it is ours");
     }
     std::fs::rename(&aside, &node.data).expect("it is ours");
     node.binary = new();
-    cluster.nodes[0].wait_logged(TOO_OLD);
+    cluster.nodes[0].wait_logged(&too_old);
     restart(cluster, 2);
     assert_eq!(cluster.nodes[0].wait_status("answers", |_| true).0["members"].as_array().map(Vec::len), Some(3));
 }

@@ -44,6 +44,7 @@ pub(crate) struct NodeClients {
 
 impl NodeClients {
     pub(crate) fn start(cluster: &Cluster) -> NodeClients {
+        cluster.client(TIMEOUT).delete(COUNTER.as_bytes()).expect("the cluster serves");
         let mut clients = NodeClients { stop: Arc::default(), workers: Vec::new() };
         for node in &cluster.nodes {
             let mut native = node.client(Duration::from_secs(5));

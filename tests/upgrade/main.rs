@@ -1,4 +1,4 @@
-//! A rolling upgrade from a release and back, under load; from one of feature level 1, then up again to level 2:
+//! A rolling upgrade from a release and back, under load; then up again for good, to feature level 3:
 //! `make upgrade-test`.
 //!
 //! `APEXKV_OLD` is the directory with that release's binaries, and `APEXKV_OLD_LEVEL` its feature level. After each
@@ -18,7 +18,7 @@ use harness::node::TIMEOUT;
 use harness::tool::run;
 use harness::{Cluster, STEADY};
 use load::NodeClients;
-use nodes::{new, old, restart, send_snapshot, use_command_line};
+use nodes::{new, old, old_level, restart, send_snapshot, use_command_line};
 use pubsub::PubSub;
 use std::process::Command;
 
@@ -36,6 +36,22 @@ fn a_cluster_with_tls_and_users_is_upgraded_and_downgraded() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&FLAGS).with_flags(&["--tls-mode", "allow"]);
     cluster.certify(&old());
     up_and_down(cluster);
+}
+
+#[test]
+fn a_cluster_that_both_versions_found_is_upgraded_only_as_far_as_the_old_one_goes() {
+    // The node with the lowest id founds the cluster.
+    for old_node in [0, 2] {
+        let mut cluster = Cluster::new(3);
+        cluster.nodes[old_node].binary = old();
+        cluster.start_all();
+        cluster.client(TIMEOUT).set(b"first", b"").expect("the cluster serves");
+        level::wait_for_level(&cluster.nodes[1], old_level());
+        cluster.stop_all();
+        cluster.nodes[old_node].binary = new();
+        cluster.start_all();
+        level::assert_upgrade_is_offered(&cluster);
+    }
 }
 
 fn up_and_down(mut cluster: Cluster) {
@@ -83,11 +99,7 @@ fn up_and_down(mut cluster: Cluster) {
     let acknowledged: u64 = ledgers.iter().map(|ledger| ledger.acknowledged).sum();
     assert_same_state(&mut cluster);
     println!("{} acknowledged writes, none lost", acknowledged + counted);
-    let old_level: u32 =
-        apexkv_kit::setting("APEXKV_OLD_LEVEL").expect("APEXKV_OLD_LEVEL is the feature level of the release");
-    if old_level == 1 {
-        level::raise(&mut cluster);
-    }
+    level::raise(&mut cluster);
 }
 
 /// Replaces the node `lost` by restarting it with an empty directory.

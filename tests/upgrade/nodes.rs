@@ -13,6 +13,11 @@ pub(crate) fn old() -> PathBuf {
     .join("apexkv")
 }
 
+/// The highest feature level that the release supports.
+pub(crate) fn old_level() -> u32 {
+    apexkv_kit::setting("APEXKV_OLD_LEVEL").expect("APEXKV_OLD_LEVEL is the feature level of the release")
+}
+
 pub(crate) fn new() -> PathBuf {
     PathBuf::from(env!("CARGO_BIN_EXE_apexkv"))
 }

@@ -205,8 +205,9 @@ pub(crate) enum Command {
     },
     /// Turn on the features of this release, once all nodes run it; they then cannot go back to an earlier one
     ///
-    /// Raises the cluster's feature level, which collections, leases, locks and exactly-once writes need. A new cluster
-    /// does not need it. Safe to repeat.
+    /// Raises the cluster's feature level to the highest that all members support. Collections, leases and locks need
+    /// level 2. Level 3 hides a change of leader from Redis and etcd clients. A new cluster does not need this command.
+    /// Safe to repeat.
     Upgrade,
     /// Show whether read leases are on, or turn them on or off for the whole cluster
     ///

@@ -246,10 +246,11 @@ pub(super) fn feature_level(node: &Observed<'_>) -> Diagnosis {
     }
     let levels = peers.supported_levels();
     let supported = |member| if member == peers.own() { Some(LEVEL_MAX) } else { levels.of(member) };
-    let blockers = UpgradeBlockers::find(membership, supported);
+    let unasked = cluster_id::marked_level(cluster).filter(|level| *level > membership.level);
+    let blockers = UpgradeBlockers::find(membership, unasked.unwrap_or(LEVEL_MAX), supported);
     let state =
-        if blockers.is_empty() { format!("all members support level {LEVEL_MAX}") } else { blockers.describe() };
-    let remedy = if cluster_id::has_mark(cluster, LEVEL_MAX) {
+        if blockers.is_empty() { format!("all members support level {}", blockers.level) } else { blockers.describe() };
+    let remedy = if unasked.is_some() {
         "It upgrades itself as soon as it can."
     } else if blockers.is_empty() {
         "Run `apexkv-client upgrade`; after that, there is no way back to an older release."
@@ -257,5 +258,5 @@ pub(super) fn feature_level(node: &Observed<'_>) -> Diagnosis {
         "Then run `apexkv-client upgrade`."
     };
     let level = membership.level;
-    Some((Notice, format!("The cluster is at feature level {level}, and refuses newer features; {state}. {remedy}")))
+    Some((Notice, format!("The cluster is at feature level {level}, and lacks newer features; {state}. {remedy}")))
 }

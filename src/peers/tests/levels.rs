@@ -1,7 +1,7 @@
 //! Feature levels: what the peers support follows their current links, and a node that is too old is kept out.
 
 use crate::peers::fixture::*;
-use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2};
+use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3};
 use crate::raft::{EntryId, NodeId};
 use crate::replica::event::LinkChange;
 use crate::storage::files::membership::{Membership, MembershipEntry};
@@ -14,7 +14,7 @@ fn a_supported_level_is_that_of_the_current_hello() {
     let node = sites[0].start(1, &bootstrap);
     let peer = NodeId(2);
     let levels = node.peers.supported_levels();
-    for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1)] {
+    for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1), (3, SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3, 3)] {
         let link = welcomed(
             &sites[0],
             &bootstrap,
@@ -30,16 +30,25 @@ fn a_supported_level_is_that_of_the_current_hello() {
 
 #[test]
 fn a_node_that_is_too_old_can_neither_return_nor_join() {
+    assert_kept_out(2, 0);
+    assert_kept_out(3, SUPPORTS_LEVEL_2);
+}
+
+/// `features` are those of the last release before `level`.
+fn assert_kept_out(level: u32, features: u64) {
     let (sites, bootstrap) = sites(2);
     let node = sites[0].start(1, &bootstrap);
-    let membership = Arc::new(Membership { level: 2, ..Membership::founded(&bootstrap) });
+    let membership = Arc::new(Membership { level, ..Membership::founded(&bootstrap) });
     let upgraded = MembershipEntry { id: EntryId { term: 1, index: 2 }, membership };
     node.follow(&upgraded, &upgraded);
-    let old = |link| Hello { features: 0, ..sites[1].hello(&bootstrap, link, 1, 1) };
+    let old = |link| Hello { features, ..sites[1].hello(&bootstrap, link, 1, 1) };
     let joining = Hello { cluster: 0, id: "new:1".to_owned(), uuid: 7, ..old(LinkClass::Founding) };
     for hello in [old(LinkClass::Control), old(LinkClass::Snapshot), old(LinkClass::Repair), joining] {
-        let expected =
-            format!("the cluster is at feature level 2, and the release of {} supports only level 1", hello.id);
+        let expected = format!(
+            "the cluster is at feature level {level}, and the release of {} supports only level {}",
+            hello.id,
+            level - 1
+        );
         let text = refused(&sites[0], hello);
         assert!(text.starts_with(&expected), "{text}");
     }

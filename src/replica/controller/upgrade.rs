@@ -2,7 +2,7 @@
 //! way.
 
 use crate::raft::NodeId;
-use crate::storage::files::membership::{LEVEL_MAX, Membership};
+use crate::storage::files::membership::Membership;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
@@ -33,26 +33,33 @@ pub(crate) enum ClusterOrigin {
     /// An older release, or a restore. The operator may want to go back.
     #[default]
     Inherited,
-    /// This process, together with nodes of an older release. There is nothing to go back to until the first write.
+    /// This process, together with nodes of release 0.1.0. There is nothing to go back to until the first write.
     Mixed,
-    /// This release, with members that all support the newest level.
-    New,
+    /// Members that all supported this level, which is marked in the cluster's id.
+    New(u32),
 }
 
-/// The ids of the members, learners included, that prevent an upgrade to [`LEVEL_MAX`].
+/// The ids of the members, learners included, that prevent an upgrade to `level`.
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeBlockers {
+    pub(crate) level: u32,
     pub(crate) too_old: Vec<String>,
     pub(crate) down: Vec<String>,
 }
 
 impl UpgradeBlockers {
-    /// `supported` returns the level that a member supports, or `None` if it does not respond.
-    pub(crate) fn find(membership: &Membership, supported: impl Fn(NodeId) -> Option<u32>) -> UpgradeBlockers {
-        let mut blockers = UpgradeBlockers::default();
+    /// Examines the next step towards `goal`: the highest level that all responding members support, and at least the
+    /// next one. `supported` returns the level that a member supports, or `None` if it does not respond.
+    pub(crate) fn find(
+        membership: &Membership,
+        goal: u32,
+        supported: impl Fn(NodeId) -> Option<u32>,
+    ) -> UpgradeBlockers {
+        let common = membership.members.iter().filter_map(|member| supported(member.number)).fold(goal, u32::min);
+        let mut blockers = UpgradeBlockers { level: common.max(membership.level + 1), ..UpgradeBlockers::default() };
         for member in &membership.members {
             match supported(member.number) {
-                Some(level) if level >= LEVEL_MAX => {}
+                Some(level) if level >= blockers.level => {}
                 Some(_) => blockers.too_old.push(member.id.clone()),
                 None => blockers.down.push(member.id.clone()),
             }
@@ -68,7 +75,7 @@ impl UpgradeBlockers {
     pub(crate) fn describe(&self) -> String {
         let too_old = self.too_old.join(", ");
         let down = self.down.join(", ");
-        let mut text = format!("feature level {LEVEL_MAX} needs every member");
+        let mut text = format!("feature level {} needs every member", self.level);
         if !too_old.is_empty() {
             text.push_str(&format!("; too old: {too_old} (restart with the new release)"));
         }

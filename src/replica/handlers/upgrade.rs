@@ -12,11 +12,13 @@ use crate::replica::controller::SupportedLevels;
 use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::controller::upgrade::{ClusterOrigin, UpgradeBlockers};
 use crate::storage::files::cluster_id;
-use crate::storage::files::membership::{LEVEL_MAX, Membership};
+use crate::storage::files::membership::{LEVEL, LEVEL_MAX, Membership};
 use std::sync::Arc;
 
 /// How long the leader of a new cluster keeps clients waiting for members that have not connected yet, in milliseconds.
 const FIRST_UPGRADE_WAIT_MS: u64 = 10_000;
+/// The level that a [`ClusterOrigin::Mixed`] cluster reaches unasked, as it does under a leader of 0.2.0.
+const MIXED_LEVEL: u32 = 2;
 
 impl<C: Clone> Replica<C> {
     /// Allows upgrades. The host must keep `levels` up to date.
@@ -27,8 +29,8 @@ impl<C: Clone> Replica<C> {
 
     fn origin_at_startup(&self) -> ClusterOrigin {
         let is_initial_member = self.membership().member(self.node.id()).is_some();
-        if cluster_id::has_mark(self.log.cluster(), LEVEL_MAX) {
-            ClusterOrigin::New
+        if let Some(level) = cluster_id::marked_level(self.log.cluster()) {
+            ClusterOrigin::New(level)
         } else if self.node.term() == 0 && is_initial_member {
             ClusterOrigin::Mixed
         } else {
@@ -48,13 +50,15 @@ impl<C: Clone> Replica<C> {
     }
 
     fn may_upgrade_unasked(&self) -> bool {
-        if !self.node.is_leader() || self.level() >= LEVEL_MAX {
-            return false;
-        }
+        self.node.is_leader() && self.level() < self.unasked_level()
+    }
+
+    /// The highest level that the cluster may reach without an operator's command.
+    fn unasked_level(&self) -> u32 {
         match self.controller.origin {
-            ClusterOrigin::New => true,
-            ClusterOrigin::Mixed => self.log.first() == 1 && !self.log.holds_commands(),
-            ClusterOrigin::Inherited => false,
+            ClusterOrigin::New(level) => level,
+            ClusterOrigin::Mixed if self.log.first() == 1 && !self.log.holds_commands() => MIXED_LEVEL,
+            ClusterOrigin::Mixed | ClusterOrigin::Inherited => LEVEL,
         }
     }
 
@@ -71,12 +75,12 @@ impl<C: Clone> Replica<C> {
         if self.is_in_use() {
             self.controller.unblocked_term = self.node.term();
         }
-        if self.membership().level >= LEVEL_MAX {
+        if self.membership().level > self.level() {
             return;
         }
-        let blockers = self.upgrade_blockers();
+        let blockers = self.upgrade_blockers(self.unasked_level());
         if blockers.is_empty() {
-            let proposed = self.propose_upgrade();
+            let proposed = self.propose_upgrade(blockers.level);
             if proposed.is_ok() {
                 return;
             }
@@ -84,11 +88,11 @@ impl<C: Clone> Replica<C> {
         let is_late = self.controller.leads_since.is_some_and(|since| self.now >= since + FIRST_UPGRADE_WAIT_MS);
         if self.awaits_first_upgrade() && (is_late || !blockers.too_old.is_empty()) {
             self.controller.unblocked_term = self.node.term();
-            let is_automatic = self.controller.origin == ClusterOrigin::New;
+            let is_automatic = matches!(self.controller.origin, ClusterOrigin::New(_));
             let then = if is_automatic { "It then upgrades itself" } else { "Then run apexkv-client upgrade" };
             log::warn!(
                 target: "feature_level",
-                "this new cluster serves clients at feature level {}, without leases and sessions: {}. {then}",
+                "this new cluster serves clients at feature level {}, without newer features: {}. {then}",
                 self.level(),
                 blockers.describe()
             );
@@ -104,26 +108,31 @@ impl<C: Clone> Replica<C> {
         if self.level() >= LEVEL_MAX {
             return Ok(CommandVerdict::Done(format!("the cluster is at feature level {}", self.level())));
         }
-        if self.membership().level < LEVEL_MAX {
-            let blockers = self.upgrade_blockers();
+        if self.membership().level == self.level() {
+            let blockers = self.upgrade_blockers(LEVEL_MAX);
+            // The command is repeated until it is done, so it may just have raised the level as far as it can.
+            if !blockers.too_old.is_empty() && self.level() > LEVEL {
+                let text = format!("the cluster is at feature level {}; {}", self.level(), blockers.describe());
+                return Ok(CommandVerdict::Done(text));
+            }
             if !blockers.too_old.is_empty() {
                 return Ok(CommandVerdict::Refused(blockers.describe()));
             }
             if !blockers.down.is_empty() {
                 return Ok(CommandVerdict::Waits(blockers.describe()));
             }
-            if let Err(refused) = self.propose_upgrade() {
+            if let Err(refused) = self.propose_upgrade(blockers.level) {
                 return Ok(CommandVerdict::Busy(self.explain(refused)));
             }
         }
-        Ok(CommandVerdict::Waits(format!("raising the feature level to {LEVEL_MAX}")))
+        Ok(CommandVerdict::Waits(format!("raising the feature level to {}", self.membership().level)))
     }
 
-    fn upgrade_blockers(&self) -> UpgradeBlockers {
+    fn upgrade_blockers(&self, goal: u32) -> UpgradeBlockers {
         // The link of a machine that has lost power stays open for some seconds.
         let responds =
             |member| self.node.contact(member).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
-        UpgradeBlockers::find(self.membership(), |member| {
+        UpgradeBlockers::find(self.membership(), goal, |member| {
             if member == self.node.id() {
                 Some(LEVEL_MAX)
             } else if responds(member) {
@@ -134,12 +143,12 @@ impl<C: Clone> Replica<C> {
         })
     }
 
-    fn propose_upgrade(&mut self) -> Result<(), ConfigChangeError> {
+    fn propose_upgrade(&mut self, level: u32) -> Result<(), ConfigChangeError> {
         // A pending change of the voters holds a copy of the membership, with the old level.
         if self.controller.proposal.is_some() {
             return Err(ConfigChangeError::UnderWay);
         }
-        let upgraded = Membership { level: LEVEL_MAX, ..Membership::clone(self.membership()) };
+        let upgraded = Membership { level, ..Membership::clone(self.membership()) };
         self.change_members(&upgraded)?;
         Ok(())
     }

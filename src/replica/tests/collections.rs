@@ -1,4 +1,4 @@
-//! Tests of garbage collection and of large entries, on a sole voter at feature level 2.
+//! Tests of garbage collection and of large entries, on a sole voter at feature level 3.
 
 use super::*;
 use crate::storage::files::record::{MAX_OPERATIONS_LEVEL_2, Op, TypedPut, bind_index, encode_ops};
@@ -10,7 +10,7 @@ fn upgraded(limits: Limits) -> Alone {
     alone.replica.enable_upgrades(Arc::default());
     alone.replica.enable_admission_control();
     alone.lead();
-    assert_eq!(alone.replica.level(), 2);
+    assert_eq!(alone.replica.level(), 3);
     alone
 }
 

@@ -4,6 +4,8 @@
 //! and snapshots, and the id is the one thing that every release stores and passes on unchanged. So its low 32 bits are
 //! a checksum of the other bits and of the level. The random id of an older release has that by a chance of 2^-32.
 
+use crate::storage::files::membership::{LEVEL, LEVEL_MAX};
+
 /// Returns `id` with the mark of `level`.
 pub(crate) fn marked(id: u128, level: u32) -> u128 {
     let random = id >> 32 << 32;
@@ -11,8 +13,9 @@ pub(crate) fn marked(id: u128, level: u32) -> u128 {
     random | u128::from(mark)
 }
 
-pub(crate) fn has_mark(id: u128, level: u32) -> bool {
-    marked(id, level) == id
+/// Returns the level that the cluster reaches unasked, if its id has a mark.
+pub(crate) fn marked_level(id: u128) -> Option<u32> {
+    (LEVEL + 1..=LEVEL_MAX).find(|level| marked(id, *level) == id)
 }
 
 #[cfg(test)]

@@ -78,7 +78,7 @@ impl fmt::Display for NeedsUpgrade {
         write!(
             out,
             "{} feature level {}, and this cluster is at level {}. When all nodes run this release, run \
-             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data",
+             `apexkv-client upgrade`; after that, older releases cannot open the data",
             self.feature.needs(),
             self.feature.level(),
             self.level

@@ -30,7 +30,7 @@ pub const VOTERS_MAX: usize = 9;
 /// The feature level of an initial membership, and the only one that release 0.1.0 supports. Only a log entry raises a
 /// cluster's level.
 pub const LEVEL: u32 = 1;
-/// The highest feature level that this release supports. Level 2 adds leases and sessions.
+/// The highest feature level that this release supports. `feature.rs` lists what each level adds.
 pub(crate) const LEVEL_MAX: u32 = 3;
 /// Longest id or address in bytes.
 const TEXT_MAX: usize = 300;

@@ -197,7 +197,8 @@ fn file_with_level(level: u32, is_first: bool) -> Vec<u8> {
 
 #[test]
 fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() {
-    for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1)] {
+    for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1), (file_with_level(3, true), 3, 1)]
+    {
         let backup = open(&file).expect("intact");
         let device = SimulatedDisk::new(1);
         backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
@@ -213,7 +214,7 @@ fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() 
         assert_eq!(seen.expect("readable").membership.level, level);
     }
     let refused = |file: Vec<u8>| open(&file).expect_err("refused").to_string();
-    assert!(refused(file_with_level(3, true)).contains("newer apexkv: it has feature level 3"));
+    assert!(refused(file_with_level(4, true)).contains("newer apexkv: it has feature level 4"));
     assert!(refused(file_with_level(2, false)).contains("is not valid in a backup"));
 }
 

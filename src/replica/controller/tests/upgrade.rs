@@ -9,7 +9,7 @@ use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::storage::files::membership::Membership;
 use std::sync::Arc;
 
-/// A leader whose log holds only its no-op. Node 2 supports level 2. Node 3 replies to heartbeats, but has sent no
+/// A leader whose log holds only its no-op. Node 2 supports level 3. Node 3 replies to heartbeats, but has sent no
 /// hello.
 fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     let mut leading = LeaderFixture::with(Settings::default());
@@ -17,7 +17,7 @@ fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     leading.hangs = true;
     leading.node.replica.enable_admission_control();
     leading.node.replica.enable_upgrades(Arc::clone(&levels));
-    levels.set(SECOND, 2);
+    levels.set(SECOND, 3);
     (leading, levels)
 }
 
@@ -40,10 +40,10 @@ fn a_new_cluster_upgrades_itself_before_its_first_write() {
     assert!(!writes(&mut leading), "the write waits for node 3");
     assert_eq!(leading.node.replica.level(), 1);
     assert_eq!(leading.node.replica.serving(), 0);
-    levels.set(THIRD, 2);
+    levels.set(THIRD, 3);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!(replica.level(), 2);
+    assert_eq!(replica.level(), 3);
     assert_eq!(replica.serving(), replica.node().term());
     assert_eq!(replica.committed_membership().id.index, 2, "the upgrade, then the write");
     assert_eq!(replica.position().applied, 3, "the upgrade, then the write");
@@ -66,16 +66,16 @@ fn a_new_cluster_upgrades_itself_after_its_log_was_compacted() {
     leading.write(8 << 20);
     assert!(leading.node.replica.log.first() > 1);
     assert_eq!(leading.node.replica.level(), 1);
-    levels.set(THIRD, 2);
+    levels.set(THIRD, 3);
     leading.pass(50);
-    assert_eq!(leading.node.replica.level(), 2);
+    assert_eq!(leading.node.replica.level(), 3);
 }
 
 #[test]
 fn a_cluster_of_an_older_release_never_upgrades_itself_even_if_it_is_empty() {
     let (mut leading, levels) = new_cluster();
     leading.node.replica.controller.origin = ClusterOrigin::Inherited;
-    levels.set(THIRD, 2);
+    levels.set(THIRD, 3);
     leading.pass(1_000);
     assert!(writes(&mut leading));
     assert_eq!(leading.node.replica.membership().level, 1);
@@ -84,16 +84,16 @@ fn a_cluster_of_an_older_release_never_upgrades_itself_even_if_it_is_empty() {
 #[test]
 fn a_used_cluster_is_upgraded_only_on_command() {
     let (mut leading, levels) = used_cluster();
-    levels.set(THIRD, 2);
+    levels.set(THIRD, 3);
     leading.pass(1_000);
     assert_eq!(leading.node.replica.membership().level, 1);
     for _ in 0..2 {
-        assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 2".to_owned()));
+        assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 3".to_owned()));
     }
-    assert_eq!(leading.node.replica.membership().level, 2, "features wait for the commit");
+    assert_eq!(leading.node.replica.membership().level, 3, "features wait for the commit");
     assert_eq!(leading.node.replica.level(), 1, "features wait for the commit");
     leading.pass(50);
-    assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 2".to_owned()));
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 3".to_owned()));
     assert_eq!(leading.node.replica.log.memberships().len(), 2, "one entry for all three commands");
     let lowered = Membership { level: 1, ..Membership::clone(leading.node.replica.membership()) };
     assert_eq!(leading.node.replica.change_members(&lowered), Err(ConfigChangeError::Malformed));
@@ -108,13 +108,13 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
     assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
     // Node 3 goes silent, and its link stays open.
     for peer in [SECOND, THIRD] {
-        levels.set(peer, 2);
+        levels.set(peer, 3);
     }
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 1);
     leading.hangs = false;
     leading.pass(1_000);
-    let text = "feature level 2 needs every member; down: n3:1 (start, replace or remove)";
+    let text = "feature level 3 needs every member; down: n3:1 (start, replace or remove)";
     assert_eq!(upgrade(&mut leading), CommandVerdict::Waits(text.to_owned()));
     assert_eq!(leading.node.replica.membership().level, 1);
 }
@@ -122,7 +122,7 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
 #[test]
 fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
     let (mut leading, levels) = used_cluster();
-    levels.set(THIRD, 2);
+    levels.set(THIRD, 3);
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 500);
     let verdict = execute(&mut leading, MembershipCommand::Remove { member: THIRD, accepts_less: true });
@@ -132,7 +132,39 @@ fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
     upgrade(&mut leading);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!(replica.level(), 2);
+    assert_eq!(replica.level(), 3);
     assert_eq!(replica.membership().members.len(), 2);
     assert!(!replica.log.has_initial_members(replica.membership_entry()));
+}
+
+#[test]
+fn a_cluster_founded_with_an_older_release_reaches_only_level_2_unasked() {
+    for (origin, supported) in [(ClusterOrigin::New(2), 2), (ClusterOrigin::New(2), 3), (ClusterOrigin::Mixed, 3)] {
+        let (mut leading, levels) = new_cluster();
+        leading.node.replica.controller.origin = origin;
+        levels.set(THIRD, supported);
+        leading.pass(200);
+        assert_eq!(leading.node.replica.level(), 2, "{origin:?}");
+        levels.set(THIRD, 3);
+        leading.pass(1_000);
+        assert!(writes(&mut leading));
+        assert_eq!(leading.node.replica.membership().level, 2, "{origin:?}");
+    }
+}
+
+#[test]
+fn an_upgrade_goes_as_far_as_all_members_allow() {
+    let (mut leading, levels) = used_cluster();
+    levels.set(THIRD, 2);
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 2".to_owned()));
+    leading.pass(50);
+    let text = "the cluster is at feature level 2; feature level 3 needs every member; too old: n3:1 (restart with the \
+                new release)";
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Done(text.to_owned()));
+    levels.set(THIRD, 3);
+    upgrade(&mut leading);
+    leading.pass(50);
+    let replica = &leading.node.replica;
+    assert_eq!(replica.level(), 3);
+    assert!(replica.log.has_initial_members(replica.membership_entry()));
 }

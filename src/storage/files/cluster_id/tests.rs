@@ -6,7 +6,5 @@ fn a_mark_holds_for_one_level() {
     let random = 0x0123_4567_89ab_cdef_0123_4567_89ab_cdef;
     let id = marked(random, 2);
     assert_eq!(id, 0x0123_4567_89ab_cdef_0123_4567_02c6_cfa2);
-    assert!(has_mark(id, 2));
-    assert!(!has_mark(id, 3));
-    assert!(!has_mark(random, 2));
+    assert_eq!([id, marked(random, 3), random].map(marked_level), [Some(2), Some(3), None]);
 }

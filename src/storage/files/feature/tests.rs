@@ -6,7 +6,7 @@ fn a_feature_is_refused_with_the_remedy_below_its_level_and_allowed_from_there_o
     assert_eq!(
         refusal.to_string(),
         "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run \
-         `apexkv-client upgrade`; after that, 0.1.0 cannot open the data"
+         `apexkv-client upgrade`; after that, older releases cannot open the data"
     );
     assert_eq!(Feature::Etcd.require(2), Ok(()));
     assert_eq!(Feature::Etcd.require(3), Ok(()));

@@ -26,9 +26,7 @@ fn a_manifest_reads_back() {
     let payload = manifest.encode();
     assert_eq!(Manifest::decode(&payload).expect("just encoded"), manifest);
     let of_version = |version: u32| [&version.to_le_bytes(), &payload[4..]].concat();
-    for (version, remedy) in
-        [(VERSION - 1, "write them to a new cluster"), (LEVEL_2_VERSION + 1, "start a newer apexkv")]
-    {
+    for (version, remedy) in [(VERSION - 1, "write them to a new cluster"), (VERSION_MAX + 1, "start a newer apexkv")] {
         let refused = Manifest::decode(&of_version(version)).expect_err("another format").to_string();
         assert!(refused.contains(remedy), "{refused}");
     }
@@ -60,16 +58,18 @@ fn a_full_manifest_can_still_list_a_snapshot_of_the_same_size() {
     assert_eq!(Manifest::decode(&payload).expect("just encoded").segments.len(), files);
 }
 
-/// Release 0.1.0 would otherwise open a directory whose upgrade entry is in a hinted segment, or has left the log.
+/// An older release would otherwise open a directory whose upgrade entry is in a hinted segment, or has left the log.
 #[test]
-fn a_manifest_that_has_seen_level_2_has_a_newer_version() {
+fn a_manifest_that_has_seen_a_higher_level_has_a_newer_version() {
     let bootstrap = BootstrapRecord { cluster: 1, members: vec![InitialMember { id: "a:1".to_owned(), uuid: 5 }] };
     let mut upgraded = MembershipEntry::founded(&bootstrap);
     assert_eq!(upgraded.membership.level, 1, "only an entry or a restore raises the level");
-    std::sync::Arc::make_mut(&mut upgraded.membership).level = 2;
-    for (base_membership, seen) in [(Some(upgraded.clone()), None), (None, Some(upgraded))] {
-        let manifest = Manifest { base_membership, seen, ..Manifest::default() };
-        assert_eq!(manifest.encode()[..4], [6, 0, 0, 0]);
-        assert_eq!(Manifest::decode(&manifest.encode()).expect("just encoded"), manifest);
+    for (level, version) in [(2, 6), (3, 7)] {
+        std::sync::Arc::make_mut(&mut upgraded.membership).level = level;
+        for (base_membership, seen) in [(Some(upgraded.clone()), None), (None, Some(upgraded.clone()))] {
+            let manifest = Manifest { base_membership, seen, ..Manifest::default() };
+            assert_eq!(manifest.encode()[..4], [version, 0, 0, 0]);
+            assert_eq!(Manifest::decode(&manifest.encode()).expect("just encoded"), manifest);
+        }
     }
 }
