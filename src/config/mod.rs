@@ -179,7 +179,7 @@ pub struct Flags {
         env = "APEXKV_REQUEST_TIMEOUT"
     )]
     pub request_timeout: Duration,
-    /// Timeout for Redis commands, including the wait for a leader [default: --request-timeout]
+    /// Timeout for Redis commands, with the wait for a leader [default: --request-timeout, at least 900ms]
     ///
     /// A write that takes longer gets UNKNOWN. Set it below the timeout of a library that resends writes, if you prefer
     /// an error to a write that takes effect twice.

@@ -222,6 +222,10 @@ impl ConnectedClient {
                 count => requests = &requests[count..],
             }
         }
+        // Nothing would wake this thread from a receive when the leader returns a part.
+        if self.forwarded.as_ref().is_some_and(|batch| batch.may_be_cut) {
+            self.settle(protocol)?;
+        }
         Ok(())
     }
 
@@ -260,7 +264,7 @@ impl ConnectedClient {
             return Ok(Vec::new());
         } else {
             self.pipeline.wait_for_replies()?;
-            let first = self.pipeline.replies.with(|slots| slots.take_returned());
+            let first = self.pipeline.replies.with(|slots| slots.returned.take());
             (self.dispatched.take_from(first.map_or(u64::MAX, u64::from)), false)
         };
         match returned.first() {

@@ -9,7 +9,6 @@ use crate::dispatch::pipeline::{
 };
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
-use crate::keyspace::command::KeySpec;
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
@@ -30,11 +29,6 @@ fn needs_executor(request: &Request<'_>) -> bool {
 
 fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes, is_for_recording }: Piggybacked) -> bool {
     let Some(call) = request.call() else { return false };
-    // The executor limits the size of a reply with several values, and the read path does not.
-    let reads_several = request.has(READ) && matches!(call.command.keys, KeySpec::All) && call.args.len() > 2;
-    if is_for_recording && reads_several {
-        return false;
-    }
     let size_max = if is_for_recording { PIGGYBACK_BYTES_MAX } else { PIGGYBACK_SIZE_MAX };
     let is_small = call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= size_max;
     is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX

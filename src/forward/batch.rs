@@ -9,7 +9,7 @@ use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES};
 use crate::forward::inquiry::Inquiry;
 use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
 use crate::forward::outcomes::{Fate, Knowledge};
-use crate::keyspace::command::flags::{LONG, PUBLISH};
+use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
@@ -44,6 +44,8 @@ pub(crate) struct BatchHistory {
     is_resend: bool,
     /// This node has given up on a batch, and no later one has run.
     has_gap: bool,
+    /// Set while the leader returns parts of batches. Sending the whole rest each time would be quadratic.
+    requests_max: Option<usize>,
     /// The last batch ended as [`BatchEnd::Congested`].
     pub(crate) is_congested: bool,
     /// The moving average of its batches' latency.
@@ -59,6 +61,8 @@ pub(crate) struct ForwardedBatch {
     sent: Instant,
     /// The size of its payload.
     pub(crate) bytes: usize,
+    /// Whether a healthy leader may return a part of it, because no entry records an earlier reply.
+    pub(crate) may_be_cut: bool,
 }
 
 impl ForwardedBatch {
@@ -90,7 +94,9 @@ impl ForwardedBatch {
         let mut taken = Vec::new();
         for request in requests {
             if request.done().is_none() {
-                if payload.len() >= BATCH_BYTES || request.format.tag != context || request.timeout_ms != timeout_ms {
+                let is_full =
+                    payload.len() >= BATCH_BYTES || history.requests_max.is_some_and(|max| taken.len() >= max);
+                if is_full || request.format.tag != context || request.timeout_ms != timeout_ms {
                     break;
                 }
                 encode(request, header.has_scripts, &mut payload);
@@ -99,6 +105,8 @@ impl ForwardedBatch {
         }
         let count = taken.iter().filter(|request| request.done().is_none()).count();
         let inquiry = if taken.iter().any(Request::writes) { link.number(term, count as u64) } else { None };
+        let mut from_first_read = taken.iter().skip_while(|request| request.has(BLIND) || request.done().is_some());
+        let may_be_cut = inquiry.is_some() && from_first_read.next().is_some() && from_first_read.any(Request::writes);
         header.first = inquiry.as_ref().map(|inquiry| inquiry.first);
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
@@ -115,7 +123,7 @@ impl ForwardedBatch {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };
-        Some(ForwardedBatch { id, link, replies, timeout_ms, sent: Instant::now(), bytes: payload.len() })
+        Some(ForwardedBatch { id, link, replies, timeout_ms, sent: Instant::now(), bytes: payload.len(), may_be_cut })
     }
 
     /// Whether all its requests have their replies.
@@ -205,6 +213,11 @@ impl ForwardedBatch {
             history.latency = (7 * history.latency + answered.saturating_duration_since(self.sent)) / 8;
         }
         history.has_gap = may_still_run || history.has_gap && state.progress.is_none();
+        if rest.is_empty() {
+            history.requests_max = history.requests_max.and_then(|max| max.checked_mul(2));
+        } else if state.answered > 0 {
+            history.requests_max = Some(2 * state.answered);
+        }
         history.is_resend = !rest.is_empty();
         history.is_congested = state.end == Some(BatchEnd::Congested);
         Ok(rest)

@@ -4,7 +4,7 @@
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::nonblocking;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
-use crate::dispatch::request::Request;
+use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::executor::numbered::NumberedBatch;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
@@ -377,6 +377,10 @@ impl BatchTask {
             };
         }
         if done < requests.len() {
+            // Any other reply among these would keep their node from resending the ones before it.
+            for request in &mut requests[done..] {
+                request.action = Action::Done(Fault::NO_LEADER.into());
+            }
             pipeline.answer(&requests[done..], Fault::NO_LEADER);
         }
         Ok(())

@@ -4,6 +4,8 @@
 //! applied an entry of a later term, or a fence, it has seen every entry that will ever hold the request. What was not
 //! among them has had no effect, and can be resent under a new number. To hear of a later term is not enough: the new
 //! leader may still commit the entry.
+//!
+//! A reply from the log is never ahead of a read at the leader, which announces no commit that it has not applied.
 
 use crate::service::reply::WriteResult;
 use crate::storage::files::origin::{OriginValue, RequestId};

@@ -3,14 +3,14 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::service::format::Encoded;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
 
 #[derive(Debug, Default)]
 pub(crate) struct ReturnedRequests {
     slots: BTreeMap<SlotId, ReturnedSlot>,
     /// The replies of the slots from the first returned one on, in order.
-    withheld: Vec<(SlotId, Encoded)>,
+    withheld: VecDeque<(SlotId, Encoded)>,
     /// The last slot whose request may have had an effect. No earlier one can be resent without breaking the order.
     last_effect: Option<SlotId>,
     /// The last slot whose entry was applied. That confirms the reads before it.
@@ -47,21 +47,24 @@ impl ReturnedRequests {
     }
 
     pub(super) fn withhold(&mut self, slot: SlotId, replies: Encoded) {
-        self.withheld.push((slot, replies));
+        self.withheld.push_back((slot, replies));
     }
 
-    /// Returns the number of the request from which all must be resent, and appends the replies before it to `out`. All
-    /// slots must be answered.
-    pub(super) fn resolve(&mut self, out: &mut Encoded) -> Option<NonZeroU64> {
-        let ReturnedRequests { mut slots, withheld, last_effect, last_applied } = std::mem::take(self);
-        for (slot, replies) in withheld {
-            match slots.remove(&slot) {
-                Some(returned) if Some(slot) > last_effect => return Some(returned.number),
-                Some(ReturnedSlot { unconfirmed: Some(found), .. }) if Some(slot) < last_applied => out.append(found),
-                _ => out.append(replies),
-            }
+    /// Appends the withheld replies that have become final to `out`, where they count against the client's limits.
+    pub(super) fn release(&mut self, out: &mut Encoded) {
+        let is_resent = |slots: &BTreeMap<_, _>, slot| Some(slot) > self.last_effect && slots.contains_key(&slot);
+        while let Some((slot, replies)) = self.withheld.pop_front_if(|(slot, _)| !is_resent(&self.slots, *slot)) {
+            let unconfirmed = self.slots.remove(&slot).and_then(|returned| returned.unconfirmed);
+            let confirmed = unconfirmed.filter(|_| Some(slot) < self.last_applied);
+            out.append(confirmed.unwrap_or(replies));
         }
-        None
+    }
+
+    /// Drops the withheld replies, and returns the number of the request from which all must be resent. All slots must be
+    /// answered, and the final replies released.
+    pub(crate) fn take(&mut self) -> Option<NonZeroU64> {
+        let returned = std::mem::take(self);
+        returned.slots.first_key_value().map(|(_, first)| first.number)
     }
 }
 

@@ -246,12 +246,6 @@ impl ReplySlots {
         }
     }
 
-    /// Releases the withheld replies that stand, and returns the number of the request from which all must be resent.
-    /// All slots must be answered.
-    pub(crate) fn take_returned(&mut self) -> Option<NonZeroU64> {
-        self.returned.resolve(&mut self.buffer)
-    }
-
     fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
         if id == self.first && !self.closed && !self.returned.withholds(id) {
             self.buffer.push(format, reply);
@@ -315,12 +309,13 @@ impl ReplySlots {
             }
             let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_)))
             else {
-                return;
+                break;
             };
             self.held -= replies.bytes.len();
             self.append(*replies);
             self.first += 1;
         }
+        self.returned.release(&mut self.buffer);
     }
 
     /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory

@@ -17,7 +17,8 @@ fn resolve(slots: &str) -> (String, Option<u64>) {
         returned.withhold(slot, encoded(letter));
     }
     let mut out = Encoded::default();
-    let resent = returned.resolve(&mut out);
+    returned.release(&mut out);
+    let resent = returned.take();
     assert_eq!(returned.first(), None);
     (String::from_utf8(out.bytes).expect("letters"), resent.map(NonZeroU64::get))
 }
@@ -28,4 +29,14 @@ fn requests_are_resent_unless_a_later_one_may_have_had_an_effect() {
     for (slots, replies, resent) in cases {
         assert_eq!(resolve(slots), (replies.to_owned(), resent), "{slots}");
     }
+}
+
+#[test]
+fn nothing_is_withheld_behind_a_request_that_cannot_be_resent() {
+    let mut returned = ReturnedRequests::default();
+    returned.add(0, NonZeroU64::MIN, None);
+    returned.withhold(0, Encoded::default());
+    returned.note_effect(400, true);
+    returned.release(&mut Encoded::default());
+    assert!(!returned.withholds(1));
 }

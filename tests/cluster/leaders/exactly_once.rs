@@ -205,3 +205,19 @@ fn a_write_does_not_keep_waiting_for_a_leader_once_its_client_has_hung_up() {
     socket.shutdown(std::net::Shutdown::Write).expect("the connection is open");
     assert_eq!(text_of(&redis.receive().expect("a reply")), "NOLEADER");
 }
+
+#[test]
+fn requests_that_only_the_leader_refuses_fail_no_others() {
+    let mut cluster = patient_cluster().with_flags(&["--election-timeout", "2s", "--max-value-bytes", "1KiB"]);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let follower = &mut cluster.nodes[others(leader)[0]];
+    follower.stop();
+    let limit = follower.flags.iter_mut().find(|flag| *flag == "1KiB").expect("it was set");
+    *limit = "2KiB".to_owned();
+    follower.start();
+    follower.wait_ready();
+    let long = format!("SET b {}", "x".repeat(1_500));
+    let replies = follower.redis().pipeline(&["INCR a", &long, "INCR a", &long]);
+    assert_eq!(text_of(&Reply::List(replies)), "1 ERR 2 ERR");
+}
