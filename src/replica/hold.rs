@@ -23,7 +23,7 @@ pub(crate) struct WriteRefusal {
 /// The kind of refusal, which determines whether waiting helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RefusalReason {
-    /// Too many bytes wait for the disk or for a majority.
+    /// Too many bytes wait for the disk or for a majority, or too many voters are stalled or silent.
     Backlog,
     /// The next segment is being prepared.
     NoSegment,
@@ -31,7 +31,7 @@ pub(crate) enum RefusalReason {
     Upgrade,
     /// The batch is bound to another term. Its reads are refused, too.
     OtherTerm,
-    /// Anything else: a full disk, a full index, a lost majority, changed permissions.
+    /// Anything else: full disks, a full index, changed permissions.
     Persistent,
 }
 

@@ -162,7 +162,7 @@ impl<C: Clone> Replica<C> {
 
     /// Whether this leader accepts only removals, because its own disk is full or too many others are.
     pub(crate) fn lacks_space(&self) -> bool {
-        self.node.is_leader() && (self.preparing.is_disk_full() || self.node.is_obstructed(false))
+        self.node.is_leader() && self.node.has_full_voter() && self.are_disks_full()
     }
 
     /// Checks whether `bytes` more may wait for the disk and for a majority.
@@ -189,8 +189,10 @@ impl<C: Clone> Replica<C> {
     /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only
     /// delete keys, which is allowed on a full disk.
     fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), WriteRefusal> {
-        self.check_cluster_space(records, &removes)
-            .map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy).counted(|all| &all.busy_nodes))?;
+        if let Err(busy) = self.check_cluster_space(records, &removes) {
+            let reason = if self.node.has_full_voter() { RefusalReason::Persistent } else { RefusalReason::Backlog };
+            return Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_nodes));
+        }
         let space = self.log.room(bytes);
         self.preparing.note_space(space);
         let may_remove = self.preparing.is_disk_full() && removes();

@@ -28,6 +28,8 @@ struct TestLeader {
     followers_lag: bool,
     /// The followers report full disks.
     followers_full: bool,
+    /// The followers report disks that do not respond.
+    followers_stall: bool,
     /// The nodes that were sent `TimeoutNow`.
     successors: Vec<NodeId>,
 }
@@ -45,6 +47,7 @@ impl TestLeader {
             outcomes: BTreeMap::new(),
             followers_lag: false,
             followers_full: false,
+            followers_stall: false,
             successors: Vec::new(),
         };
         leader.pass(1_500);
@@ -85,7 +88,7 @@ impl TestLeader {
                 Message::Heartbeat { round, .. } => Message::HeartbeatReply {
                     round,
                     verified: 0,
-                    able: !self.followers_full,
+                    able: !self.followers_full && !self.followers_stall,
                     short: self.followers_full,
                 },
                 Message::TimeoutNow => {
@@ -261,6 +264,22 @@ fn a_full_index_or_a_lost_majority_fails_immediately_despite_a_backlog() {
         leader.pass(100);
         assert!(leader.is_busy(2, cause), "{:?}", leader.outcomes);
     }
+}
+
+#[test]
+fn a_write_waits_while_the_disks_of_a_majority_stall() {
+    let mut leader = TestLeader::new(3, Limits::default());
+    leader.followers_lag = true;
+    leader.followers_stall = true;
+    leader.send(ClientBatch { deadline_ms: 5_000, ..set(1, 10) });
+    leader.pass(1_000);
+    assert!(leader.replica().node().is_obstructed(false));
+    leader.send(ClientBatch { deadline_ms: 5_000, ..set(2, 10) });
+    leader.pass(100);
+    assert!(leader.outcomes.is_empty(), "{:?}", leader.outcomes);
+    leader.followers_stall = false;
+    leader.catch_up();
+    assert!(leader.version(1) < leader.version(2));
 }
 
 #[test]
