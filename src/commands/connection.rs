@@ -7,6 +7,7 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -17,6 +18,16 @@ pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ 
     let (index, _) = txn.get_all(&keys)?;
     Ok(Reply::Version(index))
 });
+
+/// Replies with the log index after which a subscription begins, or nil if the log cannot hold messages.
+pub(crate) static SUBSCRIPTION_START: Command =
+    Command::new("apexkv.subscribe", 1, KeySpec::None, READ | DIRECT, |txn, _| {
+        if !txn.has_feature(Feature::Messages)? {
+            return Ok(Reply::Nil);
+        }
+        Ok(Reply::Version(txn.store(Need::User)?.store.applied()))
+    })
+    .counted_as(Metric::Ping);
 
 /// Checks that the database of its arguments may be used. If not, no command of its transaction runs.
 pub(crate) static SELECT: Command =

@@ -14,8 +14,8 @@ fn check_name(name: &[u8]) -> Result<(), Fault> {
     Err(format!("the name of a channel has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into())
 }
 
-/// PUBLISH runs after all earlier writes of its client are answered, so a subscriber that receives "unlocked" finds the
-/// lock gone.
+/// The message is delivered after all earlier writes of its client have committed, so a subscriber that receives
+/// "unlocked" finds the lock gone.
 pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     check_name(&args[1])?;
     Ok(Reply::count(txn.publish(&args[1], &args[2])?))

@@ -6,6 +6,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
+use crate::service::pubsub::REPLICATION_SETTING;
 use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
 use crate::service::reply::{PENDING_VERSION, Reply};
 use crate::service::values::Values;
@@ -28,7 +29,11 @@ pub(crate) static POP_REDELIVERY: ClusterSetting =
 /// Which keyspace notifications are published, in Redis's letters; see `src/watch/keyspace_events.rs`.
 static KEYSPACE_EVENTS: ClusterSetting = ClusterSetting { name: EVENTS_SETTING, default: "", normalize: event_classes };
 
-pub(crate) static ALL: &[&ClusterSetting] = &[&KEYSPACE_EVENTS, &POP_REDELIVERY];
+/// Whether messages travel in the log; see `src/service/pubsub/path.rs`.
+static PUBSUB_REPLICATION: ClusterSetting =
+    ClusterSetting { name: REPLICATION_SETTING, default: "yes", normalize: yes_or_no };
+
+pub(crate) static ALL: &[&ClusterSetting] = &[&KEYSPACE_EVENTS, &POP_REDELIVERY, &PUBSUB_REPLICATION];
 
 /// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with
 /// its log index.
@@ -50,10 +55,7 @@ impl ClusterSetting {
     }
 
     fn stored(&self, values: &Values) -> Option<String> {
-        let key = setting_key(self.name);
-        let located = values.store.lookup(&key)?;
-        let mut value = Vec::new();
-        values.read(&key, &located, 0..located.value_bytes, &mut value).ok()?;
+        let (_, value) = values.get(&setting_key(self.name))?;
         String::from_utf8(value).ok()
     }
 

@@ -457,7 +457,7 @@ impl ConnectedClient {
                 Route::Link(link, term)
                     if link.wait_until_synced(sequence, BACKOFF_MAX) && confirm(link.as_leader(term)) =>
                 {
-                    return link.is_open();
+                    return link.is_open() || !subscriptions.is_some_and(Subscriptions::uses_feed);
                 }
                 _ => std::thread::sleep(BACKOFF_MIN),
             }

@@ -9,7 +9,7 @@ use crate::dispatch::pipeline::{
 };
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
-use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, READ};
+use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, PUBLISH, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
@@ -23,7 +23,10 @@ const PIGGYBACK_BYTES_MAX: usize = 256 << 10;
 const PIGGYBACK_ARGS_MAX: usize = 64;
 const PIGGYBACK_SIZE_MAX: usize = 4 << 10;
 
-fn needs_executor(request: &Request<'_>) -> bool {
+fn needs_executor(pipeline: &Pipeline, request: &Request<'_>) -> bool {
+    if request.has(PUBLISH) {
+        return pipeline.node.message_path().is_logged;
+    }
     !request.has(READ) && !request.has(BLIND)
 }
 
@@ -45,7 +48,7 @@ fn is_for_recording(pipeline: &Pipeline, request: &Request<'_>) -> bool {
 /// Whether the client's next request goes to the executor.
 pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
-    if needs_executor(request) || is_for_recording(pipeline, request) {
+    if needs_executor(pipeline, request) || is_for_recording(pipeline, request) {
         return true;
     }
     pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
@@ -76,8 +79,9 @@ pub(super) fn run(
             count += 1;
             continue;
         }
-        let is_piggybacked = !needs_executor(request) && may_piggyback(request, piggybacked);
-        let may_join = cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || is_piggybacked);
+        let must_execute = needs_executor(pipeline, request);
+        let is_piggybacked = !must_execute && may_piggyback(request, piggybacked);
+        let may_join = cost < EXECUTOR_WINDOW_BYTES && (must_execute || is_piggybacked);
         // A write that turns out to read, like SET with GET, comes first and is taken even if it may not piggyback.
         if count > 0 && !may_join {
             break;

@@ -4,6 +4,7 @@ use crate::executor::contested::Contested;
 use crate::executor::inbox::{Message, RaftInbox};
 use crate::net::tls::Tls;
 use crate::runtime::mailbox::Sender;
+use crate::service::pubsub::MessagePath;
 use crate::service::reply_queue::Outlet;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
@@ -47,6 +48,12 @@ impl NodeContext {
     /// Returns the cluster's feature level as far as this node knows it.
     pub(crate) fn level(&self) -> u32 {
         self.attached.get().map_or(1, |attached| attached.raft.read_index.level())
+    }
+
+    /// Returns the path of pub/sub messages as far as this node knows it.
+    pub(crate) fn message_path(&self) -> MessagePath {
+        let Some(attached) = self.attached.get() else { return MessagePath::default() };
+        MessagePath::at_level(&attached.values, self.level())
     }
 
     /// Returns the term in which this node leads and serves clients, or 0.

@@ -2,12 +2,13 @@
 
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
+use crate::keyspace::overlay::{OwnedMessage, message_op};
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::record::{
-    MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid,
+    MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, append_op, bind_index, encode_ops_if_valid,
 };
 use crate::storage::files::reserved::NEVER;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ pub(super) struct Footprint<'a> {
     /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
+    pub(super) messages: Vec<OwnedMessage>,
     /// The replies to its forwarded requests.
     pub(super) origins: Vec<OriginReplies>,
 }
@@ -59,7 +61,7 @@ impl Footprint<'_> {
     }
 
     pub(super) fn writes(&self) -> bool {
-        self.solo.is_some() || self.cells.iter().any(|cell| cell.writes())
+        self.solo.is_some() || !self.messages.is_empty() || self.cells.iter().any(|cell| cell.writes())
     }
 
     pub(super) fn is_timed(&self) -> bool {
@@ -87,6 +89,9 @@ impl Footprint<'_> {
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
         let start = records.len();
         let mut fits = self.encode_changes(records, applied, has_bulk_records);
+        for message in &self.messages {
+            fits = fits && append_op(records, start, &message_op(message));
+        }
         for origin in &self.origins {
             fits = fits && origin.append_to(records, start);
         }
@@ -109,11 +114,13 @@ impl Footprint<'_> {
         let sets_string =
             states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
         let origin_bytes: usize = self.origins.iter().map(OriginReplies::bytes).sum();
-        let has_several_parts = self.cells.len() > 1 || !self.deltas.is_empty() || origin_bytes > 0;
+        let message_bytes: usize = self.messages.iter().map(|message| message_op(message).bytes()).sum();
+        let appended_bytes = message_bytes + origin_bytes;
+        let has_several_parts = self.cells.len() > 1 || !self.deltas.is_empty() || appended_bytes > 0;
         if has_bulk_records
             && sets_string
             && has_several_parts
-            && ops.iter().map(Op::bytes).sum::<usize>() + origin_bytes > PLAIN_RECORD_BYTES_MAX
+            && ops.iter().map(Op::bytes).sum::<usize>() + appended_bytes > PLAIN_RECORD_BYTES_MAX
         {
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }

@@ -628,11 +628,12 @@ struct GroupDraft<'a, J: Job> {
 /// Sorts the commands of a batch, and all that they have used, into their groups. The key of a group is its root cell.
 fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) -> BTreeMap<usize, GroupDraft<'_, J>> {
     let mut groups = BTreeMap::new();
-    for (command, permissions) in ran {
+    for (mut command, permissions) in ran {
         let root = cells.group(command.effects.cell.expect("only commands with a cell wait"));
         let group =
             groups.entry(root).or_insert_with(|| GroupDraft { commands: Vec::new(), footprint: Footprint::default() });
         group.footprint.rely_on(&permissions);
+        group.footprint.messages.append(&mut command.effects.logged_messages);
         group.commands.push(command);
     }
     for (number, cell) in cells.all.iter().enumerate().filter(|(_, cell)| cell.is_used) {

@@ -13,6 +13,7 @@ use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
+use crate::service::pubsub::MessagePath;
 use crate::service::reply_queue::{Closed, ReplyQueue};
 use crate::service::session::SharedState;
 use crate::service::slots::Wait;
@@ -59,6 +60,8 @@ pub(crate) struct ForwardedBatch {
     replies: Arc<BatchReplies>,
     timeout_ms: u32,
     sent: Instant,
+    /// If it has a PUBLISH: the path of messages before it was sent.
+    message_path: Option<MessagePath>,
     /// The size of its payload.
     pub(crate) bytes: usize,
     /// Whether a healthy leader may return a part of it, because no entry records an earlier reply.
@@ -108,6 +111,7 @@ impl ForwardedBatch {
         let mut from_first_read = taken.iter().skip_while(|request| request.has(BLIND) || request.done().is_some());
         let may_be_cut = inquiry.is_some() && from_first_read.next().is_some() && from_first_read.any(Request::writes);
         header.first = inquiry.as_ref().map(|inquiry| inquiry.first);
+        let message_path = taken.iter().any(|request| request.has(PUBLISH)).then(|| pipeline.node.message_path());
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
         let replies = Arc::new(BatchReplies {
@@ -123,7 +127,16 @@ impl ForwardedBatch {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };
-        Some(ForwardedBatch { id, link, replies, timeout_ms, sent: Instant::now(), bytes: payload.len(), may_be_cut })
+        Some(ForwardedBatch {
+            id,
+            link,
+            replies,
+            timeout_ms,
+            sent: Instant::now(),
+            message_path,
+            bytes: payload.len(),
+            may_be_cut,
+        })
     }
 
     /// Whether all its requests have their replies.
@@ -162,7 +175,7 @@ impl ForwardedBatch {
             match state.end {
                 Some(BatchEnd::Broken) if awaits_log => {}
                 Some(_) => break state,
-                None if knowledge == Some(Knowledge::Complete) => {
+                None if knowledge == Some(Knowledge::Complete) && !may_use_feed(self.message_path, pipeline) => {
                     state.end = Some(BatchEnd::Broken);
                     break state;
                 }
@@ -205,6 +218,7 @@ impl ForwardedBatch {
         };
         let mut may_still_run = false;
         if !state.is_complete {
+            state.may_use_feed = may_use_feed(self.message_path, pipeline);
             may_still_run = replies.give_up(&mut state, &pipeline.node.shared, pipeline.node.level())?;
         }
         let rest = replies.requests[state.answered..].to_vec();
@@ -252,6 +266,8 @@ struct ReplyProgress {
     received: u64,
     /// Set for a numbered batch, until it has ended.
     inquiry: Option<Inquiry>,
+    /// Set when it is given up: see [`may_use_feed`].
+    may_use_feed: bool,
     /// The bytes of that reply, or of its envelope, that have arrived but were not passed to the client yet.
     partial: Vec<u8>,
     envelope: Option<ReplyEnvelope>,
@@ -355,8 +371,8 @@ impl BatchReplies {
         for at in unanswered.filter(|at| self.requests[*at].done().is_none()) {
             let request = &self.requests[at];
             let fate = match logged.next() {
-                // Its message has no entry.
-                Some(Fate::NotExecuted) if request.has(PUBLISH) => Fate::Open,
+                // A message in the feed has no entry.
+                Some(Fate::NotExecuted) if request.has(PUBLISH) && state.may_use_feed => Fate::Open,
                 fate => fate.unwrap_or(Fate::Open),
             };
             match fate {
@@ -372,6 +388,11 @@ impl BatchReplies {
         self.queue.with(|slots| slots.fill(self.slot, out));
         Ok(may_still_run)
     }
+}
+
+/// Whether a PUBLISH that was sent under this path may run without an entry. Only the link then brings its outcome.
+fn may_use_feed(path_before: Option<MessagePath>, pipeline: &Pipeline) -> bool {
+    path_before.is_some_and(|path| !path.is_logged || path != pipeline.node.message_path())
 }
 
 /// Answers a request that has run, or may have.

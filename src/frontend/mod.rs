@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this file | starts and stops the request path |
 //! | `accept` | connection slots: admits, evicts or refuses |
+//! | `messenger` | delivers the pub/sub messages of the log |
 //! | `monitor` | decides whether clients are sent to other nodes |
 //! | `overflow` | sends refused clients an error |
 //! | `protocols` | the list of protocols |
@@ -11,6 +12,7 @@
 mod accept;
 #[cfg(test)]
 mod fixture;
+mod messenger;
 mod monitor;
 mod overflow;
 mod protocols;
@@ -51,6 +53,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 pub(crate) use crate::protocols::etcd::EtcdMetrics;
+pub(crate) use messenger::Messenger;
 pub(crate) use protocols::Protocols;
 
 pub(crate) struct FrontendConfig {
@@ -82,6 +85,8 @@ pub(crate) struct RecoveredNode {
 pub(crate) struct RaftObservers {
     /// Is told when entries have been applied.
     pub(crate) notifier: Notifier,
+    /// Gets the applied entries with pub/sub messages.
+    pub(crate) messenger: Messenger,
     /// Is told when this node has handed leadership over.
     pub(crate) forwarder: Arc<Forwarder>,
 }
@@ -204,7 +209,8 @@ impl Frontend {
         let services = MemberServices { forwarder: Arc::clone(&forwarder), watches };
         assert!(self.port.host.member.set(services).is_ok(), "the client port serves a member already");
         self.member_threads = Some(MemberThreads { _redelivery: redelivery, _forwarded_calls: forwarded_calls });
-        Ok(RaftObservers { notifier, forwarder })
+        let messenger = Messenger::start(Arc::clone(&self.port.host), values)?;
+        Ok(RaftObservers { notifier, messenger, forwarder })
     }
 
     /// Connects the port to the Raft thread and the store of a program that embeds it. Such a port forwards no

@@ -152,6 +152,8 @@ pub(crate) struct Cells {
     pub(crate) runs: u64,
     /// The cluster's feature level.
     pub(crate) level: u32,
+    /// Whether messages go into the entries; `None` until a command publishes.
+    pub(crate) logs_messages: Option<bool>,
 }
 
 impl Cells {

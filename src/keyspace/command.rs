@@ -22,7 +22,7 @@ pub(crate) mod flags {
     pub(crate) const BLIND: u16 = WRITE | 1 << 3;
     /// The command never follows earlier commands of its pipeline to the executor; it waits for them instead.
     pub(crate) const DIRECT: u16 = 1 << 4;
-    /// A read with a side effect, so it runs only after ReadIndex.
+    /// With the feed, a read with a side effect, so it runs only after ReadIndex. Otherwise a write of the executor.
     pub(crate) const PUBLISH: u16 = READ | WRITE | DIRECT | 1 << 5;
     /// A read that any node answers from its own state, without ReadIndex.
     pub(crate) const STALE: u16 = READ | DIRECT | 1 << 6;

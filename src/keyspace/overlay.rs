@@ -19,7 +19,7 @@ use crate::service::limits::{
     BULK_OPERATIONS_MAX, DELIVERIES_MAX, KEYS_BYTES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX,
     OPERATIONS_MAX, READ_KEYS_MAX, WORKING_BYTES_MAX, WRITE_BYTES_MAX,
 };
-use crate::service::pubsub::ChannelMessage;
+use crate::service::pubsub::{ChannelMessage, MessagePath};
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
@@ -76,14 +76,21 @@ pub(crate) struct Base<'a> {
 /// A channel, and a message for it.
 pub(crate) type OwnedMessage = (Vec<u8>, Vec<u8>);
 
+pub(crate) fn message_op((channel, payload): &OwnedMessage) -> Op<'_> {
+    Op::Message { channel, payload }
+}
+
 /// The effects of a run, besides its result.
 #[derive(Debug, Default)]
 pub(crate) struct RunEffects {
     /// A cell of its group. Without one, the result depends on no state and needs no confirmation.
     pub(crate) cell: Option<usize>,
+    /// Whether its entry changes a key or holds a message.
     pub(crate) changes: bool,
     pub(crate) runs_again: bool,
+    /// The messages for the feed, and those for its entry. One of the two is empty.
     pub(crate) messages: Vec<OwnedMessage>,
+    pub(crate) logged_messages: Vec<OwnedMessage>,
 }
 
 impl RunEffects {
@@ -171,6 +178,9 @@ impl<'a, 'b> Overlay<'a, 'b> {
                 }
             }
         }
+        // Messages count for the size of the group, but have their own limits.
+        let logged_bytes: usize = self.effects.logged_messages.iter().map(|message| message_op(message).bytes()).sum();
+        self.elements.bytes += logged_bytes as isize;
         self.effects.cell = self.touched.first().map(|(cell, _)| *cell);
         if self.effects.cell.is_some()
             && let Err(shared) = self.cells.join(&self.touched, self.elements, self.earlier)
@@ -240,6 +250,13 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     fn applied(&self) -> &Store {
         self.base.source.store().expect("a source for feature level 2 has a store")
+    }
+
+    /// Whether the messages of this batch go into its entries.
+    fn logs_messages(&mut self) -> bool {
+        let level = self.cells.level;
+        let look_up = || self.base.source.values().is_some_and(|values| MessagePath::at_level(values, level).is_logged);
+        *self.cells.logs_messages.get_or_insert_with(look_up)
     }
 
     /// Counts the bytes of a value that has replaced another one in memory.
@@ -544,10 +561,14 @@ impl KeyspaceView for Overlay<'_, '_> {
         let receivers = shared.channels.receivers(channel);
         self.deliveries += receivers;
         self.message_bytes += channel.len() + payload.len();
-        self.effects.messages.push((channel.to_vec(), payload.to_vec()));
-        let count = self.effects.messages.len();
-        let has_too_many_deliveries = count > 1 && self.deliveries > DELIVERIES_MAX;
-        if count > MESSAGES_MAX || self.message_bytes > MESSAGES_BYTES_MAX || has_too_many_deliveries {
+        let is_logged = self.logs_messages();
+        self.effects.changes |= is_logged;
+        let messages = if is_logged { &mut self.effects.logged_messages } else { &mut self.effects.messages };
+        messages.push((channel.to_vec(), payload.to_vec()));
+        let count = messages.len();
+        // One message may be as large as a value.
+        let is_too_much = self.message_bytes > MESSAGES_BYTES_MAX || self.deliveries > DELIVERIES_MAX;
+        if count > MESSAGES_MAX || (count > 1 && is_too_much) {
             return Err(Stop::beyond_limit(
                 "too many messages or subscribers for one transaction; publish them outside it",
             ));

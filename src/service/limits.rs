@@ -46,8 +46,8 @@ pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
 /// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
 pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;
-/// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor
-/// thread performs.
+/// Messages that it may publish, and (for several messages) their bytes and their total deliveries, which one thread
+/// performs.
 pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
 pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
 pub(crate) const DELIVERIES_MAX: usize = 100_000;
@@ -183,6 +183,8 @@ pub(crate) const SUBSCRIPTIONS_BYTES_MAX: usize = 4 << 20;
 pub(crate) const SUBSCRIPTION_OVERHEAD: usize = 512;
 /// Subscriptions of a connection to the Sentinel port, which needs no login.
 pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 8;
+/// Bytes of applied records whose messages wait for delivery, and pin their files. Above it, subscribers are closed.
+pub(crate) const UNDELIVERED_BYTES_MAX: usize = 256 << 20;
 /// A subscriber with this many bytes of unsent messages is closed.
 pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
@@ -305,6 +307,11 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
+    /// Returns the longer of the timeouts of native and Redis requests.
+    pub(crate) fn longer_timeout(&self) -> Duration {
+        self.request_timeout.max(self.redis_timeout)
+    }
+
     /// Returns the time allowed for a request of which `received` bytes have arrived.
     pub(crate) fn frame_timeout(&self, received: usize) -> Duration {
         self.frame_time + Duration::from_millis((received * 1000 / self.frame_bytes_per_second) as u64)

@@ -31,6 +31,14 @@ impl Values {
         self.report_damage(self.store.read_part(key, located, range, out))
     }
 
+    /// Returns the version and the value of a reserved key. A corrupt value counts as absent.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<(u64, Vec<u8>)> {
+        let located = self.store.lookup(key)?;
+        let mut value = Vec::new();
+        self.read(key, &located, 0..located.value_bytes, &mut value).ok()?;
+        Some((located.version, value))
+    }
+
     /// Appends a value to `out`, and returns the key's counters.
     pub(crate) fn read_counted(&self, key: &[u8], located: &Located, out: &mut Vec<u8>) -> Result<Counters> {
         self.report_damage(self.store.read_counted(key, located, out))

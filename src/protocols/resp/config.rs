@@ -40,8 +40,8 @@ const ENCODINGS: [(&[&str], i64); 12] = [
 const HELP: [&str; 5] = [
     "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
     "GET <pattern> ...: the settings with matching names.",
-    "SET <name> <value> ...: changes notify-keyspace-events or pop-redelivery for the cluster. The server's flags set \
-     everything else.",
+    "SET <name> <value> ...: changes notify-keyspace-events, pop-redelivery or pubsub-replication for the cluster. \
+     The server's flags set everything else.",
     "RESETSTAT: restarts the counters of INFO on this node.",
     "HELP: prints this.",
 ];

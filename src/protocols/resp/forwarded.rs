@@ -7,7 +7,7 @@
 //! * `AUTH` carries no secret, because the batch header has the identity to check.
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
-use crate::commands::connection::{CHECK_LOGIN, SELECT, WATCH};
+use crate::commands::connection::{CHECK_LOGIN, SELECT, SUBSCRIPTION_START, WATCH};
 use crate::commands::numbers::database;
 use crate::commands::{self, blocking, receipts, scripting, settings};
 use crate::dispatch::request::{Action, Request};
@@ -24,8 +24,16 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The commands that only a client's node sends.
-static INTERNAL: &[&Command] =
-    &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET, &blocking::PROBE, &blocking::POP, &receipts::ACKNOWLEDGE];
+static INTERNAL: &[&Command] = &[
+    &WATCH,
+    &SELECT,
+    &CHECK_LOGIN,
+    &SUBSCRIPTION_START,
+    &settings::SET,
+    &blocking::PROBE,
+    &blocking::POP,
+    &receipts::ACKNOWLEDGE,
+];
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {

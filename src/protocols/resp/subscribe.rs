@@ -1,24 +1,33 @@
 //! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. A client that has the reply to a subscription misses no later
 //! message, and no message overtakes that reply.
 
+use crate::commands::connection::SUBSCRIPTION_START;
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Flow};
 use crate::dispatch::pipeline::Scope;
+use crate::dispatch::request::{Action, Request};
 use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
+use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
+use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::pubsub::keyspace::need_to_subscribe;
-use crate::service::pubsub::{Subscriber, Subscriptions, TopicKind};
+use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, Subscriptions, TopicKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use apexkv_client::protocol::Status;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// The pause before a busy leader is asked again.
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 const NO_ROOT_SECRET: &str =
     "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
@@ -78,6 +87,7 @@ pub(super) fn run(
         return Ok(Flow::Continue);
     }
     let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared).into());
+    let mut start = StreamPosition::default();
     if let Some(sentinel) = &mut state.sentinel {
         sentinel.publish_events(client.node().outlet.cluster.as_ref());
     } else {
@@ -96,6 +106,10 @@ pub(super) fn run(
             }
             _ => return Ok(close_without_leader(client, format)),
         }
+        match find_start(state, client)? {
+            Some(found) => start = found,
+            None => return Ok(close_without_leader(client, format)),
+        }
         // Check permissions only after this node has the leader's users. They are checked again for each message.
         if !client.sync_subscriptions(None, timeout) {
             return Ok(close_without_leader(client, format));
@@ -108,11 +122,13 @@ pub(super) fn run(
     let subscriptions = state.subscriptions.get_or_insert_with(|| new_subscriptions(client, state.sentinel.as_ref()));
     // Messages wait for this slot.
     let slot = client.session.replies.reserve_slot();
-    let (reply, flow) = match subscriptions.add(kind, &names, format) {
+    let (reply, flow) = match subscriptions.add(kind, &names, format, start) {
         Err(fault) => (fault.into(), Flow::Continue),
         Ok(_) if state.sentinel.is_none() && !client.sync_subscriptions(Some(subscriptions), timeout) => {
             (Fault::NO_LEADER.into(), Flow::Close)
         }
+        // The subscribers were closed for that switch before this one was among them.
+        Ok(_) if state.sentinel.is_none() && client.node().message_path() > start.path => (Reply::Silent, Flow::Close),
         Ok(counts) => {
             (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
         }
@@ -123,6 +139,36 @@ pub(super) fn run(
     client.session.replies.with(|slots| slots.fill(slot, encoded));
     client.pipeline.note_output();
     Ok(flow)
+}
+
+/// Returns where a new subscription begins, or `None` on timeout. It takes a linearizable read: this node may lag, and
+/// would then deliver old messages, or expect them on the wrong path.
+fn find_start(state: &mut RespState, client: &mut ConnectedClient) -> Result<Option<StreamPosition>, Closed> {
+    let node = Arc::clone(&client.host.node);
+    let Some(attached) = node.attached.get().filter(|attached| !attached.is_embedded) else {
+        return Ok(Some(StreamPosition::default()));
+    };
+    let timeout_ms = state.timeout_ms(&node.shared);
+    let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
+    let principal = client.session.caller.principal();
+    let call = Call { command: &SUBSCRIPTION_START, args: request_of([SUBSCRIPTION_START.name.as_bytes()]) };
+    let request = Request { action: Action::Call(call), format: encode::format(state.version | hide::ALL), timeout_ms };
+    let index = loop {
+        client.pipeline.begin(Some(Instant::now()));
+        let reply = client.call(&mut state.remote, request.clone(), &principal)?;
+        match reply.status {
+            Status::Ok => break reply.index,
+            // The feature level is too low, the leader is too old for the question, or the client is to be refused.
+            Status::NotFound | Status::BadRequest | Status::Denied => return Ok(Some(StreamPosition::default())),
+            Status::Busy if Instant::now() < deadline => std::thread::sleep(RETRY_PAUSE),
+            _ => return Ok(None),
+        }
+    };
+    if !client.wait_until_applied(index, deadline.saturating_duration_since(Instant::now())) {
+        return Ok(None);
+    }
+    node.shared.channels.refresh(&attached.values);
+    Ok(Some(StreamPosition { path: MessagePath::by_setting(&attached.values), index }))
 }
 
 fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
@@ -178,6 +224,7 @@ fn unsubscribe(
             subscriptions.remove(kind, name);
             *count = subscriptions.count();
         }
+        subscriptions.wait_for_delivery();
     }
     confirmations(format, command, names.iter().map(|name| Some(&**name)).zip(counts))
 }

@@ -1,27 +1,24 @@
-//! The subscribers of each channel, on this node and on others, and message delivery.
+//! The subscribers of each channel, on this node and on others.
 
 use crate::raft::NodeId;
 use crate::service::format::ReplyFormat;
 use crate::service::glob::{Glob, literal_prefix};
+use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
-use crate::service::pubsub::keyspace::need_to_receive;
-use crate::service::reply::Reply;
+use crate::service::pubsub::keyspace::are_events_enabled;
+use crate::service::pubsub::path::{MessagePath, StreamPosition};
+use crate::service::values::Values;
+use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 /// Whether a subscription names a channel or a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TopicKind {
     Channel,
     Pattern,
-}
-
-/// A published message.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ChannelMessage<'a> {
-    pub(crate) channel: &'a [u8],
-    pub(crate) payload: &'a [u8],
 }
 
 /// A node with subscribers, as seen by the leader.
@@ -42,7 +39,7 @@ pub(crate) trait Voter: Send + Sync {
 struct Topic {
     pattern: Option<Arc<Glob>>,
     /// The subscribers on this node, by connection id.
-    local: BTreeMap<u64, (Arc<Subscriber>, ReplyFormat)>,
+    local: BTreeMap<u64, LocalSubscription>,
     /// The subscriber counts of other nodes, by link id.
     remote: BTreeMap<u64, (Arc<dyn RemoteNode>, usize)>,
 }
@@ -95,6 +92,10 @@ impl Tables {
 pub struct Channels {
     tables: Mutex<Tables>,
     pub(super) feed: Feed,
+    /// The number of subscriptions on this node.
+    local_count: AtomicUsize,
+    /// Held while messages of the log are matched and not yet queued.
+    pub(super) delivering: Mutex<()>,
 }
 
 impl Channels {
@@ -123,8 +124,8 @@ impl Channels {
         self.matching(channel).iter().map(|(_, topic)| topic.count()).sum()
     }
 
-    /// Sends a message to the subscribers on all nodes, and returns their number. This node must be the leader of
-    /// `term`.
+    /// Sends a message through the feed to the subscribers on all nodes, and returns their number. This node must be
+    /// the leader of `term`.
     pub(crate) fn publish(&self, term: u64, message: ChannelMessage<'_>) -> usize {
         let topics = self.matching(message.channel);
         let nodes: BTreeMap<_, _> = topics.iter().flat_map(|(_, topic)| &topic.remote).collect();
@@ -132,7 +133,7 @@ impl Channels {
             node.send(term, message);
         }
         if self.feed.follow(Leader::this_node(term)) {
-            deliver(&topics, message);
+            deliver(&mut Delivery::default(), &topics, message, Carrier::Feed);
         }
         topics.iter().map(|(_, topic)| topic.count()).sum()
     }
@@ -140,8 +141,46 @@ impl Channels {
     /// Delivers a message from another node to the local subscribers.
     pub(crate) fn receive(&self, leader: Leader, message: ChannelMessage<'_>) {
         if self.feed.follow(leader) {
-            deliver(&self.matching(message.channel), message);
+            deliver(&mut Delivery::default(), &self.matching(message.channel), message, Carrier::Feed);
         }
+    }
+
+    /// Delivers the messages of applied entries to the local subscribers. A corrupt entry is reported, and closes them.
+    pub(crate) fn deliver_logged(&self, entries: &[MessageEntry], values: &Values) {
+        let _delivering = self.delivering.lock();
+        let path = MessagePath::by_setting(values);
+        let mut delivery = Delivery::default();
+        for entry in entries {
+            let carrier = Carrier::Log(StreamPosition { path, index: entry.index });
+            let read = entry.read(|channel, payload| {
+                deliver(&mut delivery, &self.matching(channel), ChannelMessage { channel, payload }, carrier);
+            });
+            if let Err(error) = read {
+                self.close_if(|start| start.index < entry.index);
+                (values.on_damage)(&error);
+            }
+        }
+    }
+
+    /// Closes the local subscribers that have a subscription with such a start.
+    pub(crate) fn close_if(&self, must_close: impl Fn(StreamPosition) -> bool) {
+        let tables = self.tables.lock().topics.clone();
+        let topics = tables.iter().flat_map(|topics| topics.values());
+        for subscription in topics.flat_map(|topic| topic.local.values()) {
+            if must_close(subscription.start) {
+                subscription.subscriber.close();
+            }
+        }
+    }
+
+    /// Tells the feed what it depends on. Called periodically while there are subscriptions, and before each new one.
+    pub(crate) fn refresh(&self, values: &Values) {
+        self.feed.configure(are_events_enabled(values), values.time.election_delay());
+    }
+
+    /// Whether this node has any subscription, confirmed or not. Takes no lock.
+    pub(crate) fn has_subscriptions(&self) -> bool {
+        self.local_count.load(SeqCst) > 0
     }
 
     /// Closes the subscribers that may have missed a message in a leader change. Called periodically while there are
@@ -160,13 +199,13 @@ impl Channels {
         self.feed.end(leader);
     }
 
-    /// Whether this node has any confirmed subscriber.
+    /// Whether this node has a confirmed subscriber that relies on the feed.
     pub(crate) fn has_subscribers(&self) -> bool {
         self.feed.has_subscribers()
     }
 
-    /// Reports that messages from `node` may have been lost. If it is the current leader, all local subscribers are
-    /// closed.
+    /// Reports that messages from `node` may have been lost. If it is the current leader, the subscribers that
+    /// rely on the feed are closed.
     pub(crate) fn interrupt(&self, node: NodeId) {
         self.feed.interrupt(node);
     }
@@ -201,9 +240,18 @@ impl Channels {
         self.tables.lock().topics[TopicKind::Pattern as usize].len()
     }
 
-    pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscriber: &Arc<Subscriber>, format: ReplyFormat) {
+    pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscription: LocalSubscription) {
+        self.local_count.fetch_add(1, SeqCst);
         self.tables.lock().change_local(kind, name, |topic| {
-            topic.local.insert(subscriber.replies.id(), (Arc::clone(subscriber), format));
+            topic.local.insert(subscription.subscriber.replies.id(), subscription);
+        });
+    }
+
+    pub(super) fn set_format(&self, kind: TopicKind, name: &[u8], subscriber: &Subscriber, format: ReplyFormat) {
+        self.tables.lock().change(kind, name, |topic| {
+            if let Some(subscription) = topic.local.get_mut(&subscriber.replies.id()) {
+                subscription.format = format;
+            }
         });
     }
 
@@ -211,6 +259,7 @@ impl Channels {
         self.tables.lock().change_local(kind, name, |topic| {
             topic.local.remove(&subscriber.replies.id());
         });
+        self.local_count.fetch_sub(1, SeqCst);
     }
 
     /// Asks all voters to acknowledge the current subscriptions, and returns the sequence number to wait for.
@@ -266,29 +315,8 @@ impl Channels {
     }
 }
 
-/// Queues a message for each local subscriber that still has permission to receive it.
-fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage<'_>) {
-    let need = need_to_receive(channel, payload);
-    let mut closed = BTreeSet::new();
-    for (pattern, topic) in topics {
-        let parts: Vec<&[u8]> = match pattern {
-            Some(pattern) => vec![&b"pmessage"[..], &pattern[..], channel, payload],
-            None => vec![&b"message"[..], channel, payload],
-        };
-        let message = Reply::Push(parts.into_iter().map(|part| Reply::Bytes(part.into())).collect());
-        // The message may be large: it is encoded once for each protocol version.
-        let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
-        for (id, (subscriber, format)) in &topic.local {
-            if closed.contains(id)
-                || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(need))
-            {
-                continue;
-            }
-            let bytes = encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message));
-            let is_open = subscriber.replies.push_message(bytes);
-            if !is_open {
-                closed.insert(*id);
-            }
-        }
+fn deliver(delivery: &mut Delivery, topics: &[Match], message: ChannelMessage<'_>, carrier: Carrier) {
+    for (pattern, topic) in topics.iter().filter(|(_, topic)| !topic.local.is_empty()) {
+        delivery.add(&topic.local, pattern.as_deref(), message, carrier);
     }
 }

@@ -1,5 +1,5 @@
-//! Tracks which leader this node receives messages from. A subscriber survives a leader change only if it provably
-//! missed nothing:
+//! Tracks which leader this node receives the feed from. A subscriber that relies on the feed survives a leader change
+//! only if it provably missed nothing:
 //!
 //! * the old leader drained, and sent its *end marker* after its last message;
 //! * there was no other leader in between;
@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 
 /// How long the first message of a successor waits for the old leader's end marker.
 const MARKER_TIMEOUT: Duration = Duration::from_millis(200);
-/// Subscribers of a node that has known no leader for this long are closed, so that they can try another node.
+/// Subscribers of a node that has known no leader for this long are closed, so that they can try another node. Both
+/// timeouts grow with the election timeout on a busy machine.
 const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// A connection with subscriptions.
@@ -26,6 +27,35 @@ pub(crate) struct Subscriber {
     pub(crate) replies: Arc<ReplyQueue>,
     /// The client whose permissions are checked. `None` on the Sentinel port, which needs no login.
     pub(crate) caller: Option<Arc<Caller>>,
+}
+
+impl Subscriber {
+    pub(super) fn close(&self) {
+        log::debug!("{:?}: closed, the subscriber may have missed a message", self.replies);
+        self.replies.close();
+    }
+}
+
+/// What a subscriber gets from the feed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum FeedUse {
+    Nothing,
+    /// Keyspace notifications, while they are enabled.
+    Events,
+    Everything,
+}
+
+struct ConfirmedSubscriber {
+    subscriber: Arc<Subscriber>,
+    /// The sequence number of its latest subscription.
+    sequence: u64,
+    usage: FeedUse,
+}
+
+impl ConfirmedSubscriber {
+    fn relies_on_feed(&self, has_events: bool) -> bool {
+        self.usage == FeedUse::Everything || has_events
+    }
 }
 
 /// A leader, as the source of messages.
@@ -56,11 +86,17 @@ struct FeedState {
     term: u64,
     has_ended: bool,
     leaderless_since: Option<Instant>,
-    /// The confirmed subscribers by connection id, each with the sequence number of its latest subscription.
-    subscribers: BTreeMap<u64, (Arc<Subscriber>, u64)>,
+    has_events: bool,
+    election_delay: Duration,
+    /// Those that may get anything from the feed, by connection id.
+    subscribers: BTreeMap<u64, ConfirmedSubscriber>,
 }
 
 impl FeedState {
+    fn is_relied_on(&self) -> bool {
+        self.subscribers.values().any(|confirmed| confirmed.relies_on_feed(self.has_events))
+    }
+
     fn switch_to(&mut self, leader: Leader) {
         if leader.term > self.term {
             let is_seamless = leader.term == self.term + 1 && self.has_ended;
@@ -74,26 +110,31 @@ impl FeedState {
     /// Closes the subscribers whose sequence number is above `keep`. This runs under the lock, so before any later
     /// message is delivered.
     fn close_after(&mut self, keep: u64) {
-        self.subscribers.retain(|_, (subscriber, sequence)| {
-            if *sequence > keep {
-                log::debug!("{:?}: closed, the subscriber may have missed a message", subscriber.replies);
-                subscriber.replies.close();
+        self.subscribers.retain(|_, confirmed| {
+            let must_close = confirmed.sequence > keep && confirmed.relies_on_feed(self.has_events);
+            if must_close {
+                confirmed.subscriber.close();
             }
-            *sequence <= keep
+            !must_close
         });
     }
 }
 
 impl Feed {
+    pub(super) fn configure(&self, has_events: bool, election_delay: Duration) {
+        let mut state = self.state.lock();
+        state.has_events = has_events;
+        state.election_delay = election_delay;
+    }
+
     /// Switches to `leader` if it is new. Called before each of its messages, and periodically. Returns false if a
     /// later leader is known.
     pub(super) fn follow(&self, leader: Leader) -> bool {
         let mut state = self.state.lock();
         if leader.term > state.term {
-            let deadline = Instant::now() + MARKER_TIMEOUT;
-            let may_survive = |state: &FeedState| {
-                leader.term == state.term + 1 && leader.known_sequence > 0 && !state.subscribers.is_empty()
-            };
+            let deadline = Instant::now() + MARKER_TIMEOUT + state.election_delay;
+            let may_survive =
+                |state: &FeedState| leader.term == state.term + 1 && leader.known_sequence > 0 && state.is_relied_on();
             while may_survive(&state) && !state.has_ended {
                 let wait = self.changed.wait_until(&mut state, deadline);
                 if wait.timed_out() {
@@ -111,7 +152,7 @@ impl Feed {
     pub(super) fn follow_nobody(&self) {
         let mut state = self.state.lock();
         let since = *state.leaderless_since.get_or_insert_with(Instant::now);
-        if since.elapsed() > LEADERLESS_TIMEOUT {
+        if since.elapsed() > LEADERLESS_TIMEOUT + state.election_delay {
             state.close_after(0);
         }
     }
@@ -127,7 +168,7 @@ impl Feed {
     }
 
     pub(super) fn has_subscribers(&self) -> bool {
-        !self.state.lock().subscribers.is_empty()
+        self.state.lock().is_relied_on()
     }
 
     /// Closes all subscribers if `node` is the current leader, because its messages may have been lost.
@@ -141,11 +182,12 @@ impl Feed {
 
     /// Registers a subscriber whose subscriptions up to `sequence` are known to the leader of `term`. Returns false if
     /// that term is over.
-    pub(super) fn confirm(&self, subscriber: &Arc<Subscriber>, sequence: u64, term: u64) -> bool {
+    pub(super) fn confirm(&self, subscriber: &Arc<Subscriber>, usage: FeedUse, sequence: u64, term: u64) -> bool {
         let mut state = self.state.lock();
         let is_current = state.term == term && !state.has_ended;
         if is_current {
-            state.subscribers.insert(subscriber.replies.id(), (Arc::clone(subscriber), sequence));
+            let confirmed = ConfirmedSubscriber { subscriber: Arc::clone(subscriber), sequence, usage };
+            state.subscribers.insert(subscriber.replies.id(), confirmed);
         }
         is_current
     }

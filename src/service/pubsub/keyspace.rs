@@ -3,6 +3,8 @@
 //! need permission to read the key.
 
 use crate::service::glob::literal_prefix;
+use crate::service::values::Values;
+use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
 
 /// The name of the cluster setting that enables them.
@@ -18,6 +20,19 @@ const COMMON_PREFIX: &[u8] = b"__key";
 /// Returns the channel of a key or an event. `kind` is [`KEYSPACE`] or [`KEYEVENT`].
 pub(crate) fn channel(kind: &str, database: u8, subject: &[u8]) -> Vec<u8> {
     [kind.as_bytes(), itoa::Buffer::new().format(database).as_bytes(), b"__:", subject].concat()
+}
+
+/// Whether the applied state enables any channel.
+pub(super) fn are_events_enabled(values: &Values) -> bool {
+    let (_, classes) = values.get(&setting_key(EVENTS_SETTING)).unwrap_or_default();
+    classes.contains(&b'K') || classes.contains(&b'E')
+}
+
+/// Whether a subscription may receive notifications.
+pub(super) fn may_match_events(name: &[u8], is_pattern: bool) -> bool {
+    let prefix = if is_pattern { literal_prefix(name) } else { name };
+    let may_match = |kind: &[u8]| prefix.starts_with(kind) || (is_pattern && kind.starts_with(prefix));
+    may_match(KEYSPACE.as_bytes()) || may_match(KEYEVENT.as_bytes())
 }
 
 /// Returns the key or the event, if the channel is of this kind.

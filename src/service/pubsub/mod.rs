@@ -1,19 +1,28 @@
-//! Pub/sub. Messages are not in the log. A subscription stays on its client's node, and the leader knows how many
-//! subscribers each node has. **A subscriber never misses a message silently**: if one may have been lost, its
-//! connection is closed.
+//! Pub/sub. A subscription stays on its client's node, and the leader knows how many subscribers each node has. Messages
+//! travel in the log, from which every node delivers them, or in the leader's *feed*, which a leader change interrupts.
+//! **A subscriber never misses a message silently**: if one may have been lost, its connection is closed.
 //!
 //! | file | contents |
 //! |---|---|
-//! | `channels` | the subscribers on this node and on others; delivery |
-//! | `feed` | which leader sends the messages, and which subscribers survive a leader change |
+//! | `channels` | the subscribers on this node and on others |
+//! | `delivery` | which of them get a message, and sending it |
+//! | `feed` | which leader sends the feed, and which subscribers survive a leader change |
 //! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
+//! | `path` | whether messages take the log or the feed |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;
+mod delivery;
 mod feed;
 pub(crate) mod keyspace;
+mod path;
 mod subscriptions;
 
-pub(crate) use channels::{ChannelMessage, Channels, RemoteNode, TopicKind, Voter};
+pub(crate) use channels::{Channels, RemoteNode, TopicKind, Voter};
+pub(crate) use delivery::ChannelMessage;
 pub(crate) use feed::{Leader, Subscriber};
+pub(crate) use path::{MessagePath, REPLICATION_SETTING, StreamPosition};
 pub(crate) use subscriptions::Subscriptions;
+
+#[cfg(test)]
+mod tests;

@@ -8,7 +8,10 @@ use crate::service::limits::{
 };
 use crate::service::memory::Reservation;
 use crate::service::pubsub::channels::{Channels, TopicKind};
-use crate::service::pubsub::feed::{Leader, Subscriber};
+use crate::service::pubsub::delivery::LocalSubscription;
+use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
+use crate::service::pubsub::keyspace::may_match_events;
+use crate::service::pubsub::path::StreamPosition;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -21,11 +24,19 @@ pub(crate) struct Subscriptions {
     /// Indexed by [`TopicKind`].
     names: [BTreeSet<Box<[u8]>>; 2],
     memory: Reservation,
+    /// The most that any subscription has used since there was none.
+    feed_use: FeedUse,
 }
 
 impl Subscriptions {
     pub(crate) fn new(channels: Arc<Channels>, subscriber: Subscriber, memory: Reservation) -> Subscriptions {
-        Subscriptions { channels, subscriber: Arc::new(subscriber), names: Default::default(), memory }
+        Subscriptions {
+            channels,
+            subscriber: Arc::new(subscriber),
+            names: Default::default(),
+            memory,
+            feed_use: FeedUse::Nothing,
+        }
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -40,13 +51,14 @@ impl Subscriptions {
         self.names[kind as usize].iter().cloned().collect()
     }
 
-    /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. Messages are queued from
-    /// now on.
+    /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. The messages after `start`
+    /// are queued from now on.
     pub(crate) fn add(
         &mut self,
         kind: TopicKind,
         names: &[Box<[u8]>],
         format: ReplyFormat,
+        start: StreamPosition,
     ) -> Result<Vec<usize>, Fault> {
         let longest = if kind == TopicKind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
         if let Some(name) = names.iter().find(|name| name.len() > longest) {
@@ -70,7 +82,12 @@ impl Subscriptions {
         for name in names {
             let is_new = self.names[kind as usize].insert(name.clone());
             if is_new {
-                self.channels.add(kind, name, &self.subscriber, format);
+                self.feed_use = self.feed_use.max(feed_use(kind, name, start));
+                self.channels.add(
+                    kind,
+                    name,
+                    LocalSubscription { subscriber: Arc::clone(&self.subscriber), format, start },
+                );
             }
             counts.push(self.count());
         }
@@ -80,19 +97,33 @@ impl Subscriptions {
     /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed
     /// silently. Returns false if the leader has changed.
     pub(crate) fn confirm(&self, sequence: u64, leader: Leader) -> bool {
+        if !self.uses_feed() {
+            return true;
+        }
         if !self.channels.feed.follow(leader) {
             return false;
         }
-        self.channels.feed.confirm(&self.subscriber, sequence, leader.term)
+        self.channels.feed.confirm(&self.subscriber, self.feed_use, sequence, leader.term)
     }
 
     /// Sets the format of later messages.
     pub(crate) fn set_format(&self, format: ReplyFormat) {
         for kind in [TopicKind::Channel, TopicKind::Pattern] {
             for name in &self.names[kind as usize] {
-                self.channels.add(kind, name, &self.subscriber, format);
+                self.channels.set_format(kind, name, &self.subscriber, format);
             }
         }
+        self.wait_for_delivery();
+    }
+
+    /// Waits for the messages of the log that were matched before the last change. They must precede the reply to it.
+    pub(crate) fn wait_for_delivery(&self) {
+        drop(self.channels.delivering.lock());
+    }
+
+    /// Whether any of its messages may come through a link to the leader.
+    pub(crate) fn uses_feed(&self) -> bool {
+        self.feed_use != FeedUse::Nothing
     }
 
     pub(crate) fn remove(&mut self, kind: TopicKind, name: &[u8]) {
@@ -101,6 +132,7 @@ impl Subscriptions {
             self.channels.remove(kind, name, &self.subscriber);
             if self.count() == 0 {
                 self.channels.feed.forget(&self.subscriber);
+                self.feed_use = FeedUse::Nothing;
             }
         }
     }
@@ -111,6 +143,17 @@ impl Subscriptions {
                 self.remove(kind, &name);
             }
         }
+        self.wait_for_delivery();
+    }
+}
+
+fn feed_use(kind: TopicKind, name: &[u8], start: StreamPosition) -> FeedUse {
+    if !start.path.is_logged {
+        FeedUse::Everything
+    } else if may_match_events(name, kind == TopicKind::Pattern) {
+        FeedUse::Events
+    } else {
+        FeedUse::Nothing
     }
 }
 

@@ -21,6 +21,10 @@ pub(crate) enum Feature {
     SegmentsWithoutFill,
     /// Entries that name forwarded requests.
     Origins,
+    /// Entries with pub/sub messages.
+    Messages,
+    /// Receipts that hold the time of their pop.
+    TimedReceipts,
 }
 
 impl Feature {
@@ -35,7 +39,7 @@ impl Feature {
             | Feature::Receipts
             | Feature::BulkRecords
             | Feature::SegmentsWithoutFill => 2,
-            Feature::Origins => 3,
+            Feature::Origins | Feature::Messages | Feature::TimedReceipts => 3,
         }
     }
 
@@ -52,6 +56,8 @@ impl Feature {
             Feature::BulkRecords => "large transactions need",
             Feature::SegmentsWithoutFill => "segments without fill need",
             Feature::Origins => "exactly-once forwarding needs",
+            Feature::Messages => "replicated messages need",
+            Feature::TimedReceipts => "receipts with a time need",
         }
     }
 

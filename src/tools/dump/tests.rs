@@ -29,6 +29,13 @@ fn heads_elements_and_keys_of_other_databases_are_labelled() {
 }
 
 #[test]
+fn a_message_shows_its_channel_and_its_payload() {
+    let message = Op::Message { channel: b"news", payload: b"hello" };
+    assert_eq!(message.key(), b"news");
+    assert_eq!(describe(&message), ("message", None, Some(&b"hello"[..])));
+}
+
+#[test]
 fn an_etcd_string_shows_its_plain_value_and_its_counters_and_a_range_count_its_end() {
     let value = Counters { created: 3, writes: 2 }.before(b"v");
     let kind = ValueKind { value_type: ValueType::EtcdString, collection: 0 };

@@ -9,6 +9,7 @@
 //! | `tls` | certificates, and moving a running cluster to TLS |
 //! | `users` | revoking permissions during failovers |
 //! | `root_secret` | a follower that lacks the root secret |
+//! | `messages` | pub/sub through the log, and the switch to the feed |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
@@ -36,6 +37,7 @@ mod forwarding;
 mod hostile;
 mod leases;
 mod limits;
+mod messages;
 mod notifications;
 mod outsiders;
 mod redelivery;

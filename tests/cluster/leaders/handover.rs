@@ -1,10 +1,12 @@
 //! Redis clients and subscribers on all nodes while the leader changes. A planned leadership transfer causes no errors,
-//! and closes only the connections of a node that stops. A crash closes all subscribers, and applies no write twice.
+//! and closes only the connections of a node that stops. A crash applies no write twice, and closes the subscribers of
+//! other nodes only if they rely on the feed.
 
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::{Cluster, wait_for};
 use parking_lot::Mutex;
+use rustix::process::Signal;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -13,13 +15,14 @@ use std::time::Duration;
 
 /// What the clients of each node repeat, each as one pipeline. `@` is the client's name and key, `#` the number of the
 /// round.
-const WORKLOADS: [&[&str]; 6] = [
+const WORKLOADS: [&[&str]; 7] = [
     &["INCR @"],
     &["SET @ #"],
     &["GET absent"],
     &["SET @:copy #", "GET @:copy", "INCR @", "GET absent", "INCR @", "DEL @:copy"],
     &["MULTI", "INCR @", "SET @:copy #", "INCR @", "EXEC"],
     &["PUBLISH news @=#"],
+    &["MULTI", "INCR @", "PUBLISH news @=#", "EXEC"],
 ];
 /// Leaves CPU time to the nodes.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -214,9 +217,37 @@ impl RedisLoad {
     }
 }
 
+fn cluster_with_feed() -> Cluster {
+    let cluster = Cluster::for_redis(3, &[]);
+    assert_eq!(cluster.nodes[0].redis().run("CONFIG SET pubsub-replication no"), Reply::ok());
+    cluster
+}
+
+#[test]
+fn subscribers_of_the_log_notice_no_transfer_freeze_or_crash() {
+    let mut cluster = Cluster::new(3).with_flags(&["--redis-timeout", "60s"]);
+    cluster.start_all();
+    let (first, _) = cluster.wait_leader();
+    cluster.wait_caught_up(first);
+    let mut load = RedisLoad::start(&cluster.nodes);
+    cluster.transfer_to((first + 1) % 3);
+    load.wait_progress();
+    let (frozen, before) = cluster.wait_leader();
+    cluster.nodes[frozen].signal(Signal::STOP);
+    cluster.wait_new_leader(&[(frozen + 1) % 3, (frozen + 2) % 3], &before);
+    cluster.nodes[frozen].signal(Signal::CONT);
+    load.wait_progress();
+    load.assert_undisturbed(None);
+    let (killed, _) = cluster.wait_leader();
+    cluster.nodes[killed].kill();
+    load.wait_progress();
+    load.finish(&cluster.nodes[(killed + 1) % 3]);
+    load.assert_undisturbed(Some(killed));
+}
+
 #[test]
 fn clients_and_subscribers_of_all_nodes_notice_nothing_of_a_planned_handover() {
-    let mut cluster = Cluster::for_redis(3, &[]);
+    let mut cluster = cluster_with_feed();
     let (first, _) = cluster.wait_leader();
     // Waits, without load, until the leader accepts transfer requests.
     cluster.transfer_to(first);
@@ -232,7 +263,7 @@ fn clients_and_subscribers_of_all_nodes_notice_nothing_of_a_planned_handover() {
 
 #[test]
 fn a_crash_of_the_leader_closes_the_subscribers_and_applies_no_write_twice() {
-    let mut cluster = Cluster::for_redis(3, &[]);
+    let mut cluster = cluster_with_feed();
     let (leader, _) = cluster.wait_leader();
     let mut load = RedisLoad::start(&cluster.nodes);
     load.assert_undisturbed(None);

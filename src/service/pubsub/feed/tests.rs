@@ -8,7 +8,12 @@ fn survivors(events: impl FnOnce(&Feed)) -> [bool; 2] {
     let feed = Feed::default();
     assert!(feed.follow(OLD));
     let subscribers = [1, 2].map(|id| Arc::new(Subscriber { replies: queue(id).0, caller: None }));
-    assert!(subscribers.iter().all(|subscriber| feed.confirm(subscriber, subscriber.replies.id(), OLD.term)));
+    assert!(subscribers.iter().all(|subscriber| feed.confirm(
+        subscriber,
+        FeedUse::Everything,
+        subscriber.replies.id(),
+        OLD.term
+    )));
     events(&feed);
     subscribers.map(|subscriber| !subscriber.replies.with(|slots| slots.is_closed()))
 }

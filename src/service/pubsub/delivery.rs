@@ -1,0 +1,126 @@
+//! Sends messages to the subscribers on this node. The messages for one subscriber share a system call.
+
+use crate::service::format::ReplyFormat;
+use crate::service::pubsub::feed::Subscriber;
+use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
+use crate::service::pubsub::path::StreamPosition;
+use crate::service::reply::Reply;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// How much is collected for one subscriber, and for all.
+const SUBSCRIBER_BYTES_MAX: usize = 16 << 10;
+const COLLECTED_BYTES_MAX: usize = 4 << 20;
+
+/// A published message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChannelMessage<'a> {
+    pub(crate) channel: &'a [u8],
+    pub(crate) payload: &'a [u8],
+}
+
+/// How a message has reached this node.
+#[derive(Clone, Copy)]
+pub(super) enum Carrier {
+    Feed,
+    Log(StreamPosition),
+}
+
+/// One subscription of a connection of this node.
+#[derive(Clone)]
+pub(super) struct LocalSubscription {
+    pub(super) subscriber: Arc<Subscriber>,
+    pub(super) format: ReplyFormat,
+    pub(super) start: StreamPosition,
+}
+
+impl LocalSubscription {
+    fn is_newer_than(&self, carrier: Carrier) -> bool {
+        matches!(carrier, Carrier::Log(position) if position.index <= self.start.index)
+    }
+
+    /// False if the path has changed, so that earlier messages may be missing.
+    fn expects(&self, carrier: Carrier, channel: &[u8]) -> bool {
+        let path = self.start.path;
+        match carrier {
+            Carrier::Feed => !path.is_logged || may_match_events(channel, false),
+            Carrier::Log(position) => path.is_logged && position.path <= path,
+        }
+    }
+}
+
+/// Messages on their way to the subscribers. Dropping it sends the rest.
+#[derive(Default)]
+pub(super) struct Delivery {
+    /// By connection id.
+    collected: BTreeMap<u64, (Arc<Subscriber>, Vec<u8>)>,
+    bytes: usize,
+    closed: BTreeSet<u64>,
+}
+
+impl Delivery {
+    /// Adds a message for those subscribers of a channel or pattern that still have permission to receive it.
+    pub(super) fn add(
+        &mut self,
+        subscriptions: &BTreeMap<u64, LocalSubscription>,
+        pattern: Option<&[u8]>,
+        ChannelMessage { channel, payload }: ChannelMessage<'_>,
+        carrier: Carrier,
+    ) {
+        let need = need_to_receive(channel, payload);
+        let parts: &[&[u8]] = match pattern {
+            Some(pattern) => &[b"pmessage", pattern, channel, payload],
+            None => &[b"message", channel, payload],
+        };
+        let message = Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect());
+        // The message may be large: it is encoded once for each protocol version.
+        let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
+        for (id, subscription) in subscriptions {
+            let LocalSubscription { subscriber, format, .. } = subscription;
+            let is_allowed = || subscriber.caller.as_ref().is_none_or(|caller| caller.permissions().include(need));
+            if self.closed.contains(id) || subscription.is_newer_than(carrier) || !is_allowed() {
+                continue;
+            }
+            if !subscription.expects(carrier, channel) {
+                subscriber.close();
+                continue;
+            }
+            let bytes = encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message));
+            match carrier {
+                // Its messages come one by one.
+                Carrier::Feed => self.send(subscriber, bytes),
+                Carrier::Log(_) => self.collect(subscriber, bytes),
+            }
+        }
+    }
+
+    fn collect(&mut self, subscriber: &Arc<Subscriber>, message: &[u8]) {
+        let id = subscriber.replies.id();
+        let (_, bytes) = self.collected.entry(id).or_insert_with(|| (Arc::clone(subscriber), Vec::new()));
+        bytes.extend_from_slice(message);
+        self.bytes += message.len();
+        if bytes.len() >= SUBSCRIBER_BYTES_MAX || self.bytes >= COLLECTED_BYTES_MAX {
+            self.flush();
+        }
+    }
+
+    fn flush(&mut self) {
+        for (subscriber, bytes) in std::mem::take(&mut self.collected).into_values() {
+            self.send(&subscriber, &bytes);
+        }
+        self.bytes = 0;
+    }
+
+    fn send(&mut self, subscriber: &Subscriber, bytes: &[u8]) {
+        let is_open = subscriber.replies.push_message(bytes);
+        if !is_open {
+            self.closed.insert(subscriber.replies.id());
+        }
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        self.flush();
+    }
+}
