@@ -12,6 +12,7 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::READ_KEYS_MAX;
 use crate::service::reply::Reply;
+use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Put};
 use crate::storage::files::record::Operation;
@@ -33,9 +34,16 @@ pub(crate) static ACKNOWLEDGE: Command = Command::new("apexkv.ack", 2, KeySpec::
 /// dropped the item.
 pub(crate) static REDELIVER: Command = Command::new("apexkv.redeliver", 2, KeySpec::None, WRITE, redeliver);
 
-/// The value of a receipt: side (1), expiry time (8), length of the key (4), key, item.
+/// The flags of a receipt.
+const LEFT: u8 = 1;
+const TIMED: u8 = 2;
+
+/// The value of a receipt: flags (1), time of the pop (8, if [`TIMED`]), expiry time (8), length of the key (4), key,
+/// item.
 struct Receipt<'a> {
     is_left: bool,
+    /// In leader time.
+    popped_at: Option<u64>,
     /// The leader time at which the list expires, or 0.
     expires_at: u64,
     key: &'a [u8],
@@ -44,7 +52,11 @@ struct Receipt<'a> {
 
 impl<'a> Receipt<'a> {
     fn encode(&self) -> Vec<u8> {
-        let mut value = vec![self.is_left.into()];
+        let mut value = vec![if self.is_left { LEFT } else { 0 }];
+        if let Some(time) = self.popped_at {
+            value[0] |= TIMED;
+            value.put_u64(time);
+        }
         value.put_u64(self.expires_at);
         value.put_u32(self.key.len() as u32);
         [&value, self.key, self.item].concat()
@@ -56,11 +68,13 @@ impl<'a> Receipt<'a> {
     }
 
     fn read(mut fields: Fields<'a>) -> Option<Receipt<'a>> {
-        let is_left = fields.flag().ok()?;
+        let flags = fields.u8().ok().filter(|flags| flags & !(LEFT | TIMED) == 0)?;
+        let is_left = flags & LEFT != 0;
+        let popped_at = if flags & TIMED == 0 { None } else { Some(fields.u64().ok()?) };
         let expires_at = fields.u64().ok()?;
         let key_length = fields.u32().ok()?;
         let key = fields.bytes(key_length as usize).ok()?;
-        Some(Receipt { is_left, expires_at, key, item: fields.rest() })
+        Some(Receipt { is_left, popped_at, expires_at, key, item: fields.rest() })
     }
 }
 
@@ -72,6 +86,12 @@ pub(crate) fn new_id(database: u8) -> ReceiptId {
 
 fn receipt_key(id: &[u8]) -> Vec<u8> {
     [RECEIPTS, id].concat()
+}
+
+/// Returns the leader time of a receipt's pop, if the applied state has it.
+pub(crate) fn popped_at(values: &Values, receipt_key: &[u8]) -> Option<u64> {
+    let (_, value) = values.get(receipt_key)?;
+    Receipt::decode(&value).ok()?.popped_at
 }
 
 /// Returns the value of a receipt, if it exists.
@@ -98,7 +118,8 @@ pub(super) fn pop_with_receipt(
     if let Reply::Array(fields) = &reply
         && let [_, Reply::Bytes(item)] = &fields[..]
     {
-        let receipt = Receipt { is_left, expires_at, key, item };
+        let popped_at = txn.has_feature(Feature::TimedReceipts)?.then(|| txn.now().deadline(0));
+        let receipt = Receipt { is_left, popped_at, expires_at, key, item };
         txn.as_system().put(&receipt_key(id), receipt.encode(), 0)?;
     }
     Ok(reply)
@@ -109,7 +130,7 @@ fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let receipt_key = receipt_key(&args[1]);
     let database = args[1].first().copied().unwrap_or(0);
     let Some(value) = load(txn, &receipt_key)? else { return Ok(Reply::Int(0)) };
-    let Receipt { is_left, expires_at, key, item } = Receipt::decode(&value)?;
+    let Receipt { is_left, expires_at, key, item, .. } = Receipt::decode(&value)?;
     let txn = &mut txn.in_database(database);
     let found = txn.type_of(key)?;
     let has_expired = (1..=txn.now().deadline(0)).contains(&expires_at);

@@ -196,7 +196,7 @@ impl Frontend {
         self.serve_backups(snapshots);
         self.start_executor(raft, values.clone(), false)?;
         let node = Arc::clone(self.node());
-        let redelivery = protocols::Redelivery::start(&node, &values)?;
+        let redelivery = protocols::Redelivery::start(&self.port.host, &values, &self.port.protocols)?;
 
         let watch_memory = node.outlet.memory.watch.clone();
         let watches = Arc::new(Watches::new(values.clone(), cluster, watch_memory, WatchLimits::default()));

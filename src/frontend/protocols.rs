@@ -1,8 +1,8 @@
 //! The list of protocols. On the client port, the first byte of a connection tells which one its client speaks. The
 //! etcd API has its own port, because the first byte of HTTP could also begin a Redis command.
 
+use crate::connection::client::Host;
 use crate::connection::protocol::Protocol;
-use crate::dispatch::node::NodeContext;
 use crate::error::Result;
 use crate::forward::inbound::DecodeBatch;
 use crate::net::tls::HANDSHAKE_BYTE;
@@ -54,8 +54,8 @@ pub(super) struct Redelivery {
 }
 
 impl Redelivery {
-    pub(super) fn start(node: &Arc<NodeContext>, values: &Values) -> Result<Redelivery> {
-        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(node), Arc::clone(&values.store))? })
+    pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Redelivery> {
+        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(host), values.clone(), &protocols.resp)? })
     }
 }
 

@@ -245,6 +245,7 @@ impl Protocol for Resp {
                     timeout_ms,
                     is_subscribed,
                     unblocker,
+                    removals: &state.node.removals,
                 };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
             }

@@ -1,5 +1,6 @@
 //! What the Redis connections of a node share: the list of them, and the state of the commands for tools.
 
+use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::Unblocker;
 use crate::service::session::ClientSession;
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ pub(super) struct RespNode {
     pub(super) command_rate: Mutex<CommandRate>,
     /// SLOWLOG shows the entries from this id on.
     pub(super) first_slow_id: AtomicU64,
+    pub(super) removals: PendingRemovals,
 }
 
 impl RespNode {

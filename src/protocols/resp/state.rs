@@ -41,7 +41,7 @@ pub(crate) struct RespOptions {
     sentinel: Option<SentinelPort>,
     /// `--redis-role master`.
     is_always_master: bool,
-    node: Arc<RespNode>,
+    pub(super) node: Arc<RespNode>,
 }
 
 impl RespOptions {

@@ -9,6 +9,8 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
 const ENABLE: &str = "CONFIG SET pop-redelivery yes";
+/// With these, a leader redelivers after a second. Its own clients could time out.
+const SHORT_TIMEOUTS: [&str; 4] = ["--request-timeout", "500ms", "--redis-timeout", "500ms"];
 /// An item that does not fit into the buffers of a socket.
 const LARGE_BYTES: usize = 8 << 20;
 
@@ -46,7 +48,9 @@ fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() 
         let replies =
             blocked.pipeline(&["BLPOP k 0", "BLPOP k 0", "BLPOP k 0.001", "DBSIZE", "CONFIG GET pop-redelivery"]);
         assert_eq!(shown(&Reply::List(replies)), "[[k a] [k b] nil 0 [pop-redelivery yes]]");
-        assert_eq!((last_index() - before, metric(&cluster.nodes[leader], "pop_receipts")), (1 + 3 * 2, 0));
+        wait_metric(&cluster.nodes[leader], "pop_receipts", 0);
+        assert!(last_index() - before > 3 * 2, "each pop takes two entries");
+        assert_eq!(blocked.run("LLEN k"), Reply::Number(0));
     }
 }
 
@@ -77,14 +81,18 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
     run_all(&mut redis, "DEL deleted; SET retyped text; SELECT 4; FLUSHDB");
     assert_eq!(metric(node, "pop_receipts"), 3);
 
-    // Receipts survive a restart, which shortens the leader's rounds.
+    // Receipts survive a restart, which shortens their wait.
     cluster.nodes[0].kill();
-    cluster = cluster.with_flags(&["--request-timeout", "500ms"]);
+    cluster = cluster.with_flags(&SHORT_TIMEOUTS);
     cluster.start_all();
     let node = &cluster.nodes[0];
     wait_metric(node, "pop_receipts", 0);
     node.wait_logged("the list 'retyped' of database 0 has another type now");
-    let mut redis = node.redis();
+    cluster.nodes[0].kill();
+    cluster = cluster.with_flags(&LONG_REDIS_TIMEOUTS);
+    cluster.start_all();
+    cluster.nodes[0].wait_ready();
+    let mut redis = cluster.nodes[0].redis();
     let replies = redis.pipeline(&[
         "LLEN deleted",
         "GET retyped",
@@ -103,7 +111,7 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
 /// Starts a pop at a follower, which cannot commit until the followers' syncs resume. Returns its client, the leader
 /// and the followers.
 fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
-    let flags = ["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"];
+    let flags = ["--request-timeout", "600s", "--redis-timeout", "15s", "--disk-stall-handover", "60s"];
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&flags);
     let scratch = cluster.scratch().to_path_buf();
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
@@ -131,29 +139,71 @@ fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
 
 #[test]
 fn an_item_returns_if_its_client_disconnects_during_the_pop() {
-    let (cluster, redis, _, followers) = begin_stalled_pop();
+    let (mut cluster, redis, leader, followers) = begin_stalled_pop();
     drop(redis);
-    followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(false));
-    let leader = &cluster.nodes[cluster.wait_leader().0];
-    leader.wait_logged("pushed 1 popped items back");
-    wait_metric(leader, "pop_receipts", 0);
-    assert!(send_and_hang_up(leader, "BLPOP k 0").contains("job"));
-    assert_eq!(
-        (metric(leader, "pop_receipts"), leader.redis().run("LLEN k")),
-        (0, Reply::Number(0)),
-        "a half-closed client got it"
-    );
+    for number in followers {
+        cluster.nodes[number].stall_syncs(false);
+    }
+    run_all(&mut cluster.nodes[leader].redis(), "RPUSH other item");
+    assert!(send_and_hang_up(&cluster.nodes[leader], "BLPOP other 0").contains("item"));
+    wait_metric(&cluster.nodes[leader], "pop_receipts", 1);
+
+    let next_leader = followers[1];
+    cluster.nodes[next_leader].kill();
+    cluster = cluster.with_flags(&SHORT_TIMEOUTS);
+    cluster.nodes[next_leader].start();
+    cluster.nodes[next_leader].wait_ready();
+    cluster.transfer_to(next_leader);
+    wait_metric(&cluster.nodes[leader], "pop_receipts", 0);
+    let replies = cluster.nodes[leader].redis().pipeline(&["LRANGE k 0 -1", "LLEN other"]);
+    assert_eq!(shown(&Reply::List(replies)), "[[job] 0]", "only the half-closed client got its item");
 }
 
 #[test]
-fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
+fn a_pop_that_commits_after_its_leader_has_died_is_delivered_once() {
     let (mut cluster, mut redis, leader, followers) = begin_stalled_pop();
     cluster.nodes[leader].kill();
-    followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(false));
+    for number in followers {
+        cluster.nodes[number].stall_syncs(false);
+    }
     assert_eq!(shown(&next(&mut redis)), "[k job]");
-    let leader = &cluster.nodes[cluster.wait_leader().0];
-    leader.wait_logged("pushed 1 popped items back");
-    wait_metric(leader, "pop_receipts", 0);
+    wait_metric(&cluster.nodes[followers[0]], "pop_receipts", 0);
+    assert_eq!(redis.run("LLEN k"), Reply::Number(0));
+}
+
+#[test]
+fn a_receipt_is_removed_after_an_outage_that_its_client_does_not_wait_for() {
+    let mut cluster = Cluster::for_redis(2, &["--redis-timeout", "600s"]);
+    let (leader, _) = cluster.wait_leader();
+    let node = &cluster.nodes[leader];
+    run_all(&mut node.redis(), ENABLE);
+    let mut worker = pop_without_reading(node, "SELECT 0", ["LPUSH", "BLPOP"], "k", "PING");
+    cluster.nodes[1 - leader].kill();
+    cluster.nodes[leader].wait_status("has stepped down", |status| status.0["role"] != "leader");
+    assert!(matches!(next(&mut worker), Reply::List(_)));
+    assert_eq!(worker.run("PING"), Reply::text("PONG"));
+    drop(worker);
+    cluster.nodes[1 - leader].start();
+    wait_metric(&cluster.nodes[leader], "pop_receipts", 0);
+    assert_eq!(cluster.nodes[leader].redis().run("LLEN k"), Reply::Number(0));
+}
+
+#[test]
+fn an_item_returns_while_leadership_keeps_moving() {
+    let mut cluster = Cluster::for_redis(2, &[]);
+    let node = &cluster.nodes[cluster.wait_leader().0];
+    run_all(&mut node.redis(), ENABLE);
+    pop_without_reading(node, "SELECT 0", ["LPUSH", "BLPOP"], "k", "PING");
+    for node in &mut cluster.nodes {
+        node.kill();
+    }
+    cluster = cluster.with_flags(&["--request-timeout", "1s", "--redis-timeout", "1s", "--election-timeout", "500ms"]);
+    cluster.start_all();
+    wait_for("the item", TIMEOUT, || {
+        let next_leader = 1 - cluster.wait_leader().0;
+        cluster.transfer_to(next_leader);
+        (cluster.nodes[next_leader].redis().run("LLEN k") == Reply::Number(1)).then_some(())
+    });
 }
 
 /// Sends a command, closes the sending side, and returns all that the node replies.

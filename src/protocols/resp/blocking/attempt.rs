@@ -4,7 +4,7 @@
 
 use crate::commands::blocking::{Awaited, POP, PROBE};
 use crate::commands::connection::WATCH;
-use crate::commands::receipts::{self, ACKNOWLEDGE, ReceiptId};
+use crate::commands::receipts::{self, ReceiptId};
 use crate::commands::settings::POP_REDELIVERY;
 use crate::commands::streams;
 use crate::connection::client::{ConnectedClient, Forwarding};
@@ -17,6 +17,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command};
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
+use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
@@ -28,9 +29,6 @@ use crate::service::slots::Wait;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
-const ACKNOWLEDGE_TRIES: usize = 3;
 
 const LAGGING: &str =
     "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
@@ -61,6 +59,7 @@ pub(crate) struct RespSession<'a> {
     pub(crate) timeout_ms: u32,
     pub(crate) is_subscribed: bool,
     pub(crate) unblocker: Arc<Unblocker>,
+    pub(crate) removals: &'a PendingRemovals,
 }
 
 pub(crate) struct Attempts<'a> {
@@ -235,12 +234,7 @@ impl<'a> Attempts<'a> {
         if has_refused_reply(socket) {
             return Err(Closed);
         }
-        for _ in 0..ACKNOWLEDGE_TRIES {
-            let call = Call { command: &ACKNOWLEDGE, args: request_of([ACKNOWLEDGE.name.as_bytes(), &id]) };
-            if !matches!(self.send(call, hide::ALL)?.status, Status::NotLeader | Status::Busy | Status::Unknown) {
-                break;
-            }
-        }
+        self.session.removals.remove(id, self.client, self.session.remote);
         Ok(())
     }
 }

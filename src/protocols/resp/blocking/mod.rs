@@ -14,9 +14,12 @@
 //! |---|---|
 //! | `attempt` | one attempt, and which of its replies reach the client |
 //! | `sleep` | sleeping until the client is due, is unblocked or disconnects |
-//! | `sweeper` | the leader's thread that redelivers items; see `src/commands/receipts.rs` |
+//! | `sweeper` | the thread that redelivers items; see `src/commands/receipts.rs` |
+//! | `ages`, `removals` | which receipts are overdue; removing those of delivered items |
 
+mod ages;
 pub(super) mod attempt;
+pub(super) mod removals;
 pub(super) mod sleep;
 pub(super) mod sweeper;
 

@@ -1,22 +1,30 @@
-//! The thread that redelivers items. On the leader, each round pushes back the items of the receipts that the previous
-//! round has already seen. A round comes every two request timeouts, so a node that works has removed its receipt by
-//! then.
+//! The thread that redelivers items. On every node it repeats failed removals of receipts, and counts the age of all
+//! receipts. On the leader it pushes back the items of those that are older than two timeouts: a node that works has
+//! removed its receipt by then.
 
-use crate::commands::receipts::REDELIVER;
+use crate::commands::receipts::{REDELIVER, popped_at};
+use crate::connection::client::Host;
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::error::Result;
+use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::database::stored_keys;
+use crate::protocols::resp::blocking::ages::ReceiptAges;
+use crate::protocols::resp::blocking::removals::PendingRemovals;
+use crate::protocols::resp::legacy_relay::Remote;
+use crate::protocols::resp::state::RespOptions;
 use crate::runtime::threads::{join_thread, spawn};
+use crate::service::fault::FaultKind;
 use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, timeout_ms};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
+use crate::service::values::Values;
 use crate::storage::files::reserved::RECEIPTS;
 use crate::storage::index::store::Store;
 use apexkv_client::protocol::Status;
@@ -25,14 +33,19 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// The pause between two rounds. Ages are sums of it, so the time in which this process does not run is left out.
+const INTERVAL: Duration = Duration::from_millis(100);
 
 /// The running thread. Dropping it stops it; the executor must still run then.
 pub(crate) struct Sweeper(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Sweeper {
-    pub(crate) fn start(node: Arc<NodeContext>, store: Arc<Store>) -> Result<Sweeper> {
+    pub(crate) fn start(host: Arc<Host>, values: Values, options: &RespOptions) -> Result<Sweeper> {
+        let resp = Arc::clone(&options.node);
         let (stop, stopped) = crossbeam_channel::bounded(0);
-        let thread = spawn("redelivery", move || run(&node, &store, &stopped))?;
+        let thread = spawn("redelivery", move || run(&host, &values, &resp.removals, &stopped))?;
         Ok(Sweeper(Some((stop, thread))))
     }
 }
@@ -46,32 +59,53 @@ impl Drop for Sweeper {
     }
 }
 
-fn run(node: &Arc<NodeContext>, store: &Store, stopped: &Receiver<()>) {
-    let mut seen = BTreeSet::<Box<[u8]>>::new();
-    while stopped.recv_timeout(2 * node.shared.limits.request_timeout) == Err(RecvTimeoutError::Timeout) {
-        let term = node.serving();
-        let present = if term > 0 { receipt_keys(store) } else { BTreeSet::new() };
-        let mut overdue: Vec<&[u8]> = present.intersection(&seen).map(|key| &**key).collect();
-        // Undo the latest pop first, so that the items get their old order.
-        overdue.sort_by_cached_key(|key| Reverse(store.lookup(key).map(|found| found.version)));
-        let mut count = 0;
-        for key in overdue {
-            if stopped.try_recv() != Err(TryRecvError::Empty) {
-                break;
-            }
-            let Some(status) = redeliver(node, term, key) else { break };
-            if status == Status::Ok {
-                count += 1;
-            }
+fn run(host: &Arc<Host>, values: &Values, removals: &PendingRemovals, stopped: &Receiver<()>) {
+    let is_running = || stopped.try_recv() == Err(TryRecvError::Empty);
+    let mut ages = ReceiptAges::default();
+    while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        if !matches!(host.route(), Route::Local(_) | Route::Link(..)) {
+            continue;
         }
+        let mut may_have_more = true;
+        while may_have_more && is_running() {
+            may_have_more = removals.repeat_next(host, &mut Remote::default());
+        }
+        ages.advance(receipt_keys(&values.store), INTERVAL);
+        let count = redeliver_overdue(&host.node, values, &mut ages, is_running);
         if count > 0 {
             log::info!(
                 target: "redelivered",
                 "pushed {count} popped items back, because their replies may have been lost"
             );
         }
-        seen = present;
     }
+}
+
+/// Returns the number of items that it has pushed back. Does nothing unless this node serves.
+fn redeliver_overdue(
+    node: &Arc<NodeContext>,
+    values: &Values,
+    ages: &mut ReceiptAges,
+    is_running: impl Fn() -> bool,
+) -> usize {
+    let term = node.serving();
+    if term == 0 {
+        return 0;
+    }
+    let now = values.time.moment().time;
+    let stored_age = |key: &[u8]| now.checked_sub(popped_at(values, key)?).map(Duration::from_millis);
+    let mut overdue = ages.overdue(2 * node.shared.limits.longer_timeout(), stored_age);
+    // Undo the latest pop first, so that the items get their old order.
+    overdue.sort_by_cached_key(|key| Reverse(values.store.lookup(key).map(|found| found.version)));
+    let mut count = 0;
+    for key in overdue.iter().take_while(|_| is_running()) {
+        match redeliver(node, term, key) {
+            Some(Status::Ok) => count += 1,
+            None | Some(Status::NotLeader) => break,
+            Some(_) => ages.postpone(key),
+        }
+    }
+    count
 }
 
 fn receipt_keys(store: &Store) -> BTreeSet<Box<[u8]>> {
@@ -104,14 +138,18 @@ fn redeliver(node: &Arc<NodeContext>, term: u64, receipt_key: &[u8]) -> Option<S
     Some(replies.with(|slots| slots.last().status))
 }
 
-/// Logs a reply instead of encoding it. Returns [`Status::Ok`] if the item was pushed back.
+/// Logs a reply instead of encoding it. Returns [`Status::Ok`] if the item was pushed back, and
+/// [`Status::NotLeader`] if the next round should try again.
 fn report(_: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {
     match reply {
         Reply::Int(1) => return Status::Ok,
         Reply::Verbatim(reason) => {
             log::warn!(target: "redelivery_dropped", "dropped a popped item whose reply may have been lost: {reason}")
         }
-        Reply::Error(fault) if !fault.lacks_leader() => {
+        Reply::Error(fault) if fault.lacks_leader() || matches!(fault.kind, FaultKind::Unknown) => {
+            return Status::NotLeader;
+        }
+        Reply::Error(fault) => {
             log::warn!(target: "redelivery_failed", "a popped item is pushed back later: {}", fault.text);
         }
         _ => {}
