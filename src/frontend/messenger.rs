@@ -109,7 +109,7 @@ fn run(host: &Host, values: &Values, undelivered: &Mutex<Undelivered>) {
             Ok(_) => channels.close_if(|_| true),
             Err(dropped) => {
                 log::warn!(
-                    target: "subscribers_closed",
+                    target: "client_cut",
                     "closed all subscribers, because their delivery is {} entries behind; spread them over more nodes",
                     dropped.len()
                 );

@@ -55,7 +55,7 @@ pub(super) struct Redelivery {
 
 impl Redelivery {
     pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Redelivery> {
-        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(host), values.clone(), &protocols.resp)? })
+        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(host), values.clone(), protocols.resp.removals())? })
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) struct RespNode {
     pub(super) command_rate: Mutex<CommandRate>,
     /// SLOWLOG shows the entries from this id on.
     pub(super) first_slow_id: AtomicU64,
-    pub(super) removals: PendingRemovals,
+    pub(super) removals: Arc<PendingRemovals>,
 }
 
 impl RespNode {

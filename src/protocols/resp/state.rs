@@ -8,6 +8,7 @@ use crate::keyspace::command::Call;
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::keyspace::txn::Stop;
 use crate::protocols::resp::blocking::attempt::BlockingCall;
+use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::Sleeper;
 use crate::protocols::resp::encode;
 use crate::protocols::resp::legacy_relay::Remote;
@@ -41,7 +42,7 @@ pub(crate) struct RespOptions {
     sentinel: Option<SentinelPort>,
     /// `--redis-role master`.
     is_always_master: bool,
-    pub(super) node: Arc<RespNode>,
+    node: Arc<RespNode>,
 }
 
 impl RespOptions {
@@ -54,6 +55,10 @@ impl RespOptions {
         self.sentinel
             .as_ref()
             .filter(|sentinel| addresses.is_some_and(|addresses| addresses.server.port() == sentinel.port))
+    }
+
+    pub(crate) fn removals(&self) -> Arc<PendingRemovals> {
+        Arc::clone(&self.node.removals)
     }
 }
 

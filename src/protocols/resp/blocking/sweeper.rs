@@ -16,7 +16,6 @@ use crate::keyspace::database::stored_keys;
 use crate::protocols::resp::blocking::ages::ReceiptAges;
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::legacy_relay::Remote;
-use crate::protocols::resp::state::RespOptions;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::fault::FaultKind;
 use crate::service::format::{ReplyFormat, ReplyWriter};
@@ -42,10 +41,9 @@ const INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Sweeper(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Sweeper {
-    pub(crate) fn start(host: Arc<Host>, values: Values, options: &RespOptions) -> Result<Sweeper> {
-        let resp = Arc::clone(&options.node);
+    pub(crate) fn start(host: Arc<Host>, values: Values, removals: Arc<PendingRemovals>) -> Result<Sweeper> {
         let (stop, stopped) = crossbeam_channel::bounded(0);
-        let thread = spawn("redelivery", move || run(&host, &values, &resp.removals, &stopped))?;
+        let thread = spawn("redelivery", move || run(&host, &values, &removals, &stopped))?;
         Ok(Sweeper(Some((stop, thread))))
     }
 }
