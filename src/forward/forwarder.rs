@@ -61,7 +61,7 @@ impl Forwarder {
             peers: Arc::downgrade(peers),
             links: RwLock::default(),
             last_link: AtomicU64::new(0),
-            outcomes: Arc::new(Mutex::new(Outcomes::new(rand::random()))),
+            outcomes: Arc::new(Mutex::new(Outcomes::with_random_source())),
             server,
         });
         peers.serve_forwarding(Arc::clone(&forwarder) as Arc<dyn LinkService>);

@@ -63,6 +63,11 @@ impl Outcomes {
         Outcomes { source, next_number: 1, applied_term: 0, batches: BTreeMap::new() }
     }
 
+    /// For a process that starts. Its log may still commit the requests of the one before it.
+    pub(crate) fn with_random_source() -> Outcomes {
+        Outcomes::new(rand::random())
+    }
+
     pub(crate) fn source(&self) -> u64 {
         self.source
     }
@@ -161,3 +166,6 @@ impl Outcomes {
         batch.unanswered.map(|number| batch.logged.remove(&number).unwrap_or_else(|| absent.clone())).collect()
     }
 }
+
+#[cfg(test)]
+mod tests;

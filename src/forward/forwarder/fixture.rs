@@ -11,7 +11,7 @@ impl Forwarder {
             peers: Weak::new(),
             links: RwLock::default(),
             last_link: AtomicU64::new(0),
-            outcomes: Arc::new(Mutex::new(Outcomes::new(rand::random()))),
+            outcomes: Arc::new(Mutex::new(Outcomes::with_random_source())),
         })
     }
 }

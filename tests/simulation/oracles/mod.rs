@@ -11,7 +11,7 @@
 //! | `time` | expiry and staleness |
 //! | `level` | the feature level |
 //! | `read_leases` | no read lease outlasts the election of another leader |
-//! | `watches`, `leases`, `sessions`, `queues` | the guarantees of each |
+//! | `watches`, `leases`, `sessions`, `queues`, `pipelines` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
 pub(crate) mod ghost;
@@ -19,6 +19,7 @@ pub(crate) mod history;
 pub(crate) mod leases;
 mod level;
 pub(crate) mod model;
+pub(crate) mod pipelines;
 pub(crate) mod queues;
 mod read_leases;
 mod replies;
@@ -38,6 +39,7 @@ use crate::simulation::oracles::ghost::{Ghost, common_prefix};
 use crate::simulation::oracles::leases::LeaseClaims;
 use crate::simulation::oracles::level::Levels;
 use crate::simulation::oracles::model::Model;
+use crate::simulation::oracles::pipelines::NumberedRequests;
 use crate::simulation::oracles::queues::Queues;
 use crate::simulation::oracles::sessions::SessionOperation;
 use crate::simulation::oracles::time::Expiries;
@@ -87,6 +89,7 @@ pub(crate) struct Oracle {
     pub(crate) leases: LeaseClaims,
     session_writes: Vec<SessionOperation>,
     pub(crate) queues: Queues,
+    pub(crate) numbered: NumberedRequests,
     /// The highest log index that any reply relied on, or that any watch could have reported.
     pub(crate) high_water: u64,
     /// The index of the last acknowledged write.
@@ -607,6 +610,7 @@ impl Oracle {
         self.check_level(id.index, &record);
         let mut expired = self.model.apply(record);
         self.check_leases(id.index, &expired, is_scheduled);
+        self.check_origins(id.index);
         self.check_sessions(id.index);
         self.check_queues(id.index);
         expired.retain(|(key, _)| !self.ends_without_deadline(key) && !key.starts_with(DATABASES));

@@ -77,6 +77,10 @@ impl Model {
         expired
     }
 
+    pub(crate) fn record(&self, index: u64) -> &[u8] {
+        &self.entries[index as usize - 1].record
+    }
+
     pub(crate) fn effect(&self, index: u64) -> Effect {
         self.entries[index as usize - 1].effect
     }

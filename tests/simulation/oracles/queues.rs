@@ -128,7 +128,7 @@ impl Oracle {
 }
 
 /// Decodes the numbers of the items of a list that exists after the entry at `index`.
-fn items(model: &super::Model, head: &[u8], index: u64) -> Vec<u64> {
+pub(super) fn items(model: &super::Model, head: &[u8], index: u64) -> Vec<u64> {
     let version = model.version_at(head, index);
     let (mut inline, prefix) = (model.value(head, version).0, element_prefix(model.kind(head, version).collection));
     let mut elements: Vec<_> =

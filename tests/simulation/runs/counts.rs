@@ -173,6 +173,14 @@ pub(crate) struct Counts {
     pub(crate) duplicates_refused: u64,
     pub(crate) session_writes_unknown: u64,
     pub(crate) fences: u64,
+    /// Requests of pipelines that have got their true reply.
+    pub(crate) pipelined: u64,
+    pub(crate) replies_from_log: u64,
+    pub(crate) replies_of_deposed: u64,
+    /// Requests that a later term, or a fence, has shown not to be executed.
+    pub(crate) resent_after_term: u64,
+    pub(crate) resent_after_fence: u64,
+    pub(crate) pipelines_timed_out: u64,
     /// Replies that a session is gone.
     pub(crate) sessions_expired: u64,
     /// Entries that have left a list with elements of its own.
@@ -187,7 +195,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 100] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 106] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -286,6 +294,12 @@ pub(crate) const COUNTERS: [(&str, CounterField); 100] = [
     ("fences", |all| &mut all.fences),
     ("sessions found expired", |all| &mut all.sessions_expired),
     ("entries on large lists", |all| &mut all.large_lists),
+    ("requests of pipelines", |all| &mut all.pipelined),
+    ("replies from the log", |all| &mut all.replies_from_log),
+    ("replies of deposed leaders", |all| &mut all.replies_of_deposed),
+    ("resent after a term", |all| &mut all.resent_after_term),
+    ("resent after a fence", |all| &mut all.resent_after_fence),
+    ("pipelines timed out", |all| &mut all.pipelines_timed_out),
     ("operations checked", |all| &mut all.checked),
     ("histories undecided", |all| &mut all.undecided),
 ];

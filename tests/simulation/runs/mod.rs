@@ -5,10 +5,12 @@
 //! | `swarm` | the tests that run many seeds |
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
+//! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `counts`, `report` | statistics, and how they are printed |
 
 mod busy;
 pub(crate) mod counts;
+mod failovers;
 pub(crate) mod report;
 pub(crate) mod schedules;
 pub(crate) mod swarm;
@@ -23,6 +25,7 @@ use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::members::membership_is_settled;
 use crate::simulation::world::node::number_of;
+use crate::simulation::world::pipelines::pipelines_are_answered;
 use crate::simulation::world::read_leases::holds_due_read_lease;
 use crate::simulation::world::upgrade::upgrade_is_due;
 use crate::simulation::world::watchers::watches_are_complete;
@@ -109,6 +112,7 @@ fn play(world: &mut World) -> RunReport {
     world.quiet = true;
     let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
+        wait_for(world, world.now, "leaves a pipeline waiting", |world| pipelines_are_answered(world, isolated));
         wait_for(world, world.now, "does not expire its values", |world| {
             agree(world, isolated) && all_have_expired(world, isolated)
         });

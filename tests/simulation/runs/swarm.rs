@@ -14,6 +14,8 @@ const SEEDS: u64 = 80;
 const SEEDS_WITH_CHANGES: u64 = 200;
 /// The number of seeds with read leases, usually and with `APEXKV_THOROUGH=1`.
 const SEEDS_WITH_READ_LEASES: (u64, u64) = (30, 200);
+/// The same for seeds with pipelines.
+const SEEDS_WITH_PIPELINES: (u64, u64) = (12, 200);
 /// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
 /// The test stops after this many failing seeds, because the others would likely fail for the same reason.
@@ -24,6 +26,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
+        Plan { pipelines: Some(_), .. } => "no_pipeline",
         Plan { read_leases: true, .. } => "no_read_lease",
         Plan { changes: true, .. } => "no_change",
         _ => "no_seed",
@@ -88,6 +91,13 @@ fn no_read_lease_violates_anything() {
     try_seeds(rounds(usual, thorough), Plan::with_read_leases, |progress, seeds| {
         if seeds >= SEEDS_WITH_READ_LEASES.0 { progress.missing_read_leases() } else { Vec::new() }
     });
+}
+
+/// Redis clients at every node send pipelines, over forwarding links that have faults of their own.
+#[test]
+fn no_pipeline_violates_anything() {
+    let (usual, thorough) = SEEDS_WITH_PIPELINES;
+    try_seeds(rounds(usual, thorough), Plan::with_pipelines, |_, _| Vec::new());
 }
 
 /// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.

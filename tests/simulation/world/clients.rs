@@ -17,6 +17,7 @@ use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{ClientAction, TwoKeyTransaction, key_bytes};
+use crate::simulation::world::pipelines::{FENCES, PIPELINES};
 use crate::simulation::world::requests::{DIRECT, SCHEDULER};
 use crate::simulation::world::{SimEvent, World};
 
@@ -397,6 +398,12 @@ impl World {
         }
         if reply.client == SCHEDULER {
             return self.answer_scheduler(node, reply.slot, &reply.outcome);
+        }
+        if reply.client == PIPELINES {
+            return self.answer_pipelined_write(node, reply.slot, &reply.outcome);
+        }
+        if reply.client == FENCES {
+            return;
         }
         let number = (reply.client >> 32) as usize;
         if self.clients[number].epoch != reply.client & 0xffff_ffff {

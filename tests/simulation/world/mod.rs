@@ -18,6 +18,7 @@
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
+//! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
 //! | `watchers` | clients that watch keys, and the threads that serve them |
 //! | `leases`, `sessions`, `queues` | clients that use these; `requests` and `blocking` are their path through a node |
 
@@ -33,6 +34,7 @@ pub(crate) mod members;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod operations;
+pub(crate) mod pipelines;
 pub(crate) mod process;
 pub(crate) mod queues;
 pub(crate) mod read_leases;
@@ -65,6 +67,7 @@ use crate::simulation::world::leases::LeaseClient;
 use crate::simulation::world::members::Changes;
 use crate::simulation::world::network::{Handshake, Network};
 use crate::simulation::world::node::{SimulatedNode, bootstrap_cluster, name_of};
+use crate::simulation::world::pipelines::{PipelineEvent, SentBatch};
 use crate::simulation::world::requests::{Frontend, Message, Recipient};
 use crate::simulation::world::sessions::SessionClient;
 use crate::simulation::world::transfers::{SnapshotTransfer, TransferStep};
@@ -186,6 +189,11 @@ pub(crate) enum SimEvent {
         id: u64,
         recipient: Box<Recipient>,
     },
+    Pipeline {
+        node: usize,
+        incarnation: u64,
+        step: PipelineEvent,
+    },
     Watcher(usize),
     /// A step of the notifier.
     Notify {
@@ -266,6 +274,8 @@ pub(crate) struct World {
     pub(crate) network: Network,
     /// All snapshot transfers of the run, finished ones included.
     pub(crate) transfers: Vec<SnapshotTransfer>,
+    /// All batches of pipelines, finished ones included.
+    pub(crate) sent_batches: Vec<SentBatch>,
     pub(crate) counters: Counters,
     pub(crate) dispatch: Dispatch,
     pub(crate) clients: Vec<SimulatedClient>,
@@ -333,6 +343,7 @@ impl World {
             changes: Changes::default(),
             network: Network::new(plan.nodes),
             transfers: Vec::new(),
+            sent_batches: Vec::new(),
             counters: Counters::default(),
             dispatch: Dispatch::default(),
             clients: vec![SimulatedClient::default(); plan.clients],
@@ -409,6 +420,7 @@ impl World {
             | SimEvent::AnswerByLease { node, .. }
             | SimEvent::Scrubbed { node, .. }
             | SimEvent::AskPeers { node, .. }
+            | SimEvent::Pipeline { node, .. }
             | SimEvent::Repair { node, .. }
             | SimEvent::FlushWatermarks { node, .. } => Some(*node),
             SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => {
@@ -483,7 +495,10 @@ impl World {
             SimEvent::PollLeasedKeys { node, incarnation, id, recipient } if self.alive(node, incarnation) => {
                 self.await_leased_keys(node, *recipient, id);
             }
-            SimEvent::PollLeasedKeys { .. } => {}
+            SimEvent::Pipeline { node, incarnation, step } if self.alive(node, incarnation) => {
+                self.pipeline_step(node, step)
+            }
+            SimEvent::PollLeasedKeys { .. } | SimEvent::Pipeline { .. } => {}
             SimEvent::Watcher(number) => self.watcher_turn(number),
             SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
             SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),

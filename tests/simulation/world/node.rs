@@ -50,6 +50,7 @@ use crate::simulation::plan::{Plan, Time};
 use crate::simulation::world::admission::Traffic;
 use crate::simulation::world::counters::TEXT_MAX;
 use crate::simulation::world::log_repair::Repairing;
+use crate::simulation::world::pipelines::NodePipelines;
 use crate::simulation::world::repair::InjectedCorruption;
 use crate::simulation::world::requests::Requests;
 use crate::simulation::world::watchers::NodeWatches;
@@ -174,6 +175,7 @@ pub(crate) struct NodeProcess {
     pub(crate) executor: Evaluator<u64>,
     /// The requests of the clients with leases and sessions.
     pub(crate) coordination: Requests,
+    pub(crate) pipelines: NodePipelines,
     /// `None` if the plan has no watchers.
     pub(crate) watches: Option<NodeWatches>,
     pub(crate) has_new_release: bool,
@@ -263,6 +265,10 @@ impl SimulatedNode {
             rolled_back: None,
             gone: false,
         }
+    }
+
+    pub(crate) fn running_mut(&mut self) -> &mut NodeProcess {
+        self.process.as_mut().expect("the node runs")
     }
 
     /// Whether the node's files may be incomplete or wrong.
@@ -394,6 +400,8 @@ pub(crate) fn assemble(
         replica.enable_upgrades(Arc::clone(&registry.levels));
         replica.support_read_leases(writer.promise_ms, 0);
     }
+    let pipelines = NodePipelines::new(seed);
+    replica.applier.origins.collect(pipelines.outcomes.source());
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
     let process = NodeProcess {
         incarnation: member.incarnations,
@@ -427,6 +435,7 @@ pub(crate) fn assemble(
         time: (LeaderTimeSample::default(), 0),
         executor: Evaluator::new(TEXT_MAX),
         coordination: Requests::new(),
+        pipelines,
         watches,
         has_new_release: member.has_new_release,
         fresh_at: NO_STATE,

@@ -18,6 +18,7 @@ use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::log_repair::REQUEST_TIME;
 use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
+use crate::simulation::world::pipelines::{FENCES, PIPELINES};
 use crate::simulation::world::requests::{DIRECT, SCHEDULER};
 use crate::simulation::world::{SimEvent, World};
 
@@ -69,6 +70,7 @@ impl World {
             member.disk.clear_faults();
         }
         member.clock = (0, now, member.clock.2);
+        self.connect_pipelines(node);
         if rolled_back {
             self.look_for_witnesses(node);
         }
@@ -284,6 +286,7 @@ impl World {
         let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
         self.trace.note(&facts);
         self.publish_to_watches(node);
+        self.report_origins(node);
         // This comes after the observations, because the end of a drain may stage a clock record that only the next
         // flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
@@ -348,7 +351,7 @@ impl World {
             process.last_proposal = entry;
             process.traffic.proposed((client, slot), entry);
             match client {
-                EXECUTOR | DISPATCHER | DIRECT => {}
+                EXECUTOR | DISPATCHER | DIRECT | PIPELINES | FENCES => {}
                 SCHEDULER => self.oracle.scheduled(entry),
                 _ => self.oracle.proposed(entry, (slot >> 32) as usize),
             }

@@ -12,6 +12,7 @@ use apexkv::connection::protocol::{Context, Decoded, Protocol};
 use apexkv::dispatch::request::Action;
 use apexkv::executor::entries::BatchEntries;
 use apexkv::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use apexkv::executor::numbered::NumberedRequest;
 use apexkv::executor::scheduler::{BatchSource, BatchStart, Scheduler};
 use apexkv::keyspace::args::Args;
 use apexkv::keyspace::blind::{BlindProposal, BlindView};
@@ -42,6 +43,7 @@ use apexkv_client::protocol::{Extension, encode_raw_request};
 use crate::simulation::plan::{MILLISECOND, Time};
 use crate::simulation::world::blocking::BlockingRequest;
 use crate::simulation::world::leases::LeaseRequest;
+use crate::simulation::world::pipelines::commands::FORMAT;
 use crate::simulation::world::sessions::SESSION_TTL_MS;
 use crate::simulation::world::{SimEvent, World};
 
@@ -76,6 +78,7 @@ impl Message {
 #[derive(Clone, Debug)]
 pub(crate) enum Recipient {
     Lease(LeaseRequest),
+    Pipeline(Slot),
     Session {
         client: usize,
         attempt: u64,
@@ -91,16 +94,23 @@ pub(crate) enum Pending {
 }
 
 /// A call in a scheduler.
-struct CallJob {
-    call: Call<'static>,
-    slot: Slot,
-    recipient: Recipient,
+pub(super) struct CallJob {
+    pub(super) call: Call<'static>,
+    /// Its slot in admission control, unless its recipient keeps that.
+    pub(super) slot: Option<Slot>,
+    pub(super) recipient: Recipient,
+    /// If set, it runs only in this term, and is patient.
+    pub(super) term: Option<u64>,
+    pub(super) numbered: Option<NumberedRequest>,
 }
 
 impl Job for CallJob {
     type Output = Reply<'static>;
 
-    fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<Reply<'static>, Stop> {
+    fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Reply<'static>, Stop> {
+        if self.term.is_some_and(|own| own != term) {
+            return Err(Stop::Abort(Fault::NO_LEADER));
+        }
         self.call.run(txn).and_then(|reply| txn.detach(reply))
     }
 
@@ -114,6 +124,19 @@ impl Job for CallJob {
 
     fn memory(reply: &Reply<'static>) -> usize {
         reply.memory()
+    }
+
+    fn is_patient(&self) -> bool {
+        self.term.is_some()
+    }
+
+    fn numbered(&self) -> Option<&NumberedRequest> {
+        self.numbered.as_ref()
+    }
+
+    fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
+        let reply = result.cloned().unwrap_or_else(|fault| fault.clone().into());
+        FORMAT.append(&reply, out) as u8
     }
 }
 
@@ -158,9 +181,9 @@ impl BatchSource for StoreSource {
 
 /// The requests in flight in one process.
 pub(crate) struct Requests {
-    last: Slot,
+    pub(super) last: Slot,
     pending: BTreeMap<Slot, (Recipient, Pending)>,
-    scheduler: Scheduler<CallJob>,
+    pub(super) scheduler: Scheduler<CallJob>,
 }
 
 impl Requests {
@@ -171,7 +194,7 @@ impl Requests {
 
 /// What the parser and the commands need besides the keys. All nodes share it.
 pub(crate) struct Frontend {
-    shared: SharedState,
+    pub(super) shared: SharedState,
     metrics: Metrics,
     users: Users,
     caller: Caller,
@@ -338,8 +361,9 @@ impl World {
         };
         let deadline = self.members[node].local(self.now) / 1000 + u64::from(TIMEOUT_MS);
         let Some(process) = &mut self.members[node].process else { return };
+        let job = CallJob { call, slot: Some(slot), recipient, term: None, numbered: None };
         // Each call has a connection of its own.
-        process.coordination.scheduler.add(slot, ScheduledJob::new(CallJob { call, slot, recipient }, deadline, 0));
+        process.coordination.scheduler.add(slot, ScheduledJob::new(job, deadline, 0));
         self.run_scheduler(node, Vec::new());
     }
 
@@ -362,7 +386,9 @@ impl World {
     fn run_scheduler(&mut self, node: usize, mut finished: Finished<CallJob>) {
         while self.run_batch(node, &mut finished) {}
         for (CallJob { slot, recipient, .. }, outcome) in finished {
-            self.members[node].process.iter_mut().for_each(|process| process.traffic.release(CALLS, slot));
+            if let (Some(process), Some(slot)) = (&mut self.members[node].process, slot) {
+                process.traffic.release(CALLS, slot);
+            }
             let reply = match outcome {
                 JobOutcome::Done { mut output, version, .. } => {
                     output.resolve_version(version);
@@ -393,7 +419,11 @@ impl World {
         scheduler.set_now(now);
         scheduler.note_serving(term, finished);
         scheduler.expire(finished);
-        let Some(entries) = scheduler.run(&mut source, start, shared, finished) else { return false };
+        // All nodes share the frontend, but each knows only its own fences.
+        *shared.fences.lock() = std::mem::take(&mut process.pipelines.fences);
+        let entries = scheduler.run(&mut source, start, shared, finished);
+        process.pipelines.fences = std::mem::take(&mut *shared.fences.lock());
+        let Some(entries) = entries else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } =
             entries;
         let incarnation = process.incarnation;
@@ -421,6 +451,7 @@ impl World {
         match recipient {
             Recipient::Queue(number) => number.into_iter().for_each(|number| self.queue_answered(number, &reply)),
             Recipient::Lease(request) => self.lease_answered(node, &request, reply),
+            Recipient::Pipeline(slot) => self.note_pipelined_reply(node, slot, &reply),
             Recipient::Session { client, attempt } => self.session_answered(node, client, attempt, reply),
         }
     }

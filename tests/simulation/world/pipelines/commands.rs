@@ -1,0 +1,92 @@
+//! The commands of pipelines as real calls, and the encoding of their replies.
+
+use apexkv::commands;
+use apexkv::keyspace::args::Args;
+use apexkv::keyspace::command::flags::WRITE;
+use apexkv::keyspace::command::{Call, Command, KeySpec};
+use apexkv::service::fault::FaultKind;
+use apexkv::service::format::{ReplyFormat, ReplyWriter};
+use apexkv::service::reply::Reply;
+use apexkv_client::protocol::Status;
+
+use crate::simulation::oracles::pipelines::{DATABASE, OwnKeys, PipelineCommand, decimal};
+use crate::simulation::random::Random;
+
+pub(crate) const FORMAT: ReplyFormat = ReplyFormat::new(encode, 0);
+const SHARED: &[u8] = b"shared";
+
+static INCREMENT_SHARED: Command = Command::new("incrshared", 2, KeySpec::First, WRITE, |txn, args| {
+    call(&[b"INCR", SHARED]).run(txn)?;
+    let own = call(&[b"INCR", &args[1]]);
+    let reply = own.run(txn)?;
+    txn.detach(reply)
+});
+
+/// An encoded reply. `NotLeader` means that the request is returned, and `Busy` that it is refused.
+#[derive(Clone, Debug)]
+pub(super) struct PipelineReply {
+    pub(super) status: Status,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl PipelineReply {
+    pub(super) const RETURNED: PipelineReply = PipelineReply { status: Status::NotLeader, bytes: Vec::new() };
+
+    pub(super) fn of(reply: &Reply<'_>) -> PipelineReply {
+        let mut bytes = Vec::new();
+        let status = FORMAT.append(reply, &mut bytes);
+        PipelineReply { status, bytes }
+    }
+}
+
+fn encode(out: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {
+    match reply {
+        Reply::Error(fault) if fault.lacks_leader() => return Status::NotLeader,
+        Reply::Error(fault) if matches!(fault.kind, FaultKind::Unknown) => return Status::Unknown,
+        Reply::Error(fault) if matches!(fault.kind, FaultKind::Busy(_) | FaultKind::Failed) => return Status::Busy,
+        Reply::Nil => out.bytes.extend_from_slice(b"nil"),
+        Reply::Simple(_) | Reply::Version(_) => out.bytes.extend_from_slice(b"OK"),
+        Reply::Int(number) => out.bytes.extend_from_slice(number.to_string().as_bytes()),
+        Reply::Bytes(bytes) => out.bytes.extend_from_slice(bytes),
+        other => panic!("a command of a pipeline is answered with {other:?}"),
+    }
+    Status::Ok
+}
+
+/// Pops outnumber pushes, so that many find the list empty.
+pub(super) fn draw(random: &mut Random) -> PipelineCommand {
+    let value = random.below(1_000_000);
+    *random.pick(&[
+        PipelineCommand::Get,
+        PipelineCommand::Set(value),
+        PipelineCommand::SetIfAbsent(value),
+        PipelineCommand::Delete,
+        PipelineCommand::Increment,
+        PipelineCommand::Push(value),
+        PipelineCommand::Pop,
+        PipelineCommand::Pop,
+        PipelineCommand::IncrementShared,
+        PipelineCommand::ResetShared,
+    ])
+}
+
+pub(super) fn call_of(command: PipelineCommand, keys: &OwnKeys) -> Call<'static> {
+    let OwnKeys { number_key, list_key, .. } = keys;
+    match command {
+        PipelineCommand::Get => call(&[b"GET", number_key]),
+        PipelineCommand::Set(value) => call(&[b"SET", number_key, &decimal(value)]),
+        PipelineCommand::SetIfAbsent(value) => call(&[b"SETNX", number_key, &decimal(value)]),
+        PipelineCommand::Delete => call(&[b"DEL", number_key]),
+        PipelineCommand::Increment => call(&[b"INCR", number_key]),
+        PipelineCommand::Push(item) => call(&[b"RPUSH", list_key, &item.to_le_bytes()]),
+        PipelineCommand::Pop => call(&[b"LPOP", list_key]),
+        PipelineCommand::IncrementShared => Call { command: &INCREMENT_SHARED, ..call(&[b"INCR", number_key]) },
+        PipelineCommand::ResetShared => call(&[b"SET", SHARED, b"0"]),
+    }
+}
+
+fn call(parts: &[&[u8]]) -> Call<'static> {
+    let mut args = Args::from_parts(parts);
+    args.database = DATABASE;
+    Call { command: commands::find(parts[0]).expect("the command exists"), args }
+}
