@@ -1,5 +1,4 @@
-//! A small blocking client for etcd's JSON gateway, without TLS. It works with ApexKV and with etcd, and never sends a
-//! call twice.
+//! A small blocking client for etcd's JSON gateway. It works with ApexKV and with etcd, and never sends a call twice.
 //!
 //! ```no_run
 //! use apexkv_chaos::etcd::{Client, encode, number};
@@ -14,12 +13,12 @@
 //! # Ok::<(), apexkv_chaos::etcd::Error>(())
 //! ```
 
+use crate::transport::{Connector, Transport};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// The maximum length of a line of HTTP.
@@ -85,13 +84,26 @@ pub struct Client {
     address: String,
     timeout: Duration,
     headers: String,
-    connection: Option<BufReader<TcpStream>>,
+    connector: Connector,
+    connection: Option<BufReader<Transport>>,
 }
 
 impl Client {
     /// `timeout` applies to connecting, and to each read and write.
     pub fn new(address: &str, timeout: Duration) -> Client {
-        Client { address: address.to_owned(), timeout, headers: String::new(), connection: None }
+        Client {
+            address: address.to_owned(),
+            timeout,
+            headers: String::new(),
+            connector: Connector::default(),
+            connection: None,
+        }
+    }
+
+    /// Sets how it connects.
+    #[doc(hidden)]
+    pub fn with_connector(self, connector: Connector) -> Client {
+        Client { connector, ..self }
     }
 
     /// Adds a header to all calls, for example `Authorization` with a token.
@@ -119,19 +131,11 @@ impl Client {
         self.post(connection, path, &lines.join("\n"))
     }
 
-    fn connect(&self) -> Result<BufReader<TcpStream>, Error> {
-        let connect = || {
-            let address = self.address.to_socket_addrs()?.next().ok_or(ErrorKind::NotFound)?;
-            let socket = TcpStream::connect_timeout(&address, self.timeout)?;
-            socket.set_nodelay(true)?;
-            socket.set_read_timeout(Some(self.timeout))?;
-            socket.set_write_timeout(Some(self.timeout))?;
-            Ok(BufReader::new(socket))
-        };
-        connect().map_err(Error::Connect)
+    fn connect(&self) -> Result<BufReader<Transport>, Error> {
+        self.connector.connect(&self.address, self.timeout).map(BufReader::new).map_err(Error::Connect)
     }
 
-    fn post(&self, mut connection: BufReader<TcpStream>, path: &str, body: &str) -> Result<Stream, Error> {
+    fn post(&self, mut connection: BufReader<Transport>, path: &str, body: &str) -> Result<Stream, Error> {
         let Client { address, headers, .. } = self;
         let head =
             format!("POST /v3/{path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n{headers}");
@@ -164,7 +168,7 @@ enum Body {
 /// The replies of a streaming call. Dropping it closes its connection.
 #[derive(Debug)]
 pub struct Stream {
-    connection: BufReader<TcpStream>,
+    connection: BufReader<Transport>,
     body: Body,
     /// Received, and not returned yet.
     buffer: Vec<u8>,
@@ -194,10 +198,10 @@ impl Stream {
     /// stream stays usable.
     pub fn receive_within(&mut self, wait: Duration) -> Result<Option<Value>, Error> {
         if self.buffer.is_empty() && !matches!(self.body, Body::Ended) {
-            let timeout = self.connection.get_ref().read_timeout()?;
-            self.connection.get_ref().set_read_timeout(Some(wait))?;
+            let timeout = self.connection.get_ref().socket().read_timeout()?;
+            self.connection.get_ref().socket().set_read_timeout(Some(wait))?;
             let failure = self.connection.fill_buf().err();
-            self.connection.get_ref().set_read_timeout(timeout)?;
+            self.connection.get_ref().socket().set_read_timeout(timeout)?;
             match failure {
                 Some(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {
                     return Ok(None);
@@ -231,7 +235,7 @@ impl Stream {
     }
 }
 
-fn read_line(connection: &mut BufReader<TcpStream>) -> io::Result<String> {
+fn read_line(connection: &mut BufReader<Transport>) -> io::Result<String> {
     let mut line = String::new();
     connection.take(LINE_BYTES_MAX).read_line(&mut line)?;
     line.strip_suffix("\r\n").map(str::to_owned).ok_or_else(|| ErrorKind::UnexpectedEof.into())

@@ -21,6 +21,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 /// How many lines of a dead node's output an error message includes.
 const LAST_LINES: usize = 8;
+/// The critical problems that injected faults, the shutdown or a busy machine cause. A pause looks like a disk stall.
+const PASSING_PROBLEMS: [&str; 5] = ["majority", "leader", "forwarding", "overload", "disk_stall"];
 
 /// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
 pub(crate) struct ScratchCluster {
@@ -322,7 +324,12 @@ fn connect_through_network(members: &mut [NodeConfig]) -> Result<Network, Error>
 /// Returns the first error in a node's output that no fault explains. Delayed links and replaced disks explain a
 /// refused peer.
 fn unexplained(output: &str) -> Option<&str> {
-    output.lines().find(|line| line.contains(" ERROR] ") && !line.contains(" ERROR] a peer is refused: "))
+    let is_passing = |error: &str| {
+        let problem = error.strip_prefix("this node has the problem `").and_then(|rest| rest.split_once('`'));
+        problem.is_some_and(|(cause, _)| PASSING_PROBLEMS.contains(&cause))
+    };
+    let is_explained = |error: &str| error.starts_with("a peer is refused: ") || is_passing(error);
+    output.lines().find(|line| line.split_once(" ERROR] ").is_some_and(|(_, error)| !is_explained(error)))
 }
 
 /// Removes the scratch directory. Ignores errors, because a leftover directory does not affect the result of the run.

@@ -17,6 +17,10 @@ pub(crate) struct NodeStatus {
     /// Client address of the leader as the node knows it.
     pub(crate) leader: Option<String>,
     pub(crate) applied_index: u64,
+    pub(crate) uptime: Duration,
+    pub(crate) feature_level: u64,
+    /// Whether its forwarding link to the leader is up.
+    pub(crate) is_forwarding: bool,
     /// Process id on the node's machine, if the server reports it.
     pub(crate) pid: Option<u32>,
     /// The reads that this process has served under a read lease.
@@ -64,6 +68,9 @@ impl NodeStatus {
             term: value.get("term")?.as_u64()?,
             leader: value.get("leader").and_then(Value::as_str).map(str::to_owned),
             applied_index: value.get("applied_index").and_then(Value::as_u64).unwrap_or(0),
+            uptime: Duration::from_millis(value["uptime_ms"].as_u64().unwrap_or(0)),
+            feature_level: value["feature_level"].as_u64().unwrap_or(1),
+            is_forwarding: value["forward"]["state"] == "up",
             pid: value.get("pid").and_then(Value::as_u64).and_then(|pid| u32::try_from(pid).ok()),
             lease_reads: value["read_leases"]["reads"].as_u64().unwrap_or(0),
             members: members.filter_map(|member| parse_member(member, &value)).collect(),

@@ -24,7 +24,7 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
     let EndpointArguments { endpoints, tls_dir, user, secret_file, insecure } = &arguments.endpoints;
     tls::configure(endpoints, tls_dir.as_deref(), user.as_deref(), secret_file.as_deref(), *insecure)?;
-    conclude::preflight(&arguments.load, tls_dir.is_some() || user.is_some())?;
+    conclude::preflight(&arguments.load)?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), arguments.load.verbose).with_progress());
     let settings = arguments.load.settings(arguments.endpoints.endpoints.clone(), seed);

@@ -15,15 +15,8 @@ use crate::timeline::{Timeline, availability_text, terminal};
 use std::fs::OpenOptions;
 use std::path::Path;
 
-/// Checks before a run that its clients support the connection settings and that its output files are writable.
-pub(crate) fn preflight(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
-    for (flag, is_set) in [("--redis", arguments.redis), ("--queues", arguments.queues == Some(true))] {
-        if is_set && tls {
-            return Err(Error::Usage(format!(
-                "{flag}: its clients support neither TLS nor login; omit {flag}, or omit TLS and the login"
-            )));
-        }
-    }
+/// Checks before a run that its output files are writable.
+pub(crate) fn preflight(arguments: &LoadArguments) -> Result<(), Error> {
     for path in [&arguments.history, &arguments.report, &arguments.json].into_iter().flatten() {
         let opened = OpenOptions::new().create(true).append(true).open(path);
         opened.map_err(|error| Error::local(format!("write {}", path.display()), error))?;

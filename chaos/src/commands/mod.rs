@@ -21,4 +21,5 @@ pub(crate) mod failover;
 pub(crate) mod kill_leader;
 pub(crate) mod local_cluster;
 pub(crate) mod run;
+mod sampling;
 pub(crate) mod with_cluster;

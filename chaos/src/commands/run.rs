@@ -2,8 +2,8 @@
 //! reads the keys back and checks them. With `--endpoints` it loads and checks a running cluster instead, without
 //! faults.
 
-use super::attach;
 use super::conclude::{self, command_line};
+use super::{attach, sampling};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
 use crate::cluster::read_leases;
 use crate::cluster::scratch::ScratchCluster;
@@ -11,10 +11,12 @@ use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::nemesis::Nemesis;
 use crate::faults::schedule::{Fault, FaultType, schedule};
 use crate::load::session::LoadSettings;
+use crate::load::survivors;
 use crate::load::threads::Load;
 use crate::screen::Screen;
 use crate::stop::Stop;
 use crate::timeline::page::Heading;
+use crate::tls;
 use std::sync::Arc;
 
 /// Default of `--mixed`.
@@ -26,7 +28,7 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let mut load = arguments.load.clone();
     load.mixed.get_or_insert(MIXED_CLIENTS);
     load.coordination.get_or_insert(true);
-    load.queues.get_or_insert(arguments.endpoints.is_empty() && !arguments.scratch.tls);
+    load.queues.get_or_insert(arguments.endpoints.is_empty());
     if !arguments.endpoints.is_empty() {
         let endpoints = EndpointArguments {
             endpoints: arguments.endpoints.clone(),
@@ -40,11 +42,8 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
             seed,
         );
     }
-    if arguments.scratch.etcd && arguments.scratch.tls {
-        return Err(Error::Usage("--etcd: its clients support neither TLS nor login; omit --etcd or --tls".to_owned()));
-    }
     let kinds = arguments.kinds()?;
-    conclude::preflight(&load, arguments.scratch.tls)?;
+    conclude::preflight(&load)?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), load.verbose).with_progress());
     let faults = schedule(seed, usize::from(arguments.scratch.nodes), arguments.duration, &kinds);
@@ -92,6 +91,13 @@ impl RunPlan<'_> {
     }
 }
 
+/// Whether there are Redis or etcd clients, and the nodes inherit no other timeouts than the check assumes.
+fn can_judge_survivors(settings: &LoadSettings) -> bool {
+    let has_clients = settings.redis || settings.queues || !settings.etcd_endpoints.is_empty();
+    let timeouts = ["APEXKV_REQUEST_TIMEOUT", "APEXKV_REDIS_TIMEOUT"];
+    has_clients && timeouts.iter().all(|name| std::env::var_os(name).is_none())
+}
+
 fn inject_and_verify(
     plan: &RunPlan<'_>,
     scratch: &mut ScratchCluster,
@@ -107,12 +113,20 @@ fn inject_and_verify(
         etcd_endpoints: scratch.etcd_endpoints(),
         ..settings
     };
+    if let Some(endpoint) = settings.etcd_endpoints.first() {
+        tls::log_in_to_etcd(endpoint)?;
+    }
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
     let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };
+    let is_judged = can_judge_survivors(&settings);
+    let sampled = if is_judged { scratch.endpoints() } else { Vec::new() };
+    let started = load.session().started;
     let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
-    let ((injected, outcome), lease_reads) = read_leases::count_during(&counted, inject);
+    let (executed, samples) = sampling::during(&sampled, started, || read_leases::count_during(&counted, inject));
+    let ((injected, outcome), lease_reads) = executed;
     let mut evidence = load.finish();
+    evidence.survivors = is_judged.then(|| survivors::check(&evidence.disruptions, &samples));
     evidence.faults = Some(injected.len());
     evidence.lease_reads = has_read_leases.then_some(lease_reads);
     let heading = plan.heading(injected.len());

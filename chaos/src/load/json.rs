@@ -73,6 +73,11 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
             "behind": found.behind,
             "violations": found.violations.list(),
         })),
+        "survivors": evidence.survivors.as_ref().map(|found| json!({
+            "unknown_excused": found.unknown.values().sum::<u64>(),
+            "closed_excused": found.closed.values().sum::<u64>(),
+            "violations": found.violations,
+        })),
         "skipped": evidence.skipped(),
     })
 }

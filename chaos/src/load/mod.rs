@@ -12,6 +12,7 @@
 //! | `etcd` | transactions, ranges and watches through the etcd API, with their checks |
 //! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
 //! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |
+//! | `survivors` | judges each UNKNOWN and each closed subscriber by the state of its node |
 //! | `verify` | reads all keys back |
 //! | `report` | computes the verdict; [`apexkv_chaos::linearizability`] checks the shared keys |
 //! | `json` | renders the report as JSON |
@@ -28,6 +29,7 @@ mod record;
 mod redis;
 pub(crate) mod report;
 pub(crate) mod session;
+pub(crate) mod survivors;
 pub(crate) mod threads;
 pub(crate) mod throughput;
 pub(crate) mod verify;

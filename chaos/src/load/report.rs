@@ -8,6 +8,7 @@ use super::record::MixedCounts;
 use super::redis;
 use super::redis::queues::findings::{JobCounts, QueueFindings};
 use super::session::LoadSettings;
+use super::survivors::SurvivorFindings;
 use super::threads::Evidence;
 use super::verify::ReadBack;
 use crate::error::{EXIT_OK, EXIT_UNREACHABLE, EXIT_VIOLATION};
@@ -38,6 +39,8 @@ pub(crate) enum RunVerdict {
     QueuesViolated,
     /// A call or a watch of the etcd API broke one of etcd's guarantees.
     EtcdViolated,
+    /// A surviving node answered UNKNOWN or closed a subscriber, and no exception applies.
+    SurvivorViolated,
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
     /// The linearizability check of a shared key's history hit its limit.
@@ -76,6 +79,9 @@ impl RunVerdict {
         if evidence.etcd.as_ref().is_some_and(|etcd| !etcd.violations.list().is_empty()) {
             return RunVerdict::EtcdViolated;
         }
+        if evidence.survivors.as_ref().is_some_and(|survivors| !survivors.violations.is_empty()) {
+            return RunVerdict::SurvivorViolated;
+        }
         if read_back.unread > 0 {
             return RunVerdict::Unproved { unread: read_back.unread };
         }
@@ -109,6 +115,7 @@ impl RunVerdict {
             | RunVerdict::RedisViolated
             | RunVerdict::QueuesViolated
             | RunVerdict::EtcdViolated
+            | RunVerdict::SurvivorViolated
             | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
@@ -204,6 +211,9 @@ fn rows(
     if let Some(findings) = &evidence.etcd {
         rows.push(etcd_row(findings));
     }
+    if let Some(findings) = &evidence.survivors {
+        rows.push(survivors_row(findings));
+    }
     let skipped = evidence.skipped();
     if !skipped.is_empty() {
         rows.push(ReportRow { label: "Skipped", lines: skipped, is_bad: false });
@@ -221,6 +231,7 @@ fn headline(verdict: RunVerdict) -> String {
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
         RunVerdict::QueuesViolated => "VIOLATED: a job or a collection went wrong: see Queues".to_owned(),
         RunVerdict::EtcdViolated => "VIOLATED: an etcd client got a wrong result: see etcd".to_owned(),
+        RunVerdict::SurvivorViolated => "VIOLATED: a surviving node failed a client: see Survivors".to_owned(),
         RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
@@ -299,6 +310,18 @@ fn mixed_row(settings: &LoadSettings, counts: &MixedCounts, verdict: &linearizab
         row.lines.extend(counterexample.iter().map(ToString::to_string));
     }
     Some(row)
+}
+
+fn survivors_row(findings: &SurvivorFindings) -> ReportRow {
+    let mut lines = Vec::new();
+    for (what, excused) in [("unknown outcomes", &findings.unknown), ("closed subscribers", &findings.closed)] {
+        lines.push(format!("{} {what} excused", grouped(excused.values().sum())));
+        for (excuse, count) in excused {
+            lines.push(format!("  {}: {}", grouped(*count), excuse.text()));
+        }
+    }
+    lines.extend(findings.violations.iter().take(LISTED_MAX).cloned());
+    ReportRow { label: "Survivors", lines, is_bad: !findings.violations.is_empty() }
 }
 
 fn bank_row(ledger: &BankLedger) -> ReportRow {

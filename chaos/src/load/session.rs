@@ -3,17 +3,22 @@
 use super::history::{Violation, WriteNumber};
 use super::outage::{LeaderEvent, Outage, OutageTracker};
 use super::record::OperationLog;
+use super::survivors::{Disruption, DisruptionKind};
 use super::throughput::Throughput;
 use crate::screen::{Colour, Screen, short_endpoint, short_time};
 use crate::tls;
 use apexkv_client::{Client, FailedAttempt, Failure};
 use parking_lot::Mutex;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Timeout for connecting to one address of a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long Redis and etcd clients wait for a reply: longer than a node's own timeout of 5 s and a `pause` fault.
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The TTL of a client's exactly-once session, which stays in the cluster for this long after the run.
 const SESSION_TTL: Duration = Duration::from_secs(60);
@@ -95,6 +100,7 @@ pub(crate) struct LoadSession {
     /// The operations of the mixed clients.
     pub(super) record: Mutex<OperationLog>,
     pub(super) throughput: Mutex<Throughput>,
+    pub(super) disruptions: Mutex<Vec<Disruption>>,
 }
 
 impl LoadSession {
@@ -112,6 +118,7 @@ impl LoadSession {
             mixed: AtomicU64::new(0),
             record: Mutex::default(),
             throughput: Mutex::default(),
+            disruptions: Mutex::default(),
         }
     }
 
@@ -132,6 +139,11 @@ impl LoadSession {
     /// Returns the time since the start of the session.
     pub(crate) fn microseconds(&self) -> u64 {
         microseconds(self.started)
+    }
+
+    pub(super) fn note_disruption(&self, kind: DisruptionKind, node: usize, during: Range<Instant>) {
+        let during = during.start - self.started..during.end - self.started;
+        self.disruptions.lock().push(Disruption { kind, node, during });
     }
 
     /// Returns the number of writes acknowledged so far.

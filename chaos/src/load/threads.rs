@@ -7,6 +7,7 @@ use super::outage::Outage;
 use super::record::MixedCounts;
 use super::redis::queues::findings::QueueFindings;
 use super::session::{LoadSession, LoadSettings};
+use super::survivors::{Disruption, SurvivorFindings};
 use super::throughput::Throughput;
 use super::writer::{self, WriterFindings};
 use super::{coordination, etcd, mixed, redis};
@@ -38,6 +39,9 @@ pub(crate) struct Evidence {
     pub(crate) queues: Option<QueueFindings>,
     /// What the clients of the etcd API have found; `None` if there were none.
     pub(crate) etcd: Option<EtcdFindings>,
+    pub(crate) disruptions: Vec<Disruption>,
+    /// The judgement of the disruptions; `None` if the nodes were not sampled.
+    pub(crate) survivors: Option<SurvivorFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     /// A lower bound for the reads that were served under a read lease; `None` if read leases were not requested.
@@ -215,6 +219,8 @@ impl Load {
             coordination,
             queues,
             etcd,
+            disruptions: std::mem::take(&mut *self.session.disruptions.lock()),
+            survivors: None,
             faults: None,
             lease_reads: None,
             outages: tracker.outages().to_vec(),

@@ -8,3 +8,12 @@ fn repaired_corruption_is_an_unexplained_error() {
     assert_eq!(unexplained(&[refused, corruption, repaired].join("\n")), Some(corruption));
     assert_eq!(unexplained(&[refused, repaired].join("\n")), None);
 }
+
+#[test]
+fn faults_explain_only_passing_problems() {
+    let line = |cause| format!("[2026-12-24T05:27:20.001Z ERROR] this node has the problem `{cause}`. See `leader`.");
+    assert_eq!(unexplained(&line("majority")), None);
+    for cause in ["corruption", "divergence", "disk", "certificate"] {
+        assert!(unexplained(&line(cause)).is_some(), "{cause}");
+    }
+}

@@ -2,12 +2,15 @@
 
 use super::history::{Call, Compare, KEYS, Mode, Operation, Outcome, Pair, Reply, Request};
 use super::round::Round;
-use apexkv_chaos::etcd::{Client, Error, encode, list, number};
+use crate::load::session::REPLY_TIMEOUT;
+use crate::load::survivors::DisruptionKind;
+use crate::tls;
+use apexkv_chaos::etcd::{Error, encode, list, number};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The pause after a reply, which leaves time for the other workloads, and after an error.
 const PAUSE: Duration = Duration::from_millis(4);
@@ -15,7 +18,7 @@ const BACKOFF: Duration = Duration::from_millis(30);
 
 /// Sends calls to a node until the round ends.
 pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
-    let mut client = Client::new(&round.session.settings.etcd_endpoints[node], round.session.settings.attempt_timeout);
+    let mut client = tls::etcd_client(&round.session.settings.etcd_endpoints[node], REPLY_TIMEOUT);
     // What the client has last seen of each key, so that compares often succeed.
     let mut known = [Pair::default(); KEYS as usize];
     let mut revision = round.start;
@@ -24,6 +27,7 @@ pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
         let request = random_request(&mut rng, &known, round.start..revision + 1);
         let (path, body) = to_json(round, id, &request);
         let invoked = round.session.microseconds();
+        let sent = Instant::now();
         let result = client.call(path, &body);
         let returned = round.session.microseconds();
         let outcome = match result {
@@ -31,7 +35,12 @@ pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
             Err(Error::Io(_)) => Outcome::Unknown,
             Err(Error::Connect(_)) => Outcome::Refused,
             // etcd's errors share a few status codes, so its clients tell them apart by their text.
-            Err(Error::Status { message, .. }) if message == "etcdserver: request timed out" => Outcome::Unknown,
+            Err(Error::Status { message, .. }) if message == "etcdserver: request timed out" => {
+                if request.mode == Mode::Write {
+                    round.session.note_disruption(DisruptionKind::EtcdTimeout, node, sent..Instant::now());
+                }
+                Outcome::Unknown
+            }
             Err(Error::Status { message, .. })
                 if message.ends_with("compacted") && matches!(request.mode, Mode::ReadAt(_)) =>
             {

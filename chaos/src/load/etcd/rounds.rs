@@ -4,7 +4,8 @@ use super::findings::EtcdFindings;
 use super::round::Round;
 use super::{calls, checker, watchers};
 use crate::load::session::LoadSession;
-use apexkv_chaos::etcd::{Client, encode, list, number};
+use crate::tls;
+use apexkv_chaos::etcd::{encode, list, number};
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -100,7 +101,7 @@ fn insist(session: &LoadSession, path: &str, request: &Value) -> Result<Value, S
     let mut endpoints = session.settings.etcd_endpoints.iter().cycle();
     loop {
         let endpoint = endpoints.next().expect("the workload runs only with endpoints");
-        match Client::new(endpoint, READ_TIMEOUT).call(path, request) {
+        match tls::etcd_client(endpoint, READ_TIMEOUT).call(path, request) {
             Ok(reply) => return Ok(reply),
             Err(error) if Instant::now() > deadline => return Err(format!("{path} at {endpoint}: {error}")),
             Err(_) => thread::sleep(BACKOFF),

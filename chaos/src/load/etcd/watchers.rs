@@ -5,7 +5,8 @@
 use super::calls::random_keys;
 use super::history::{Delivery, Event, KEYS};
 use super::round::Round;
-use apexkv_chaos::etcd::{Client, Error, list, number};
+use crate::tls;
+use apexkv_chaos::etcd::{Error, list, number};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut 
     };
     let requests = [create(0), create(1), json!({"progress_request": {}})];
     let mut stream =
-        Client::new(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
+        tls::etcd_client(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
     round.findings.lock().streams += 1;
     let was_calling = round.is_calling();
     let until = Instant::now() + Duration::from_millis(rng.random_range(200..1_500));

@@ -2,17 +2,21 @@
 
 use super::findings::RedisFindings;
 use super::reply::RedisReply;
-use crate::load::session::LoadSession;
+use crate::load::session::{LoadSession, REPLY_TIMEOUT};
+use crate::load::survivors::DisruptionKind;
+use crate::tls;
+use apexkv_chaos::transport::Transport;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use std::cell::Cell;
+use std::collections::VecDeque;
 use std::io::{BufReader, Error, ErrorKind, Result, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-/// Longer than a `pause` fault, so that a paused node can still reply when it resumes.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// A node that has withdrawn closes a client within this time of refusing it.
+const CLOSE_DELAY: Duration = Duration::from_secs(5);
 /// Pause before another attempt to reach a node.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum pause between two pipelines, in microseconds.
@@ -23,7 +27,7 @@ const VIOLATIONS_MAX: u64 = 2;
 const BLOCKING: [&str; 2] = ["BLMOVE", "BRPOP"];
 
 pub(super) struct RedisConnection {
-    stream: BufReader<TcpStream>,
+    stream: BufReader<Transport>,
     /// Identifies the process of the node.
     run_id: Option<String>,
     /// Set during [`RedisConnection::call_for_long_reply`].
@@ -32,32 +36,49 @@ pub(super) struct RedisConnection {
     may_be_blocked: bool,
     /// When the node last refused a command.
     refused_at: Option<Instant>,
+    /// When each unanswered command was sent.
+    sent: VecDeque<Instant>,
+    /// From the sending to the reply, for each UNKNOWN that the session has not been told of.
+    unknown: Vec<Range<Instant>>,
 }
 
 impl RedisConnection {
     pub(super) fn open(endpoint: &str) -> Result<RedisConnection> {
-        let stream = endpoint.to_socket_addrs()?.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok());
-        let stream = stream.ok_or(ErrorKind::NotConnected)?;
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+        let stream = tls::connector().connect(endpoint, REPLY_TIMEOUT)?;
         let mut connection = RedisConnection {
             stream: BufReader::new(stream),
             run_id: None,
             awaits_long_reply: false,
             may_be_blocked: false,
             refused_at: None,
+            sent: VecDeque::new(),
+            unknown: Vec::new(),
         };
+        if let Some((user, secret)) = tls::login() {
+            connection.log_in(user, secret)?;
+        }
         if let RedisReply::Text(info) = connection.call(&[&["INFO", "server"]])? {
             connection.run_id = info.lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned);
         }
         Ok(connection)
     }
 
+    /// A secret need not be text.
+    fn log_in(&mut self, user: &str, secret: &[u8]) -> Result<()> {
+        if !tls::may_carry_secret(self.stream.get_ref()) {
+            return Err(Error::other("the secret would be sent in plain text: use --tls-dir, or --insecure"));
+        }
+        let head = format!("*3\r\n$4\r\nAUTH\r\n${}\r\n{user}\r\n${}\r\n", user.len(), secret.len());
+        self.stream.get_mut().write_all(&[head.as_bytes(), secret, b"\r\n"].concat())?;
+        let reply = self.receive()?;
+        if reply.is_ok() { Ok(()) } else { Err(reply.into_error()) }
+    }
+
     /// Sends commands with one write.
     pub(super) fn send<C: AsRef<[A]>, A: AsRef<str>>(&mut self, commands: &[C]) -> Result<()> {
         let mut bytes = Vec::new();
         for command in commands {
+            self.sent.push_back(Instant::now());
             self.may_be_blocked = command.as_ref().first().is_some_and(|name| BLOCKING.contains(&name.as_ref()));
             write!(bytes, "*{}\r\n", command.as_ref().len())?;
             for arg in command.as_ref() {
@@ -69,6 +90,12 @@ impl RedisConnection {
 
     pub(super) fn receive(&mut self) -> Result<RedisReply> {
         let reply = RedisReply::read(&mut self.stream)?;
+        let sent = self.sent.pop_front();
+        if reply == RedisReply::Unknown
+            && let Some(sent) = sent
+        {
+            self.unknown.push(sent..Instant::now());
+        }
         if matches!(reply, RedisReply::Refused(_)) {
             self.refused_at = Some(Instant::now());
         }
@@ -78,7 +105,7 @@ impl RedisConnection {
     /// Whether a running node may close it now. One that has withdrawn closes the clients that it refuses, and blocked
     /// ones.
     fn may_be_closed(&self) -> bool {
-        self.awaits_long_reply || self.may_be_blocked || self.refused_at.is_some_and(|at| at.elapsed() < TIMEOUT)
+        self.awaits_long_reply || self.may_be_blocked || self.refused_at.is_some_and(|at| at.elapsed() < CLOSE_DELAY)
     }
 
     /// Receives `count` replies, and returns the last one.
@@ -104,6 +131,11 @@ impl RedisConnection {
         self.awaits_long_reply = false;
         Ok(reply)
     }
+}
+
+/// Whether the node has ended the connection, and not the client after a timeout or a malformed reply.
+pub(super) fn is_closed_by_node(error: &Error) -> bool {
+    !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData)
 }
 
 /// Collects what a group of clients has found.
@@ -173,11 +205,13 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                 self.violation("the node closed the connection of a Redis client, although it kept running");
             }
             while self.session.is_writing() {
-                if let Err(error) = step(self, &mut connection) {
+                let stepped = step(self, &mut connection);
+                for during in connection.unknown.drain(..) {
+                    self.session.note_disruption(DisruptionKind::RedisUnknown, self.node, during);
+                }
+                if let Err(error) = stepped {
                     self.check_error(&error);
-                    let by_us =
-                        matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
-                    let is_excused = by_us || connection.may_be_closed();
+                    let is_excused = !is_closed_by_node(&error) || connection.may_be_closed();
                     closed_by = if is_excused { None } else { connection.run_id };
                     break;
                 }

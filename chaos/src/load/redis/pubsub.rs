@@ -1,10 +1,11 @@
 //! Publishers of numbered messages, and subscribers that record what arrives. All use one channel.
 
-use super::connection::{RedisClient, RedisConnection};
+use super::connection::{RedisClient, RedisConnection, is_closed_by_node};
 use super::delivery::{PublishFailure, Published, Received};
 use super::findings::RedisFindings;
 use super::reply::RedisReply;
 use crate::load::session::LoadSettings;
+use crate::load::survivors::DisruptionKind;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::io::Result;
@@ -98,6 +99,7 @@ impl Channel {
     pub(super) fn subscribe(&self, client: &mut RedisClient<'_>, is_short: bool) {
         while let Some(mut connection) = client.connect() {
             let command = if client.random.random_ratio(1, 2) { "subscribe" } else { "psubscribe" };
+            let began = Instant::now();
             match connection.call(&[&[command, &self.name]]) {
                 Ok(RedisReply::List(parts)) if parts.first() == Some(&RedisReply::Text(command.to_owned())) => {
                     let mut received: Vec<_> =
@@ -106,6 +108,10 @@ impl Channel {
                     if let Err(error) = &listened {
                         client.check_error(error);
                         client.findings.lock().disconnected += 1;
+                        if is_closed_by_node(error) {
+                            let during = began..Instant::now();
+                            client.session.note_disruption(DisruptionKind::SubscriberClosed, client.node, during);
+                        }
                     }
                     self.subscriptions.lock().push(Subscription {
                         node: client.node,

@@ -42,6 +42,8 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         coordination: None,
         queues: None,
         etcd: None,
+        disruptions: Vec::new(),
+        survivors: None,
         faults: None,
         outages: Vec::new(),
         failovers: 0,

@@ -6,11 +6,13 @@ use super::jobs::Queue;
 use super::mirror;
 use crate::load::redis::connection::RedisConnection;
 use crate::load::session::LoadSettings;
+use crate::tls;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use std::io::{Error, Read, Result, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-/// The leader pushes a receipt's item back in the second round that sees it, and its rounds are 10 s apart.
+/// The leader pushes a receipt's item back after 10 s. Release 0.2.0 takes up to twice as long.
 const REDELIVERY_DELAY: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(100);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,9 +60,14 @@ fn drain(
 }
 
 fn metrics(address: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(METRICS_TIMEOUT))?;
-    stream.write_all(format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    let mut request = format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n");
+    if let Some((user, secret)) = tls::login() {
+        let credentials = STANDARD.encode([user.as_bytes(), b":", secret].concat());
+        request.push_str(&format!("Authorization: Basic {credentials}\r\n"));
+    }
+    request.push_str("\r\n");
+    let mut stream = tls::connector().connect(address, METRICS_TIMEOUT)?;
+    stream.write_all(request.as_bytes())?;
     let mut page = String::new();
     stream.read_to_string(&mut page)?;
     Ok(page)

@@ -1,0 +1,148 @@
+//! Checks that faults stay invisible to the Redis and etcd clients of a node that survives them. No I/O.
+//!
+//! The clients record their *disruptions*, and the nodes' STATUS is sampled meanwhile. A disruption is a violation only
+//! if the samples rule out every exception. On a busy machine samples go missing, which can only excuse.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The feature level from which nodes resolve outcomes, and keep their subscribers.
+const LEVEL: u64 = 3;
+/// An UNKNOWN before this is no timeout. The nodes' default is 5 s, of which a leader gets a little less.
+const TIMEOUT_MIN: Duration = Duration::from_secs(4);
+/// A node that has followed the log for this long before a timeout has had the time to learn the outcome.
+const RESOLUTION_TIME: Duration = Duration::from_millis(3_500);
+/// A node may close its subscribers if it has not followed the log at some point in this time before.
+const SUBSCRIBER_MEMORY: Duration = Duration::from_secs(6);
+/// A node follows the log while it is seen current this often. It withdraws only after 2 s.
+const GAP_MAX: Duration = Duration::from_secs(1);
+/// A current node has applied what any node had applied this long before.
+const LAG_MAX: Duration = Duration::from_millis(500);
+/// A node that stops, as for a snapshot, may answer STATUS for this long after it has failed its clients.
+const STOP_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DisruptionKind {
+    RedisUnknown,
+    EtcdTimeout,
+    SubscriberClosed,
+}
+
+/// What a client has noticed of a fault. All times count from the start of the run.
+#[derive(Clone, Debug)]
+pub(crate) struct Disruption {
+    pub(crate) kind: DisruptionKind,
+    pub(crate) node: usize,
+    /// From the request or the subscription to its failure.
+    pub(crate) during: Range<Duration>,
+}
+
+/// One STATUS of a node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodeSample {
+    pub(crate) at: Duration,
+    pub(crate) uptime: Duration,
+    pub(crate) level: u64,
+    pub(crate) term: u64,
+    pub(crate) applied: u64,
+    /// Whether it leads, or has a forwarding link to the leader.
+    pub(crate) reaches_leader: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Excuse {
+    Stopped,
+    LowLevel,
+    Behind,
+}
+
+impl Excuse {
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Excuse::Stopped => "the node was not seen to survive",
+            Excuse::LowLevel => "the feature level was below 3",
+            Excuse::Behind => "the node could not follow a leader in time",
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SurvivorFindings {
+    /// The excused disruptions.
+    pub(crate) unknown: BTreeMap<Excuse, u64>,
+    pub(crate) closed: BTreeMap<Excuse, u64>,
+    pub(crate) violations: Vec<String>,
+}
+
+/// `samples` holds those of each node, in order.
+pub(crate) fn check(disruptions: &[Disruption], samples: &[Vec<NodeSample>]) -> SurvivorFindings {
+    let mut findings = SurvivorFindings::default();
+    for disruption in disruptions {
+        let (excused, what) = match disruption.kind {
+            DisruptionKind::RedisUnknown => (&mut findings.unknown, "answered a Redis command with UNKNOWN"),
+            DisruptionKind::EtcdTimeout => (&mut findings.unknown, "let an etcd write time out"),
+            DisruptionKind::SubscriberClosed => (&mut findings.closed, "closed a subscriber"),
+        };
+        if let Some(excuse) = excuse(disruption, samples) {
+            *excused.entry(excuse).or_default() += 1;
+        } else {
+            let Range { start, end } = disruption.during;
+            findings.violations.push(format!(
+                "at {end:.1?}, node {} {what} after {:.1?}",
+                disruption.node + 1,
+                end - start
+            ));
+        }
+    }
+    findings
+}
+
+fn excuse(disruption: &Disruption, samples: &[Vec<NodeSample>]) -> Option<Excuse> {
+    let Range { start, end } = disruption.during;
+    let own = &samples[disruption.node];
+    let after = own.get(count_before(own, end + STOP_TIME));
+    if after.is_none_or(|sample| sample.uptime < sample.at - start) {
+        return Some(Excuse::Stopped);
+    }
+    if last_before(own, start).is_none_or(|sample| sample.level < LEVEL) {
+        return Some(Excuse::LowLevel);
+    }
+    let was_behind = if disruption.kind == DisruptionKind::SubscriberClosed {
+        !follows_log(own, samples, end.saturating_sub(SUBSCRIBER_MEMORY)..end)
+    } else {
+        let since = end.saturating_sub(RESOLUTION_TIME);
+        let term_at = |time| last_before(own, time).map(|sample| sample.term);
+        let was_steady = term_at(since) == term_at(end) && follows_log(own, samples, since..end);
+        end - start >= TIMEOUT_MIN && !was_steady
+    };
+    was_behind.then_some(Excuse::Behind)
+}
+
+/// Whether the node with the samples `own` has kept applying new entries, as far as any other.
+fn follows_log(own: &[NodeSample], all: &[Vec<NodeSample>], during: Range<Duration>) -> bool {
+    let mut current_at = during.start;
+    let mut applied = 0;
+    for sample in &own[count_before(own, during.start)..count_before(own, during.end)] {
+        if sample.at - current_at > GAP_MAX {
+            return false;
+        }
+        let mut others = all.iter().filter_map(|other| last_before(other, sample.at.saturating_sub(LAG_MAX)));
+        if sample.reaches_leader && sample.applied > applied && others.all(|other| other.applied <= sample.applied) {
+            current_at = sample.at;
+        }
+        applied = sample.applied;
+    }
+    during.end - current_at <= GAP_MAX
+}
+
+fn count_before(samples: &[NodeSample], time: Duration) -> usize {
+    samples.partition_point(|sample| sample.at < time)
+}
+
+fn last_before(samples: &[NodeSample], time: Duration) -> Option<&NodeSample> {
+    samples[..count_before(samples, time)].last()
+}
+
+#[cfg(test)]
+mod tests;
