@@ -27,7 +27,8 @@ fn a_mixed_cluster_at_level_1_is_upgraded_as_far_as_the_old_version_goes() {
     empty.and_then(BackupFile::finish).expect("the scratch directory is writable");
     cluster.nodes[2].binary = old();
     for node in &cluster.nodes {
-        let restored = run(Command::new(&node.binary).arg("restore").arg(&file).args(node.arguments()));
+        let arguments = ["restore", "--request-timeout", "5s"];
+        let restored = run(Command::new(&node.binary).args(arguments).arg(&file).args(node.arguments()));
         assert_eq!(restored.code, Some(0), "{}", restored.output());
     }
     cluster.start_all();
