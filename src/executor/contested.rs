@@ -3,17 +3,41 @@
 
 use crate::storage::files::record::{operations, view};
 use crate::storage::index::history_range::KeyRange;
+use crate::storage::index::prefixes::Prefixes;
 use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// A direct write waits for the executor at most this long.
-const WAIT_MAX: Duration = Duration::from_secs(1);
+/// The ranges that a group depends on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ReadRanges {
+    /// Those whose keys a solo entry counts.
+    Counted(Vec<KeyRange>),
+    Listed(Prefixes),
+}
+
+impl ReadRanges {
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            ReadRanges::Counted(ranges) => ranges.iter().any(|range| range.contains(key)),
+            ReadRanges::Listed(prefixes) => prefixes.covers(key),
+        }
+    }
+
+    fn listed(&self) -> Option<&Prefixes> {
+        if let ReadRanges::Listed(prefixes) = self { Some(prefixes) } else { None }
+    }
+}
 
 /// The contested ranges, by the client whose command depends on them.
-pub(crate) type ContestedRanges = BTreeMap<u64, Vec<KeyRange>>;
+pub(crate) type ContestedRanges = BTreeMap<u64, ReadRanges>;
+
+/// Returns the keys whose expiry must wait.
+pub(super) fn postponed_expiry(ranges: &ContestedRanges) -> Prefixes {
+    ranges.values().filter_map(ReadRanges::listed).flat_map(Prefixes::iter).collect()
+}
 
 /// The contested keys. The executor thread publishes them, and connection threads wait for them.
 #[derive(Debug, Default)]
@@ -31,18 +55,20 @@ struct ContestedSet {
 }
 
 impl Contested {
-    /// Replaces the set of contested keys.
-    pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>, ranges: &ContestedRanges) {
+    /// Replaces the set of contested keys. Returns whether it has changed.
+    pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>, ranges: &ContestedRanges) -> bool {
         let count = keys.len() + ranges.len();
         if self.count.load(Relaxed) == 0 && count == 0 {
-            return;
+            return false;
         }
         let mut present = self.present.lock();
-        if present.keys != *keys || present.ranges != *ranges {
+        let has_changed = present.keys != *keys || present.ranges != *ranges;
+        if has_changed {
             *present = ContestedSet { keys: keys.clone(), ranges: ranges.clone() };
             self.count.store(count, Relaxed);
             self.changed.notify_all();
         }
+        has_changed
     }
 
     /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or
@@ -52,12 +78,12 @@ impl Contested {
             return Some(timeout_ms);
         }
         let before = Instant::now();
-        let deadline = before + WAIT_MAX.min(Duration::from_millis(timeout_ms.into()));
+        let deadline = before + Duration::from_millis(timeout_ms.into());
         let mut present = self.present.lock();
         while present.is_changed_by(records) {
             let waited = self.changed.wait_until(&mut present, deadline);
             if waited.timed_out() {
-                break;
+                return None;
             }
         }
         let left = timeout_ms.saturating_sub(before.elapsed().as_millis() as u32);
@@ -67,7 +93,7 @@ impl Contested {
 
 impl ContestedSet {
     fn contains(&self, key: &[u8]) -> bool {
-        self.keys.contains(key) || self.ranges.values().flatten().any(|range| range.contains(key))
+        self.keys.contains(key) || self.ranges.values().any(|ranges| ranges.contains(key))
     }
 
     fn is_changed_by(&self, mut records: &[u8]) -> bool {

@@ -10,7 +10,9 @@ use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::record::{
     MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, append_op, bind_index, encode_ops_if_valid,
 };
-use crate::storage::files::reserved::NEVER;
+use crate::storage::files::reserved::{LISTED, NEVER};
+use crate::storage::index::prefixes::Prefixes;
+use crate::storage::index::store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What a batch submits to the Raft thread.
@@ -38,6 +40,8 @@ pub(super) struct Footprint<'a> {
     pub(super) deltas: Vec<(u64, &'a Delta)>,
     /// If the group is a solo job that writes: its entry. The cells then only hold the keys.
     pub(super) solo: Option<&'a SoloEntry>,
+    /// A [`LISTED`] key for each prefix that it has listed.
+    listed: Vec<Vec<u8>>,
     /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
@@ -58,6 +62,15 @@ impl Footprint<'_> {
             Permissions::Open => self.is_open = true,
             _ => {}
         }
+    }
+
+    pub(super) fn set_listed(&mut self, prefixes: &Prefixes) {
+        self.listed = prefixes.iter().map(|prefix| [LISTED, prefix].concat()).collect();
+    }
+
+    /// Whether it writes a key whose lease is gone. It then fails until that key has expired.
+    pub(super) fn awaits_expiry(&self, store: &Store) -> bool {
+        self.cells.iter().filter_map(|cell| cell.state.lease).any(|lease| store.lookup(&lease).is_none())
     }
 
     pub(super) fn writes(&self) -> bool {
@@ -84,8 +97,9 @@ impl Footprint<'_> {
 
     /// Appends the group's record. Returns false if the record format cannot hold it.
     ///
-    /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at
-    /// version 0, so if such a key is watched, the replica also checks for removals after that index.
+    /// `applied` is an index at which its reads were valid. An absent key that is set and removed again is back at
+    /// version 0, so if such a key is watched, the replica also checks for removals after that index. For
+    /// listed prefixes, it checks for any change.
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
         let start = records.len();
         let mut fits = self.encode_changes(records, applied, has_bulk_records);
@@ -130,15 +144,17 @@ impl Footprint<'_> {
         let start = records.len();
         let operations_max = if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS };
         let is_valid = encode_ops_if_valid(records, &ops, operations_max - self.origins.len());
-        if is_valid && self.watches_absent_key() {
+        if is_valid && (self.watches_absent_key() || !self.listed.is_empty()) {
             bind_index(&mut records[start..], applied);
         }
         is_valid
     }
 
     fn ops(&self, encoding: Encoding) -> Vec<Op<'_>> {
+        let listed = self.listed.iter().map(|key| Op::from(Operation::Check { key, version: 0 }));
         let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
-        let mut ops: Vec<Op<'_>> = users.chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
+        let mut ops: Vec<Op<'_>> =
+            listed.chain(users).chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
         if self.deltas.is_empty() {
             return ops;
         }

@@ -76,6 +76,7 @@ impl<J> ScheduledJob<J> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Retry {
     Together,
+    /// In a batch of its own. Also for a transaction that lists keys.
     Alone,
     /// Even the removal of its expired keys was refused, so it treats them as not yet expired.
     WithoutExpiry,

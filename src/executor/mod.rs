@@ -16,7 +16,7 @@
 //! | `numbered` | which replies to forwarded requests the entries record |
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
 //! | `inbox`, `thread` | the executor thread and its messages |
-//! | `contested` | holds back direct writes to keys on which a group has conflicted twice |
+//! | `contested` | holds back direct writes to keys on which a group has conflicted twice, and to the ranges that it has read |
 
 pub(crate) mod contested;
 pub(crate) mod entries;
@@ -30,3 +30,6 @@ mod ran;
 pub(crate) mod scheduler;
 pub(crate) mod solo;
 pub(crate) mod thread;
+
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,7 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
-use crate::executor::contested::ContestedRanges;
+use crate::executor::contested::{ContestedRanges, ReadRanges};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
@@ -16,7 +16,7 @@ use crate::replica::time::LeaderTimeSample;
 use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
 use crate::service::session::SharedState;
-use crate::storage::index::history_range::KeyRange;
+use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -28,9 +28,14 @@ const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 /// A command that has waited for more than this many different keys in a row is starved. So is one that has run until
-/// the end of its batch before it met a busy key, and one that depends on a range and has conflicted twice. It runs
+/// the end of its batch before it met a busy key, and one that depends on a range that is contested. It runs
 /// first, once no group is in flight.
 const WAITS_MAX: u32 = 8;
+/// The same for a transaction that lists keys, and whichever keys it has waited for.
+const LISTING_WAITS_MAX: u32 = 1;
+/// After more conflicts than this, such a transaction contests all keys. It may list other prefixes in each run, or
+/// writes elsewhere may push the start of its run out of the history.
+const LISTING_CONFLICTS_MAX: u32 = 4;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
@@ -75,7 +80,7 @@ struct CommandGroup<J: Job> {
     commands: Vec<RanCommand<J>>,
     keys: Arc<[Key]>,
     /// The ranges that its entry depends on.
-    ranges: Vec<KeyRange>,
+    ranges: Option<ReadRanges>,
     /// Whether it has a log entry. If so, its keys are busy.
     has_entry: bool,
     /// Whether it has the only command of its batch.
@@ -270,12 +275,14 @@ impl<J: Job> Scheduler<J> {
         if queue.waiting.front().is_some_and(|task| !task.job.may_run()) {
             queue.progress = self.now;
             self.parked.push(client);
+            // No write must wait for a client that does not read.
+            self.set_contest(client, None);
             return;
         }
         let busy = |key: &[u8]| self.busy.get_key_value(key).map(|(key, _)| Arc::clone(key));
         let mut group = None;
         let mut has_answered = false;
-        while let Some(task) = queue.waiting.front()
+        while let Some(task) = queue.waiting.front_mut()
             && group.is_none_or(|cell| batch.cells.has_capacity(cell))
         {
             if batch.is_full(node) || (task.retry > Retry::Together && batch.has_run) {
@@ -288,6 +295,8 @@ impl<J: Job> Scheduler<J> {
             let permissions = task.job.permissions();
             let busy_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| batch.cells.claimed(key)));
             let runs = busy_key.is_none();
+            let is_first = !batch.has_run;
+            let mut has_listed = false;
             let ran = match busy_key {
                 Some(key) => Err(key),
                 None => {
@@ -295,22 +304,32 @@ impl<J: Job> Scheduler<J> {
                     let mut base =
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group);
-                    let result = run_job(&task.job, &mut overlay, &permissions, shared, start.term);
+                    let mut result = run_job(&task.job, &mut overlay, &permissions, shared, start.term);
                     batch.has_run = true;
+                    has_listed = overlay.has_listed();
+                    if let Some(key) = overlay.listed_among(self.busy.keys()) {
+                        result = Err(Stop::KeyBusy(Arc::clone(key)));
+                    }
                     overlay.finish(result)
                 }
             };
+            if has_listed {
+                task.retry = task.retry.max(Retry::Alone);
+            }
             let (result, effects) = match ran {
                 Ok(ran) => ran,
+                // It begins the next batch.
+                Err(_) if has_listed && !is_first => continue,
                 // If the client already has commands in a group, it continues when that group is answered.
                 Err(_) if group.is_some() => break,
                 Err(key) => {
                     let waits = match queue.waits.take() {
                         None => 1,
-                        Some((last, waits)) if last == key => waits,
+                        Some((last, waits)) if last == key && !has_listed => waits,
                         Some((_, waits)) => waits + 1,
                     };
-                    let is_starved = waits > WAITS_MAX || (runs && node.is_late());
+                    let waits_max = if has_listed { LISTING_WAITS_MAX } else { WAITS_MAX };
+                    let is_starved = waits > waits_max || (runs && node.is_late());
                     if is_starved && self.starved.is_none() {
                         self.starved = Some(client);
                     }
@@ -373,15 +392,23 @@ impl<J: Job> Scheduler<J> {
         for GroupDraft { commands, mut footprint } in groups.into_values() {
             self.last_slot += 1;
             let slot = self.last_slot;
-            let has_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
+            footprint.set_listed(&cells.listed);
+            let needs_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
+            // A listing is validated here even if it gets an entry, so that the Raft thread has little left to search.
+            let valid_at = if needs_entry && cells.listed.is_empty() {
+                Some(start.applied)
+            } else {
+                validate(&footprint, &cells.listed, node, start)
+            };
+            let has_entry = needs_entry && valid_at.is_some();
             let before = entries.records.len();
-            if has_entry {
+            if has_entry && let Some(applied) = valid_at {
                 footprint.origins = origins(&commands, reply_bytes_max(shared));
-                let mut fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                let mut fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
                 if !fits && !footprint.origins.is_empty() {
                     // Replies must not count against the limits of a command.
                     footprint.origins = origins(&commands, 0);
-                    fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                    fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
                 }
                 if fits {
                     entries.requests.push(Request::Write { slot });
@@ -397,13 +424,10 @@ impl<J: Job> Scheduler<J> {
                     // The limits should prevent this. Such an entry would stop the cluster if it reached the log.
                     failed.push((slot, Outcome::Busy(TOO_LARGE.into())));
                 }
+            } else if valid_at.is_some() {
+                entries.confirmations.push(slot);
             } else {
-                let absent_since = footprint.watches_absent_key().then_some(start.applied);
-                if node.validate(&footprint.versions(), absent_since, footprint.is_open) {
-                    entries.confirmations.push(slot);
-                } else {
-                    failed.push((slot, Outcome::Refused { operation: 0, current: 0 }));
-                }
+                failed.push((slot, Outcome::Refused { operation: 0, current: 0 }));
             }
             let keys: Arc<[Key]> = footprint.keys().into();
             if has_entry {
@@ -415,7 +439,7 @@ impl<J: Job> Scheduler<J> {
                 commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
-            let ranges = footprint.solo.map_or(Vec::new(), |solo| solo.ranges.clone());
+            let ranges = ranges_to_contest(&footprint, &cells.listed, node);
             self.open
                 .insert(slot, CommandGroup { commands, keys, ranges, has_entry, is_alone, term: start.term, bytes });
         }
@@ -472,7 +496,7 @@ impl<J: Job> Scheduler<J> {
             impatient.push(CommandGroup {
                 commands: group.commands.extract_if(.., |command| !command.is_patient).collect(),
                 keys: std::mem::take(&mut group.keys),
-                ranges: std::mem::take(&mut group.ranges),
+                ranges: group.ranges.take(),
                 bytes: std::mem::take(&mut group.bytes),
                 ..*group
             });
@@ -542,7 +566,11 @@ impl<J: Job> Scheduler<J> {
             if has_succeeded {
                 queue.progress = self.now;
             }
-            let is_contested = queue.conflicts >= 2 && !queue.waiting.is_empty();
+            // A listing may take long, and under steady writes its second run would fail like the first.
+            let has_listed = matches!(group.ranges, Some(ReadRanges::Listed(_)));
+            let conflicts_to_contest = if has_listed { 1 } else { 2 };
+            let contests_all = has_listed && queue.conflicts > LISTING_CONFLICTS_MAX;
+            let is_contested = queue.conflicts >= conflicts_to_contest && !queue.waiting.is_empty();
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             } else if is_conflict {
@@ -552,8 +580,9 @@ impl<J: Job> Scheduler<J> {
             }
             self.set_contest(client, is_contested.then_some(&group.keys));
             // A new key in a range is not busy, so other commands could add one before each attempt.
-            if is_contested && !group.ranges.is_empty() {
-                self.contested_ranges.insert(client, group.ranges.clone());
+            if is_contested && let Some(ranges) = &group.ranges {
+                let ranges = if contests_all { ReadRanges::Listed(Prefixes::all_databases()) } else { ranges.clone() };
+                self.contested_ranges.insert(client, ranges);
                 if self.starved.is_none() {
                     self.starved = Some(client);
                 }
@@ -617,6 +646,31 @@ impl<J: Job> Scheduler<J> {
             finished.push((task.job, JobOutcome::Failed(outcome)));
         }
     }
+}
+
+/// Checks that all that a group has read belongs to one state. If so, returns an index up to which no entry has changed
+/// what it has listed or watched.
+fn validate(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource, start: BatchStart) -> Option<u64> {
+    let listed_store = node.store().filter(|_| !listed.is_empty());
+    let applied = listed_store.map_or(start.applied, |store| store.applied());
+    let absent_since = footprint.watches_absent_key().then_some(start.applied);
+    if !node.validate(&footprint.versions(), absent_since, footprint.is_open) {
+        return None;
+    }
+    // After the versions, so that the search covers the state in which they held.
+    let is_stale = listed_store.is_some_and(|store| store.has_changes_in(listed, start.applied));
+    (!is_stale).then_some(applied)
+}
+
+/// Returns the ranges whose changes must wait if a group conflicts.
+fn ranges_to_contest(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource) -> Option<ReadRanges> {
+    if let Some(solo) = footprint.solo.filter(|solo| !solo.ranges.is_empty()) {
+        return Some(ReadRanges::Counted(solo.ranges.clone()));
+    }
+    if listed.is_empty() || footprint.awaits_expiry(node.store()?) {
+        return None;
+    }
+    Some(ReadRanges::Listed(listed.clone()))
 }
 
 /// A group before it has its entry or confirmation.

@@ -1,7 +1,7 @@
 //! The executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the
 //! clients. If a command's value must be read from disk, only this thread waits.
 
-use crate::executor::contested::Contested;
+use crate::executor::contested::{Contested, postponed_expiry};
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
@@ -100,8 +100,9 @@ impl Executor {
                 next_check = now + CHECK_EVERY.as_millis() as u64;
             }
             scheduler.unpark();
+            self.publish_contested(&scheduler);
             has_more = self.run_batch(&mut scheduler, &mut finished);
-            self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
+            self.publish_contested(&scheduler);
             self.publish(&finished, &scheduler.take_late_messages());
             // A drain must not complete while messages are still to be published.
             if scheduler.owes_messages() != owes_messages {
@@ -116,6 +117,14 @@ impl Executor {
             gather =
                 gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
             self.answer(finished);
+        }
+    }
+
+    /// Holds back the direct writes and the expiry that would make commands conflict again, and releases the others.
+    fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>) {
+        let has_changed = self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
+        if has_changed {
+            *self.values.store.postponed_expiry.lock() = postponed_expiry(scheduler.contested_ranges());
         }
     }
 

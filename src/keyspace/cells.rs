@@ -7,6 +7,7 @@ use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
+use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, HashMap};
@@ -147,6 +148,8 @@ pub(crate) struct Cells {
     pub(crate) collections: BTreeMap<u64, OpenCollection>,
     /// Each with a cell of its group.
     pub(crate) solo_entries: Vec<(usize, SoloEntry)>,
+    /// What a transaction has listed or counted. It is then the only command of the batch.
+    pub(crate) listed: Prefixes,
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,

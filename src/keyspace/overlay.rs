@@ -1,6 +1,6 @@
 //! The executor's view: the store, overlaid with the changes that the commands of the batch have made so far. It uses
 //! optimistic concurrency: a group's entry takes effect only if every key that was read from the store still has the
-//! same version.
+//! same version, and no key has changed under a prefix that a transaction has listed.
 
 use crate::keyspace::blind::{WriteSize, too_many_keys, too_many_operations};
 use crate::keyspace::cells::{Cell, CellState, Cells, ElementsSize, Key, OpenCollection};
@@ -25,7 +25,8 @@ use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, Op, Operation};
-use crate::storage::files::reserved::{RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,6 +34,8 @@ use std::sync::Arc;
 /// A page of names is longer by this many, for those that the batch has removed, so that a small limit does not make
 /// skipping them slow.
 const SKIPPED_NAMES_PER_PAGE: usize = 1_024;
+/// How many overdue keys, and bytes of them, a transaction looks at before it lists. It may list the others.
+const OVERDUE_KEYS_MAX: (usize, usize) = (1_000, 256 << 10);
 
 /// The applied state, as one batch reads it.
 pub(crate) trait KeySource {
@@ -44,7 +47,8 @@ pub(crate) trait KeySource {
     /// exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
 
-    /// Returns the store, for collections and databases. A source for feature level 1 needs none.
+    /// Returns the store, for collections and databases. A source for feature level 1 needs none; its listings and
+    /// aborts are then not validated.
     fn store(&self) -> Option<&Store> {
         None
     }
@@ -121,6 +125,7 @@ pub(crate) struct Overlay<'a, 'b> {
     key_bytes: usize,
     message_bytes: usize,
     deliveries: usize,
+    has_listed: bool,
     effects: RunEffects,
 }
 
@@ -141,6 +146,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             key_bytes: 0,
             message_bytes: 0,
             deliveries: 0,
+            has_listed: false,
             effects: RunEffects::default(),
         }
     }
@@ -148,6 +154,16 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// The effects of the run so far.
     pub(crate) fn effects(&self) -> &RunEffects {
         &self.effects
+    }
+
+    /// Whether it is a transaction that has listed keys, or has stopped because that needs a batch of its own.
+    pub(crate) fn has_listed(&self) -> bool {
+        self.has_listed
+    }
+
+    /// If the run changes keys: returns one of `busy` that it has listed, whose entry would invalidate it.
+    pub(crate) fn listed_among<'k>(&self, mut busy: impl Iterator<Item = &'k Key>) -> Option<&'k Key> {
+        if self.has_listed && self.effects.changes { busy.find(|key| self.cells.listed.covers(key)) } else { None }
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
@@ -166,10 +182,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
                 self.undo();
                 return Err(Arc::clone(key));
             }
+            Err(Stop::Abort(fault)) if fault.lacks_leader() => self.undo(),
             Err(stop) => {
-                self.undo();
-                // These errors depend on this node's state, which may be stale, so they need confirmation. An exceeded
-                // limit does not.
+                self.abort();
+                // Even without a read, these errors depend on this node's state, which may be stale.
                 if matches!(
                     stop,
                     Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden { .. } | FaultKind::Failed)
@@ -231,16 +247,48 @@ impl<'a, 'b> Overlay<'a, 'b> {
         keys
     }
 
+    /// Undoes the changes of the run, and keeps its reads. They may have caused the abort, and may not be of one state.
+    fn abort(&mut self) {
+        if self.base.source.store().is_none() {
+            return self.undo();
+        }
+        for (number, before) in std::mem::take(&mut self.touched) {
+            let state = &mut self.cells.all[number].state;
+            let CellState { is_read, is_watched_absent, is_timed, .. } = std::mem::replace(state, before.clone());
+            if is_read || before.is_changed || self.anchor == Some(number) {
+                state.is_read = is_read;
+                state.is_watched_absent = is_watched_absent;
+                state.is_timed = is_timed;
+                self.touched.push((number, before));
+            }
+        }
+        self.undo_effects();
+        if self.check_size().is_err() {
+            let runs_again = self.remove_expired_first();
+            // Without ReadIndex, nothing can validate more reads than fit into an entry. With it, they have met the
+            // changes of another group, which is too large to join, so the command waits for that.
+            if !runs_again && !self.base.can_confirm {
+                self.undo();
+            }
+        }
+    }
+
     fn undo(&mut self) {
         for (cell, before) in self.touched.drain(..) {
             self.cells.all[cell].state = before;
         }
+        self.cells.listed = Prefixes::default();
+        self.anchor = None;
+        self.key_bytes = 0;
+        self.undo_effects();
+    }
+
+    /// Undoes all that the run has done outside its cells.
+    fn undo_effects(&mut self) {
         while let Some((id, key, before)) = self.replaced.pop() {
             self.delta(id).replace(&key, before);
         }
-        self.anchor = None;
         self.elements = ElementsSize::default();
-        self.key_bytes = 0;
         self.effects = RunEffects::default();
     }
 
@@ -518,6 +566,35 @@ impl KeyspaceView for Overlay<'_, '_> {
             }
         }
         Ok(reply(WriteResult::Written { version: PENDING_VERSION, existed }))
+    }
+
+    fn depend_on_prefix(&mut self, prefix: &[u8]) -> Result<(), Stop> {
+        let Some(store) = self.base.source.store() else { return Ok(()) };
+        self.has_listed = true;
+        // The run would not see the keys that other groups of the batch have added.
+        if self.cells.runs > 1 {
+            return Err(Stop::KeyBusy(LISTED.into()));
+        }
+        if self.cells.listed.covers(prefix) {
+            return Ok(());
+        }
+        self.cells.listed.add(prefix);
+        let overdue = store.ended(self.base.expired_at, OVERDUE_KEYS_MAX);
+        self.anchor();
+        // Reading removes them. Otherwise the transaction would list keys that it then finds absent.
+        for (key, _) in overdue {
+            if self.cells.listed.covers(&key) {
+                self.read(&key)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn depend_on_lease(&mut self, key: &[u8]) -> Result<(), Stop> {
+        let cell = self.touch(key)?;
+        // A read would remove an overdue lease, which is left to the Raft thread.
+        cell.state.is_read |= !cell.is_expired;
+        Ok(())
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {

@@ -104,6 +104,14 @@ pub(crate) trait KeyspaceView {
     ) -> Result<Transacted, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    /// Makes the transaction depend on all keys with a prefix, including those that do not exist yet.
+    fn depend_on_prefix(&mut self, _prefix: &[u8]) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Makes the transaction depend on the expiry time of the lease with this key.
+    fn depend_on_lease(&mut self, _key: &[u8]) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
     fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -269,8 +277,7 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Returns the type of a key that [`Txn::names`] has listed. Like the list, it is not a condition of the
-    /// transaction.
+    /// Returns the type of a key that [`Txn::names`] has listed. It is validated with the list.
     pub(crate) fn listed_type(&mut self, key: &[u8]) -> Result<Option<ValueType>, Stop> {
         self.require(Need::Read(key))?;
         Ok(self.view.peek(&self.stored_key(key)?)?.map(|entry| entry.kind.value_type))
@@ -306,6 +313,9 @@ impl<'t> Txn<'t> {
     /// of its lease.
     pub(crate) fn deadline(&mut self, entry: &KeyEntry) -> Result<u64, Stop> {
         let Some(lease) = lease_in(entry.expires_at) else { return Ok(entry.expires_at) };
+        if self.is_nested {
+            self.view.depend_on_lease(&lease_key(lease))?;
+        }
         // Without its lease, the key is overdue.
         Ok(self.view.peek(&lease_key(lease))?.map_or(1, |lease| lease.expires_at))
     }
@@ -494,21 +504,29 @@ impl<'t> Txn<'t> {
         Ok(())
     }
 
-    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long. The
-    /// result is not a condition of the transaction, so other keys may appear before it commits.
+    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long.
+    /// Outside a MULTI or a script, other keys may appear before the command commits.
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
         if self.database == 0 {
             if is_reserved(prefix) && !self.is_system {
                 return Ok(Names::default());
             }
+            self.note_listing(prefix)?;
             return self.view.names(prefix, after, limit);
         }
         let stored_prefix = self.stored_key(prefix)?;
         let stored_after = self.stored_key(after)?;
+        self.note_listing(&stored_prefix)?;
         let (keys, more) = self.view.names(&stored_prefix, &stored_after, limit)?;
         let name_start = stored_prefix.len() - prefix.len();
         Ok((keys.iter().map(|key| key[name_start..].into()).collect(), more))
+    }
+
+    /// Makes a MULTI or a script depend on what it is about to list. Of the system's keys it lists only receipts, in a
+    /// flush, and a new receipt also changes a list of the flushed database.
+    fn note_listing(&mut self, stored_prefix: &[u8]) -> Result<(), Stop> {
+        if self.is_nested && !self.is_system { self.view.depend_on_prefix(stored_prefix) } else { Ok(()) }
     }
 
     /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply,
@@ -539,10 +557,11 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Returns the number of keys. The result is not a condition of the transaction.
+    /// Returns the number of keys. It is validated like [`Txn::names`].
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
-        self.stored_key(&[])?;
+        let stored_prefix = self.stored_key(&[])?;
+        self.note_listing(&stored_prefix)?;
         self.view.count(self.database)
     }
 

@@ -44,7 +44,7 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
 fn only_writes_inside_a_contested_range_wait() {
     let contested = Contested::default();
     let range = KeyRange::Span { start: b"b"[..].into(), end: Some(b"d"[..].into()) };
-    contested.publish(&BTreeSet::new(), &ContestedRanges::from([(1, vec![range])]));
+    contested.publish(&BTreeSet::new(), &ContestedRanges::from([(1, ReadRanges::Counted(vec![range]))]));
     let wait = |key, timeout_ms| {
         let mut record = Vec::new();
         encode_operations(&mut record, &[Operation::Set { key, value: b"" }]);

@@ -8,7 +8,7 @@ use crate::replica::outcome::{Busy, Cause, Outcome};
 use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::replica::time::HANDOVER;
 use crate::replica::waiting::PendingRequests;
-use crate::replica::{PERMISSIONS_CHANGED, Replica, bound};
+use crate::replica::{PERMISSIONS_CHANGED, Replica, bound, listed};
 use crate::storage::files::origin::fence_in;
 use crate::storage::files::record;
 use crate::storage::log::LogSpace;
@@ -107,6 +107,7 @@ impl<C: Clone> Replica<C> {
             self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
         self.fences.refuse(batch, &mut self.actions.replies);
+        listed::void_if_stale(&mut batch.records, &self.applier);
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);
         let clocks = u64::from(clock.is_some());
         let writes = batch.write_count();

@@ -115,7 +115,8 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group
-    /// is not applied. Returns false if the log refuses them all, or if the keys are too long for a full disk.
+    /// is not applied. Returns false if the log refuses them all, or if the keys are postponed or too long for a full
+    /// disk.
     fn expire_keys(&mut self, time: u64) -> bool {
         if self.clock.last_expiry > self.applier.applied()
             || !self.held.may_overtake()
@@ -126,7 +127,12 @@ impl<C: Clone> Replica<C> {
         let limits = if self.are_disks_full() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
         let store = self.applier.store();
         // Each has a budget of its own, so that neither starves the other.
-        let groups = [orphan_records(&store.orphans(limits)), expiry_records(&store.ended(time, limits))];
+        let mut orphans = store.orphans(limits);
+        let mut expired = store.ended(time, limits);
+        let postponed = store.postponed_expiry.lock().clone();
+        orphans.retain(|of_lease| !of_lease.keys.iter().any(|(key, _)| postponed.covers(key)));
+        expired.retain(|(key, _)| !postponed.covers(key));
+        let groups = [orphan_records(&orphans), expiry_records(&expired)];
         let mut has_proposed = false;
         for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {
             let Ok(first) = self.propose_own(records, count) else { continue };

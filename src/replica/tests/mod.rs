@@ -5,6 +5,7 @@ mod bulk_load;
 mod collections;
 mod direct_rounds;
 mod history;
+mod listed;
 mod quiet;
 mod read_leases;
 

@@ -109,6 +109,9 @@ pub fn user_key(name: &[u8]) -> Box<[u8]> {
 /// condition. Committing that entry proves that this node is still the leader.
 pub const NEVER: &[u8] = b"\xffapexkv\0\0";
 
+/// The prefix of more keys that never exist. A prefix that a transaction has listed follows; see `replica/listed.rs`.
+pub(crate) const LISTED: &[u8] = b"\xffapexkv\0\0listed:";
+
 /// Whether a key is reserved.
 pub fn is_reserved(key: &[u8]) -> bool {
     key.starts_with(PREFIX)

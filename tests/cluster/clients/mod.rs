@@ -12,6 +12,7 @@
 //! | `messages` | pub/sub through the log, and the switch to the feed |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
+//! | `listings` | scripts and transactions that list keys, under steady writes |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
 //! | `tools` | the counters of INFO |
@@ -37,6 +38,7 @@ mod forwarding;
 mod hostile;
 mod leases;
 mod limits;
+mod listings;
 mod messages;
 mod notifications;
 mod outsiders;

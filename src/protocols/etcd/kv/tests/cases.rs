@@ -159,7 +159,7 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
         node.start(&put(&format!("k{round}")));
         node.batch();
         while node.commit().is_some() && node.in_flight.len() > 1 {}
-        was_contested |= node.scheduler.contested_ranges().values().flatten().any(|range| range.contains(b"k-direct"));
+        was_contested |= node.scheduler.contested_ranges().values().any(|range| range.contains(b"k-direct"));
         if pending.lock().is_some() {
             break;
         }
