@@ -104,6 +104,7 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
         left.extend(
             redis::registers::keys(settings, findings.rounds)
                 .chain(redis::accounts::keys(settings))
+                .chain(redis::token::keys(settings))
                 .map(String::into_bytes),
         );
     }

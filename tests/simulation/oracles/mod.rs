@@ -11,13 +11,14 @@
 //! | `time` | expiry and staleness |
 //! | `level` | the feature level |
 //! | `read_leases` | no read lease outlasts the election of another leader |
-//! | `watches`, `leases`, `sessions`, `queues`, `pipelines` | the guarantees of each |
+//! | `watches`, `leases`, `sessions`, `queues`, `listings`, `pipelines` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
 pub(crate) mod ghost;
 pub(crate) mod history;
 pub(crate) mod leases;
 mod level;
+pub(crate) mod listings;
 pub(crate) mod model;
 pub(crate) mod pipelines;
 pub(crate) mod queues;
@@ -613,6 +614,7 @@ impl Oracle {
         self.check_origins(id.index);
         self.check_sessions(id.index);
         self.check_queues(id.index);
+        self.check_listings(id.index);
         expired.retain(|(key, _)| !self.ends_without_deadline(key) && !key.starts_with(DATABASES));
         for (key, version) in expired {
             let (value, expires_at) = self.model.value(&key, version);

@@ -20,7 +20,7 @@
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
 //! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
 //! | `watchers` | clients that watch keys, and the threads that serve them |
-//! | `leases`, `sessions`, `queues` | clients that use these; `requests` and `blocking` are their path through a node |
+//! | `leases`, `sessions`, `queues`, `listings` | clients that use these; `requests` and `blocking` are their path through a node |
 
 pub(crate) mod admission;
 pub(crate) mod blocking;
@@ -29,6 +29,7 @@ pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
 pub(crate) mod leases;
+mod listings;
 pub(crate) mod log_repair;
 pub(crate) mod members;
 pub(crate) mod network;

@@ -42,6 +42,7 @@ impl World {
         let pause = self.random.between(self.plan.coordination.think);
         self.schedule(self.now + 2 * pause, SimEvent::QueueClient);
         let node = self.choose_server();
+        self.send_listings(node);
         for _ in 0..if self.quiet { 0 } else { self.random.between((1, 3)) } {
             let list = self.random.below(2) as usize;
             let (recipient, call) = match self.random.below(40) {

@@ -17,6 +17,7 @@ use apexkv::executor::scheduler::{BatchSource, BatchStart, Scheduler};
 use apexkv::keyspace::args::Args;
 use apexkv::keyspace::blind::{BlindProposal, BlindView};
 use apexkv::keyspace::command::{Call, flags};
+use apexkv::keyspace::database::stored_keys;
 use apexkv::keyspace::overlay::KeySource;
 use apexkv::keyspace::session::SessionWrite;
 use apexkv::keyspace::snapshot::load;
@@ -85,6 +86,8 @@ pub(crate) enum Recipient {
     },
     /// The number of a command in the journal.
     Queue(Option<u64>),
+    /// For a transaction that counts keys: the highest index that an earlier reply relied on.
+    Listing(Option<u64>),
 }
 
 /// A request that waits for the Raft thread.
@@ -152,8 +155,8 @@ impl KeySource for StoreSource {
         load(&self.0, stored)
     }
 
-    fn names(&mut self, _: &[u8], _: &[u8], _: usize) -> Vec<Box<[u8]>> {
-        panic!("no call lists the keys")
+    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
+        stored_keys(&self.0.store, prefix, after, limit, usize::MAX).0
     }
 
     fn store(&self) -> Option<&Store> {
@@ -161,7 +164,7 @@ impl KeySource for StoreSource {
     }
 
     fn count(&mut self) -> u64 {
-        panic!("no call counts the keys")
+        self.0.store.keys()
     }
 
     fn removed_after(&self, key: &[u8], index: u64) -> bool {
@@ -450,6 +453,7 @@ impl World {
     pub(crate) fn reply(&mut self, node: usize, recipient: Recipient, reply: Reply<'static>) {
         match recipient {
             Recipient::Queue(number) => number.into_iter().for_each(|number| self.queue_answered(number, &reply)),
+            Recipient::Listing(floor) => self.listing_answered(floor, &reply),
             Recipient::Lease(request) => self.lease_answered(node, &request, reply),
             Recipient::Pipeline(slot) => self.note_pipelined_reply(node, slot, &reply),
             Recipient::Session { client, attempt } => self.session_answered(node, client, attempt, reply),

@@ -6,6 +6,7 @@ use super::counter;
 use super::findings::RedisFindings;
 use super::pubsub::Channel;
 use super::registers::Registers;
+use super::token;
 use crate::error::Error;
 use crate::load::bank::BankLedger;
 use crate::load::session::LoadSession;
@@ -25,7 +26,7 @@ struct SharedState {
 
 type Workload = fn(&SharedState, &mut RedisClient<'_>);
 
-const WORKLOADS: [Workload; 7] = [
+const WORKLOADS: [Workload; 8] = [
     |shared, client| {
         let ledger = counter::count(client);
         shared.ledger.lock().add(ledger);
@@ -37,6 +38,7 @@ const WORKLOADS: [Workload; 7] = [
     },
     |shared, client| shared.registers.run(client),
     |_, client| accounts::run(client),
+    |_, client| token::run(client),
     |shared, client| shared.channel.publish(client),
     |shared, client| shared.channel.subscribe(client, false),
     |shared, client| shared.channel.subscribe(client, true),

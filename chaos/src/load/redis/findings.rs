@@ -19,6 +19,8 @@ pub(crate) struct RedisFindings {
     pub(crate) scripted: u64,
     /// Snapshots of all accounts.
     pub(crate) sums: u64,
+    /// Acknowledged scripts that list keys.
+    pub(crate) listings: u64,
     /// Acknowledged messages.
     pub(crate) published: u64,
     pub(crate) received: u64,
@@ -42,6 +44,7 @@ impl RedisFindings {
             (self.watched, "no transfer under WATCH was acknowledged"),
             (self.scripted, "no transfer with EVALSHA was acknowledged"),
             (self.sums, "the accounts of the Redis clients were never read"),
+            (self.listings, "no script that lists keys was acknowledged"),
             (self.received, "no subscriber received a message"),
         ];
         counts.into_iter().find(|(count, _)| *count == 0).map(|(_, what)| what)

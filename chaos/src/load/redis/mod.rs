@@ -9,6 +9,7 @@
 //! | `counter` | increments the bank's counter, and reads the keys of the mixed clients with KEYS |
 //! | `registers` | sends plain and pipelined commands on three shared keys; `order` checks their history |
 //! | `accounts` | moves money with WATCH, MULTI and EVALSHA; the sum must not change |
+//! | `token` | removes and creates a key that scripts find with KEYS or SCAN; there must never be two |
 //! | `pubsub` | publishes and receives numbered messages; `delivery` checks what arrived |
 //! | `clients` | starts and stops the threads |
 //! | `queues` | job queues and other collections, with threads and findings of their own |
@@ -24,3 +25,4 @@ mod pubsub;
 pub(crate) mod queues;
 pub(crate) mod registers;
 mod reply;
+pub(crate) mod token;

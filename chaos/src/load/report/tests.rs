@@ -85,6 +85,7 @@ fn the_findings_of_redis_clients_decide_the_exit_code() {
         watched: 1,
         scripted: 1,
         sums: 1,
+        listings: 1,
         received: 1,
         ..Default::default()
     };
