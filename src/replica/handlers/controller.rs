@@ -39,10 +39,15 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn run_controller(&mut self) {
         if !self.node.is_leader() {
             if self.controller.leads_since.is_some() {
-                let MembershipController { repairing_until, eligible, levels, .. } =
+                let MembershipController { repairing_until, eligible, levels, origin, .. } =
                     std::mem::take(&mut self.controller);
-                self.controller =
-                    MembershipController { repairing_until, eligible, levels, ..MembershipController::default() };
+                self.controller = MembershipController {
+                    repairing_until,
+                    eligible,
+                    levels,
+                    origin,
+                    ..MembershipController::default()
+                };
             }
             return;
         }

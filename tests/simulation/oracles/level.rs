@@ -1,9 +1,9 @@
 //! Invariants of the feature level: it never falls, it rises only when every member supports it, and nothing uses it
 //! before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use apexkv::storage::files::membership::{LEVEL_MAX, Membership};
+use apexkv::storage::files::membership::Membership;
 use apexkv::storage::files::record::{self, Change, Kind};
 use apexkv::storage::files::reserved::{DATABASES, ELEMENTS, LEASED, LEASES, SESSIONS, SETTINGS};
 
@@ -17,12 +17,20 @@ use crate::simulation::world::node::position_of;
 pub(crate) struct Levels {
     /// The nodes that have started with a release that supports the newest level.
     pub(crate) supported: BTreeSet<usize>,
-    /// The index of the first committed membership of that level.
+    /// The index of the first committed membership above level 1.
     pub(crate) raised_at: Option<u64>,
     /// Whether a command was committed before it.
     pub(crate) has_old_commands: bool,
+    /// The level of each committed membership, by index.
+    committed: BTreeMap<u64, u32>,
     /// Until this time the cluster is new, and must upgrade itself before it commits a command.
     pub(crate) new_until: Time,
+}
+
+impl Levels {
+    fn at(&self, index: u64) -> u32 {
+        self.committed.range(..=index).next_back().map_or(1, |(_, level)| *level)
+    }
 }
 
 impl Oracle {
@@ -32,17 +40,14 @@ impl Oracle {
         if view.kind == Kind::Config {
             let membership = Membership::decode(view.payload)
                 .unwrap_or_else(|error| panic!("entry {index} is malformed: {error:?}"));
-            assert!(
-                membership.level == LEVEL_MAX || levels.raised_at.is_none(),
-                "entry {index} goes back to level {}",
-                membership.level
-            );
-            if membership.level == LEVEL_MAX && levels.raised_at.is_none() {
+            assert!(membership.level >= levels.at(index), "entry {index} goes back to level {}", membership.level);
+            if membership.level > levels.at(index) {
                 let old =
                     membership.members.iter().find(|member| !levels.supported.contains(&position_of(member.number)));
                 assert!(old.is_none(), "entry {index} raises the level, which {old:?} does not support");
-                levels.raised_at = Some(index);
+                levels.raised_at.get_or_insert(index);
             }
+            levels.committed.insert(index, membership.level);
         } else if view.kind == Kind::Command && levels.raised_at.is_none() {
             assert!(self.now >= levels.new_until, "a new cluster commits the command {index} at level 1");
             levels.has_old_commands = true;
@@ -59,11 +64,7 @@ impl Oracle {
 
     /// Checks the level that a node publishes with this commit index.
     pub(crate) fn observe_level(&self, node: usize, commit: u64, level: u32) {
-        let expected = if self.levels.raised_at.is_some_and(|index| index <= commit) { LEVEL_MAX } else { 1 };
-        assert!(
-            level == expected,
-            "{node} is at level {level} with commit {commit}, and the upgrade is {:?}",
-            self.levels.raised_at
-        );
+        let expected = self.levels.at(commit);
+        assert!(level == expected, "{node} is at level {level} with commit {commit}, and the log says {expected}");
     }
 }

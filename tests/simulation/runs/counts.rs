@@ -145,7 +145,7 @@ pub(crate) struct Counts {
     pub(crate) handovers: u64,
     /// States of followers whose age was known.
     pub(crate) peeks: u64,
-    /// Clusters that reached the newest feature level.
+    /// Clusters that raised their feature level.
     pub(crate) upgrades: u64,
     /// Of these, clusters that had committed commands before.
     pub(crate) upgrades_with_data: u64,
