@@ -68,21 +68,6 @@ fn a_lowered_vote_floor_survives_a_restart() {
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << leader));
 }
 
-/// One node of a new cluster is late. The other two lose each other so often that one of them leads a second time.
-#[test]
-fn a_reelected_leader_still_upgrades_a_new_cluster() {
-    let mut world = three_nodes(|plan| {
-        plan.coordination.release = Release::New;
-        plan.clients = 0;
-        plan.faults.push((25 * MILLISECOND, Fault::Die { node: 2, death: Death::Kill, down: 20 * SECOND }));
-        for second in [1, 5, 9, 13] {
-            plan.faults.push((second * SECOND, Fault::Reject { mask: 1, time: 2 * SECOND }));
-        }
-    });
-    let began = world.now;
-    wait_for(&mut world, began, "does not upgrade", |world| world.oracle.levels.raised_at.is_some());
-}
-
 /// Returns three nodes on full disks, each with part of its last segment left.
 fn three_full_nodes() -> World {
     let mut world = three_nodes(|plan| {

@@ -168,3 +168,15 @@ fn an_upgrade_goes_as_far_as_all_members_allow() {
     assert_eq!(replica.level(), 3);
     assert!(replica.log.has_initial_members(replica.membership_entry()));
 }
+
+#[test]
+fn a_leader_that_steps_down_remembers_that_its_cluster_is_new() {
+    let (mut leading, _) = new_cluster();
+    leading.pass(1_000);
+    for _ in 0..5_000 {
+        leading.node.replica.tick(1);
+    }
+    assert!(!leading.node.replica.is_leader(), "no other node answers");
+    leading.node.replica.run_controller();
+    assert_eq!(leading.node.replica.controller.origin, ClusterOrigin::New(3));
+}
