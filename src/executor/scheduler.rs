@@ -426,6 +426,10 @@ impl<J: Job> Scheduler<J> {
                 }
             } else if valid_at.is_some() {
                 entries.confirmations.push(slot);
+                if !cells.listed.is_empty() {
+                    // It cannot conflict any more. Writes must get their turn before the next listing contests them.
+                    self.set_contest(commands[0].client, None);
+                }
             } else {
                 failed.push((slot, Outcome::Refused { operation: 0, current: 0 }));
             }

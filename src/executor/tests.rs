@@ -266,6 +266,19 @@ fn a_listing_outlasts_steady_writes_and_a_short_history() {
 }
 
 #[test]
+fn no_write_waits_for_the_confirmation_of_a_listing() {
+    let mut leader = Leader::new(2);
+    let interfere = leader.log.set_once(&["slot:a"]);
+    leader.add(move |txn| {
+        interfere();
+        list(txn)
+    });
+    leader.run();
+    assert!(leader.finished.is_empty() && !leader.contests(b"slot:a"));
+    assert_eq!(leader.results(), [Some(1)]);
+}
+
+#[test]
 fn a_listing_does_not_postpone_the_expiry_that_it_waits_for() {
     let mut leader = Leader::new(2);
     leader.add(|txn| {
