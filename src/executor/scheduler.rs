@@ -495,6 +495,10 @@ impl<J: Job> Scheduler<J> {
         if let Some(client) = self.starved.take() {
             self.turns.push_front(client);
         }
+        // The direct writes that wait must go on to the next leader.
+        self.contests.clear();
+        self.contested.clear();
+        self.contested_ranges.clear();
         let mut impatient = Vec::new();
         for group in self.open.values_mut().filter(|group| group.has_entry && group.term == ended) {
             impatient.push(CommandGroup {

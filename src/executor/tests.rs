@@ -279,6 +279,18 @@ fn no_write_waits_for_the_confirmation_of_a_listing() {
 }
 
 #[test]
+fn a_contest_ends_with_its_term() {
+    let mut leader = Leader::new(2);
+    leader.add(list_and_write);
+    leader.run();
+    leader.log.set(b"slot:a");
+    leader.commit();
+    assert!(leader.contests(b"slot:a"));
+    leader.scheduler.note_serving(0, &mut leader.finished);
+    assert!(!leader.contests(b"slot:a") && leader.scheduler.contested().is_empty());
+}
+
+#[test]
 fn a_listing_does_not_postpone_the_expiry_that_it_waits_for() {
     let mut leader = Leader::new(2);
     leader.add(|txn| {
