@@ -79,9 +79,14 @@ impl<J: Job> RanCommand<J> {
         self.is_recorded && self.effects.are_visible()
     }
 
-    /// Whether it publishes together with a change.
+    /// Whether it counts as executed if its entry commits, however late.
+    pub(super) fn is_decided_by_entry(&self) -> bool {
+        self.effects.changes || self.needs_origin()
+    }
+
+    /// Whether the feed must get its messages if its entry commits.
     pub(super) fn owes_messages(&self) -> bool {
-        self.effects.changes && !self.effects.messages.is_empty()
+        self.is_decided_by_entry() && !self.effects.messages.is_empty()
     }
 
     /// Finishes the command with the outcome of its group.

@@ -646,7 +646,7 @@ impl<J: Job> Scheduler<J> {
             }
             let outcome = if task.has_begun {
                 Outcome::Unknown(PARTLY)
-            } else if command.effects.changes {
+            } else if command.is_decided_by_entry() {
                 Outcome::Unknown(UNKNOWN)
             } else {
                 Outcome::Busy(TIMEOUT.into())

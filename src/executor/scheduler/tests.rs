@@ -2,13 +2,16 @@
 
 use crate::executor::entries::BatchEntries;
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::service::fault::Fault;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
+use crate::storage::files::origin::RequestId;
 use crate::storage::files::record::bound_index;
 
 const TERM: u64 = 3;
@@ -33,6 +36,37 @@ impl Job for TestJob {
     }
 
     fn memory((): &()) -> usize {
+        0
+    }
+}
+
+/// A forwarded transaction that only publishes.
+struct NumberedPublish(NumberedRequest);
+
+impl Job for NumberedPublish {
+    type Output = ();
+
+    fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<(), Stop> {
+        publish(txn)
+    }
+
+    fn permissions(&self) -> Permissions {
+        Permissions::Root
+    }
+
+    fn likely_key(&self) -> Option<&[u8]> {
+        None
+    }
+
+    fn memory((): &()) -> usize {
+        0
+    }
+
+    fn numbered(&self) -> Option<&NumberedRequest> {
+        Some(&self.0)
+    }
+
+    fn record(&self, _: Result<&(), &Fault>, _: &mut Vec<u8>) -> u8 {
         0
     }
 }
@@ -77,7 +111,7 @@ impl BatchSource for Empty {
 }
 
 /// Runs one command, which then waits for its entry or its confirmation.
-fn start(job: TestJob, mut node: Empty) -> (Scheduler<TestJob>, BatchEntries) {
+fn start<J: Job>(job: J, mut node: Empty) -> (Scheduler<J>, BatchEntries) {
     let mut scheduler = Scheduler::new();
     let mut finished = Vec::new();
     scheduler.add(1, ScheduledJob::new(job, DEADLINE, 0));
@@ -111,7 +145,7 @@ fn watch_and_set(txn: &mut Txn<'_>) -> Result<(), Stop> {
     set(txn)
 }
 
-fn time_out(scheduler: &mut Scheduler<TestJob>) -> Finished<TestJob> {
+fn time_out<J: Job>(scheduler: &mut Scheduler<J>) -> Finished<J> {
     let mut finished = Vec::new();
     scheduler.set_now(DEADLINE);
     scheduler.expire(&mut finished);
@@ -139,6 +173,16 @@ fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
         assert!(finished.is_empty(), "the client is answered once");
         assert!(!scheduler.owes_messages() && scheduler.take_late_messages().is_empty() && scheduler.is_idle());
     }
+}
+
+#[test]
+fn a_message_whose_reply_is_in_the_log_is_published_after_its_timeout() {
+    let batch = NumberedBatch::new(RequestId { source: 1, number: 1 }, [true]);
+    let (mut scheduler, entries) = start(NumberedPublish(batch.request(1)), Empty::default());
+    assert_eq!(entries.timeout_ms, u32::MAX, "the entry has no timeout");
+    assert!(matches!(time_out(&mut scheduler)[..], [(_, JobOutcome::Failed(Outcome::Unknown(_)))]));
+    scheduler.answered(entries.requests[0].slot(), &Outcome::Written { version: APPLIED + 1 }, &mut Vec::new());
+    assert_eq!(scheduler.take_late_messages().len(), 1);
 }
 
 #[test]
