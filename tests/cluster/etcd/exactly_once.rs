@@ -7,7 +7,12 @@ use crate::harness::proxy::{self, Proxies};
 use apexkv_chaos::etcd::{decode, encode, list};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// After a stall of this length, the leader may hold writes instead of appending them.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A call in flight.
 struct Pending {
@@ -23,6 +28,7 @@ struct Scene {
     links: Proxies,
     leader: usize,
     followers: [usize; 2],
+    stalled_since: Cell<Option<Instant>>,
 }
 
 impl Scene {
@@ -34,10 +40,11 @@ impl Scene {
         }
         let etcd = etcd.start();
         let [leader, followers @ ..] = etcd.roles();
-        Scene { etcd, links, leader, followers }
+        Scene { etcd, links, leader, followers, stalled_since: Cell::new(None) }
     }
 
     fn stall_followers(&self, is_stalled: bool) {
+        self.stalled_since.set(is_stalled.then(Instant::now));
         for follower in self.followers {
             self.etcd.cluster.nodes[follower].stall_syncs(is_stalled);
         }
@@ -75,12 +82,15 @@ impl Scene {
         attempt(&mut self.etcd.gateway(node), path, &request)
     }
 
-    /// Sends a write, and waits until the leader's log has grown, or it no longer leads.
+    /// Sends a write, and waits until the leader's log has grown, or it may have stopped appending.
     fn propose(&self, node: usize, path: &'static str, request: Value) -> Pending {
         let leader = &self.etcd.cluster.nodes[self.leader];
         let before = leader.wait_status("answers", |_| true).number("last_index");
         let pending = self.send(node, path, request);
-        leader.wait_status("has the entry", |status| status.number("last_index") > before || !status.leads());
+        let may_hold = || self.stalled_since.get().is_some_and(|since| since.elapsed() > ELECTION_TIMEOUT);
+        leader.wait_status("has the entry", |status| {
+            status.number("last_index") > before || !status.leads() || may_hold()
+        });
         pending
     }
 
