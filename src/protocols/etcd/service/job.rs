@@ -93,6 +93,10 @@ impl Job {
         match fault.kind {
             FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
             FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
+            // The other disks are stalled, not full.
+            FaultKind::Busy(Cause::Majority) if !self.services.node().shared.lacks_space.load(Relaxed) => {
+                Setback::Passing(Status::TIMED_OUT)
+            }
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
             FaultKind::Unknown => self.unknown_outcome(),
             FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
