@@ -177,7 +177,7 @@ impl ConnectedClient {
     }
 
     /// While requests may need to be resent: the receive timeout, after which [`ConnectedClient::note_silence`] must be
-    /// called. Changing it and hitting it each cost a system call, so it takes few values, well above the usual latency.
+    /// called. Changing it and hitting it each cost a system call, so it has few values, well above the usual latency.
     pub(super) fn settle_after(&self) -> Option<Duration> {
         if !self.has_forwarded() {
             return self.has_dispatched.then_some(SETTLE_LOCAL);

@@ -2,7 +2,7 @@
 //! get lost (`forward/outcomes.rs`).
 //!
 //! Once a write has committed, the earlier requests of its batch cannot be resent. So **no write runs unless the log
-//! holds all earlier replies of its batch,** also those of reads, errors, and writes that changed nothing. After a reply
+//! holds all earlier replies of its batch,** also those of reads, errors and writes that changed nothing. After a reply
 //! that no entry records, the next write and all that follows it are *returned*, and their node sends them anew.
 
 use crate::service::limits::{RECORDED_READS_BYTES_MAX, RECORDED_REPLY_BYTES_MAX, RECORDED_REPLY_BYTES_ON_FULL_DISK};

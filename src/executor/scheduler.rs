@@ -485,7 +485,7 @@ impl<J: Job> Scheduler<J> {
         self.end_group(group, outcome, finished);
     }
 
-    /// Must be told the term in which this node serves, or 0. The entries of an earlier term are answered only once this
+    /// Takes the term in which this node serves, or 0. The entries of an earlier term are answered only once this
     /// node hears from the next leader. Only patient commands wait for that, and they hold up no others.
     pub(crate) fn note_serving(&mut self, term: u64, finished: &mut Finished<J>) {
         let ended = std::mem::replace(&mut self.term, term);

@@ -60,7 +60,7 @@ impl ReturnedRequests {
         }
     }
 
-    /// Drops the withheld replies, and returns the number of the request from which all must be resent. All slots must be
+    /// Drops the withheld replies, and returns the number of the first request to resend. All slots must be
     /// answered, and the final replies released.
     pub(crate) fn take(&mut self) -> Option<NonZeroU64> {
         let returned = std::mem::take(self);

@@ -1,4 +1,4 @@
-//! Pub/sub. A subscription stays on its client's node, and the leader knows how many subscribers each node has. Messages
+//! Pub/sub. A subscription stays on its client's node, and the leader knows each node's subscriber counts. Messages
 //! travel in the log, from which every node delivers them, or in the leader's *feed*, which a leader change interrupts.
 //! **A subscriber never misses a message silently**: if one may have been lost, its connection is closed.
 //!
