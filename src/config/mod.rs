@@ -186,7 +186,7 @@ pub struct Flags {
     #[arg(
         long,
         value_name = "DURATION",
-        default_value = "5s",
+        default_value = "900ms",
         hide_default_value = true,
         value_parser = parse_duration,
         env = "APEXKV_REDIS_TIMEOUT"

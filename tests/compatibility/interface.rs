@@ -14,6 +14,9 @@ pub(crate) type Facts = BTreeSet<String>;
 /// The releases that have lists. `APEXKV_RECORD` writes those of the last one.
 const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
+/// Defaults of limits that were raised on purpose. Whatever succeeded within them still does.
+const RAISED: [&str; 1] = ["--redis-timeout defaults to 900ms"];
+
 /// Fails unless `collect` finds each fact that any release had for `program`. Their lists are `STEM-RELEASE.txt`, and
 /// each holds what its release has added.
 pub(crate) fn assert_kept(program: &str, stem: &Path, collect: impl Fn(&Path) -> Facts) {
@@ -30,7 +33,8 @@ pub(crate) fn assert_kept(program: &str, stem: &Path, collect: impl Fn(&Path) ->
     }
     let (kept, found) = (read(&lists), collect(Path::new(program)));
     assert!(kept.lines().count() > 50, "the lists of {} are incomplete", stem.display());
-    let gone: Vec<&str> = kept.lines().filter(|fact| !found.contains(*fact)).collect();
+    let is_raised = |fact: &str| RAISED.iter().any(|raised| fact.ends_with(raised));
+    let gone: Vec<&str> = kept.lines().filter(|fact| !found.contains(*fact) && !is_raised(fact)).collect();
     assert!(gone.is_empty(), "a release had these, so they must stay: {gone:#?}");
 }
 
