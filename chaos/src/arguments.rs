@@ -136,7 +136,7 @@ pub(crate) struct LoadArguments {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) coordination: Option<bool>,
     /// Also check job queues and other collections through Redis clients at every node, if the cluster supports them
-    /// [default: true for run on a scratch cluster, otherwise false]
+    /// [default: true for run on a scratch cluster (TLS too), otherwise false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) queues: Option<bool>,
     /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last

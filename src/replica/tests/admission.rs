@@ -271,10 +271,10 @@ fn a_write_waits_while_the_disks_of_a_majority_stall() {
     let mut leader = TestLeader::new(3, Limits::default());
     leader.followers_lag = true;
     leader.followers_stall = true;
-    leader.send(ClientBatch { deadline_ms: 5_000, ..set(1, 10) });
+    leader.send(ClientBatch { deadline_ms: 5_000, ..set(1, 50) });
     leader.pass(1_000);
     assert!(leader.replica().node().is_obstructed(false));
-    leader.send(ClientBatch { deadline_ms: 5_000, ..set(2, 10) });
+    leader.send(ClientBatch { deadline_ms: 5_000, ..set(2, 50) });
     leader.pass(100);
     assert!(leader.outcomes.is_empty(), "{:?}", leader.outcomes);
     leader.followers_stall = false;

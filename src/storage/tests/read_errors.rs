@@ -118,7 +118,7 @@ fn a_record_of_a_newer_version_is_refused_and_not_quarantined() {
     let device = SimulatedDisk::new(1);
     let mut engine = member(&device).engine;
     let id = EntryId { term: engine.hard_state.term, index: engine.last().index + 1 };
-    let newer = sealed(id, Kind::Command, &[11, 1, 0, 0, 0]);
+    let newer = sealed(id, Kind::Command, &[200, 1, 0, 0, 0]);
     engine.ensure_capacity(|log| log.room(newer.len())).expect("there is space");
     engine.log.append(newer);
     engine.flush().expect("written");

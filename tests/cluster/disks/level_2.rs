@@ -16,8 +16,8 @@ use apexkv_kit::resp::encode;
 use serde_json::{Value, json};
 use std::process::Command;
 
-/// The leader pushes a popped item back after two to four request timeouts.
-const TIMEOUTS: [&str; 4] = ["--redis-timeout", "15s", "--request-timeout", "3s"];
+/// The leader pushes a popped item back after two of these timeouts.
+const TIMEOUTS: [&str; 2] = ["--request-timeout", "5s"];
 
 fn text(name: &str) -> String {
     std::fs::read_to_string(fixtures::path(name)).expect("the fixture is kept")
