@@ -235,10 +235,10 @@ fn any_number_of_listed_prefixes_fits_beside_the_largest_write() {
     let mut leader = Leader::new(1);
     leader.add(|txn| {
         for number in 0..200_u32 {
-            txn.names(&number.to_be_bytes(), b"", 1)?;
+            txn.names(&number.to_le_bytes(), b"", 1)?;
         }
         for number in 0..OPERATIONS_MAX {
-            txn.put(&number.to_be_bytes(), Vec::new(), 0)?;
+            txn.put(&number.to_le_bytes(), Vec::new(), 0)?;
         }
         list(txn)
     });
@@ -364,11 +364,11 @@ fn an_abort_falls_with_the_uncommitted_write_that_caused_it() {
 #[test]
 fn an_abort_with_more_reads_than_fit_into_an_entry_is_confirmed_and_writes_nothing() {
     let mut leader = Leader::new(1);
-    leader.log.set_until(&0_usize.to_be_bytes(), NOW);
+    leader.log.set_until(&0_usize.to_le_bytes(), NOW);
     leader.add(|txn| {
         txn.put(b"written", Vec::new(), 0)?;
         for number in 0..READ_KEYS_MAX {
-            txn.get(&number.to_be_bytes())?;
+            txn.get(&number.to_le_bytes())?;
         }
         Ok(0)
     });
