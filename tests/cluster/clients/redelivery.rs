@@ -1,7 +1,7 @@
 //! The cluster setting `pop-redelivery`, and what happens to an item whose reply is lost.
 
 use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric};
-use crate::harness::node::{Node, NodeStatus, STALL_VARIABLE, TIMEOUT};
+use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
 use rustix::process::Signal;
@@ -123,12 +123,7 @@ fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
     let mut redis = cluster.nodes[followers[0]].redis();
     run_all(&mut redis, &format!("RPUSH k job; {ENABLE}"));
     cluster.wait_caught_up(leader);
-    // A follower gets new entries without acknowledging earlier ones only once the leader knows where its log ends.
-    let is_acknowledged = |status: &NodeStatus| {
-        let peers = status.0["peers"].as_array().expect("a list");
-        peers.iter().all(|peer| peer["match_index"] == status.0["last_index"])
-    };
-    let before = cluster.nodes[leader].wait_status("has all acknowledgements", is_acknowledged).number("last_index");
+    let before = cluster.wait_acknowledged(leader);
     followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(true));
     redis.send(&["BLPOP k 0"]).expect("the node reads");
     for number in followers {

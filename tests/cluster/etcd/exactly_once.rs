@@ -44,6 +44,9 @@ impl Scene {
     }
 
     fn stall_followers(&self, is_stalled: bool) {
+        if is_stalled {
+            self.etcd.cluster.wait_acknowledged(self.leader);
+        }
         self.stalled_since.set(is_stalled.then(Instant::now));
         for follower in self.followers {
             self.etcd.cluster.nodes[follower].stall_syncs(is_stalled);

@@ -232,6 +232,16 @@ impl Cluster {
         }
     }
 
+    /// Waits until all followers have acknowledged the leader's whole log, and returns its last index. Call it before
+    /// their disks are stalled: until then, they get only one probe's worth of entries.
+    pub(crate) fn wait_acknowledged(&self, leader: usize) -> u64 {
+        let is_acknowledged = |status: &NodeStatus| {
+            let peers = status.0["peers"].as_array().expect("a list");
+            peers.iter().all(|peer| peer["match_index"] == status.0["last_index"])
+        };
+        self.nodes[leader].wait_status("has all acknowledgements", is_acknowledged).number("last_index")
+    }
+
     /// A client that knows all nodes.
     pub(crate) fn client(&self, timeout: Duration) -> Client {
         self.client_of(&(0..self.nodes.len()).collect::<Vec<_>>(), timeout)

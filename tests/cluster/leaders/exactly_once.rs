@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 /// Commands with their replies. `@` stands for the client's prefix, `#` for the round, and `<` for the round before.
 const PIPELINES: [&[(&str, &str)]; 8] = [
@@ -157,16 +158,17 @@ fn entries_that_the_next_leader_commits_get_their_replies_unless_these_are_too_l
     let [follower, _] = others(leader);
     let nodes = &cluster.nodes;
     assert_eq!(nodes[follower].redis().run("MSET a 1 b 1 c 1 d 1"), Reply::ok());
-    let mut last = nodes[leader].wait_status("answers", |_| true).number("last_index");
+    let mut last = cluster.wait_acknowledged(leader);
     for node in others(leader) {
         nodes[node].stall_syncs(true);
     }
+    let stalled_at = Instant::now();
     let cases = [
+        (follower, "EVAL redis.call('INCR','long')return(string.rep('x',2^20)) 0", "UNKNOWN"),
         (leader, "DEL a b x", "2"),
         (leader, "INCR m", "1"),
         (follower, "DEL c d x", "2"),
         (follower, "INCR n", "1"),
-        (follower, "EVAL redis.call('INCR','long')return(string.rep('x',2^20)) 0", "UNKNOWN"),
     ];
     let mut clients = Vec::new();
     for (node, command, expected) in cases {
@@ -174,9 +176,9 @@ fn entries_that_the_next_leader_commits_get_their_replies_unless_these_are_too_l
         redis.send(&[command]).expect("the connection is open");
         clients.push((redis, command, expected));
         last += 1;
-        for node in nodes {
-            node.wait_status("has the entry", |status| status.number("last_index") >= last);
-        }
+        // After an election timeout the leader holds writes, which are then resent and get the same replies.
+        let may_be_held = || expected != "UNKNOWN" && stalled_at.elapsed() > Duration::from_secs(2);
+        nodes[follower].wait_status("has the entry", |status| status.number("last_index") >= last || may_be_held());
     }
     set_isolated(&links, leader, true);
     for node in others(leader) {
