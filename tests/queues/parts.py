@@ -115,7 +115,9 @@ def with_redelivery(scratch: Scratch, names: Sequence[str], options: Namespace) 
         dropped = lost & app.journal.numbers["dropped"].keys()
         if dropped:
             print(f"{app.name} itself has dropped {len(dropped)} of them, after a worker had received them")
-        if lost != dropped or app.exits:
+        # kombu 5.7 raises an AttributeError when it restores unacknowledged jobs through a connection that it has closed.
+        may_exit = app.name == "celery"
+        if lost != dropped or (app.exits and not may_exit):
             passed = False
     return passed
 
