@@ -15,7 +15,7 @@ const IS_EMPTY: [&str; 4] = [
 fn transactions_that_list_keys_are_atomic_and_do_not_starve() {
     let mut cluster = Cluster::new(3).with_flags(&["--redis-timeout", "60s", "--request-timeout", "60s"]);
     cluster.start_all();
-    cluster.wait_leader();
+    cluster.wait_all_upgraded();
     let mut clients = Vec::from_iter(cluster.nodes.iter().map(|node| node.redis()));
     for database in [5, 0] {
         for client in &mut clients {

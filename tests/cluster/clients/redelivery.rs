@@ -168,7 +168,7 @@ fn a_pop_that_commits_after_its_leader_has_died_is_delivered_once() {
 
 #[test]
 fn a_receipt_is_removed_after_an_outage_that_its_client_does_not_wait_for() {
-    let mut cluster = Cluster::for_redis(2, &["--redis-timeout", "600s", "--election-timeout", "500ms"]);
+    let mut cluster = Cluster::for_redis(2, &["--redis-timeout", "600s"]);
     let (leader, _) = cluster.wait_leader();
     let node = &cluster.nodes[leader];
     run_all(&mut node.redis(), ENABLE);

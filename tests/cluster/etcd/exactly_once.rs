@@ -200,14 +200,17 @@ fn at_level_2_a_write_whose_link_breaks_is_not_sent_again() {
     let scene = Scene::start(Etcd::new(3).at_level(2));
     let [follower, _] = scene.followers;
     let mut client = scene.etcd.gateway(follower);
-    // The reply proves that the link is open.
-    call(&mut client, "kv/range", &named("key"));
-    scene.stall_followers(true);
-    let put = scene.propose(follower, "kv/put", pair("key", "1"));
-    let grant = scene.propose(follower, "lease/grant", json!({"TTL": 600}));
-    scene.break_link();
-    scene.stall_followers(false);
-    for pending in [put, grant] {
+    let leader = &scene.etcd.cluster.nodes[scene.leader];
+    // One at a time, because the leader may hold a write behind an entry that does not commit.
+    for (path, request) in [("kv/put", pair("key", "1")), ("lease/grant", json!({"TTL": 600}))] {
+        // The reply proves that the link is open.
+        call(&mut client, "kv/range", &named("key"));
+        scene.stall_followers(true);
+        let before = leader.wait_status("answers", |_| true).number("last_index");
+        let pending = scene.send(follower, path, request);
+        leader.wait_status("has the entry", |status| status.number("last_index") > before);
+        scene.break_link();
+        scene.stall_followers(false);
         assert_eq!(scene.result(pending), refusal(14, "request timed out"));
     }
     call(&mut client, "kv/put", &pair("after both", "1"));

@@ -22,6 +22,7 @@ impl Drop for Stop<'_> {
 /// Puts, reads and uses leases through `nodes` before, during and after `disturb`. Checks that only puts fail, that
 /// each acknowledged one was applied once, and no other twice. Returns the errors of the puts.
 fn errors_during(etcd: &mut Etcd, nodes: &[usize], disturb: impl FnOnce(&mut Etcd)) -> Vec<Refusal> {
+    etcd.cluster.wait_all_upgraded();
     let (is_done, rounds) = (AtomicBool::new(false), [(); 6].map(|()| AtomicUsize::new(0)));
     let write = |writer: usize, mut client: Client| {
         let mut outcomes = Vec::new();

@@ -232,6 +232,14 @@ impl Cluster {
         }
     }
 
+    /// Waits until every node knows that the new cluster has upgraded itself. A follower can be ready and forward
+    /// writes before that, but a failover then leaves their outcome unknown.
+    pub(crate) fn wait_all_upgraded(&self) {
+        for node in &self.nodes {
+            node.wait_status("knows of the upgrade", |status| status.0["feature_level"] == 3);
+        }
+    }
+
     /// Waits until all followers have acknowledged the leader's whole log, and returns its last index. Call it before
     /// their disks are stalled: until then, they get only one probe's worth of entries.
     pub(crate) fn wait_acknowledged(&self, leader: usize) -> u64 {

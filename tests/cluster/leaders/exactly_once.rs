@@ -55,6 +55,7 @@ struct Clients {
 
 impl Clients {
     fn start(cluster: &Cluster, nodes: &[usize]) -> Clients {
+        cluster.wait_all_upgraded();
         let mut clients = Clients { threads: Vec::new(), must_stop: Arc::default() };
         for node in nodes {
             for (kind, pipeline) in PIPELINES.iter().enumerate() {
@@ -154,6 +155,7 @@ fn entries_that_the_next_leader_commits_get_their_replies_unless_these_are_too_l
         node.environment.push((STALL_VARIABLE.to_owned(), node.data.with_extension("stall").into()));
     }
     cluster.start_all();
+    cluster.wait_all_upgraded();
     let (leader, before) = cluster.wait_leader();
     let [follower, _] = others(leader);
     let nodes = &cluster.nodes;
