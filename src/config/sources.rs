@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use toml::de::{DeTable, DeValue};
 
 /// The column at which [`Settings::list`] prints each setting's source.
@@ -150,6 +151,16 @@ impl Settings {
     /// Returns the memory limit of the history.
     pub(crate) fn history_bytes(&self) -> u64 {
         self.added_flags().history_bytes()
+    }
+
+    /// Returns `--command-time`, if it is given.
+    pub(crate) fn command_time(&self) -> Option<Duration> {
+        self.added_flags().command_time
+    }
+
+    /// Returns `--command-memory`, if it is given.
+    pub(crate) fn command_memory(&self) -> Option<u64> {
+        self.added_flags().command_memory
     }
 
     /// Returns the addresses of the etcd port, if the node has one.

@@ -303,7 +303,7 @@ impl<J: Job> Scheduler<J> {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
                     let mut base =
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
-                    let mut overlay = Overlay::new(&mut batch.cells, &mut base, group);
+                    let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
                     let mut result = run_job(&task.job, &mut overlay, &permissions, shared, start.term);
                     batch.has_run = true;
                     has_listed = overlay.has_listed();

@@ -130,7 +130,12 @@ pub(crate) struct Overlay<'a, 'b> {
 }
 
 impl<'a, 'b> Overlay<'a, 'b> {
-    pub(crate) fn new(cells: &'a mut Cells, base: &'a mut Base<'b>, earlier: Option<usize>) -> Overlay<'a, 'b> {
+    pub(crate) fn new(
+        cells: &'a mut Cells,
+        base: &'a mut Base<'b>,
+        earlier: Option<usize>,
+        shared: &SharedState,
+    ) -> Overlay<'a, 'b> {
         cells.runs += 1;
         Overlay {
             cells,
@@ -140,7 +145,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             replaced: Vec::new(),
             elements: ElementsSize::default(),
             longest_element: 0,
-            meter: Meter::default(),
+            meter: Meter::new(shared),
             anchor: None,
             value_bytes: 0,
             key_bytes: 0,
@@ -494,6 +499,10 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.meter.charge(elements, bytes)
+    }
+
+    fn meter(&mut self) -> Result<&mut Meter, Stop> {
+        Ok(&mut self.meter)
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {

@@ -5,7 +5,7 @@ use crate::keyspace::cells::Key;
 use crate::keyspace::database::{key_count, stored_keys};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
-use crate::keyspace::meter::Meter;
+use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
 use crate::replica::event::TransactionReads;
@@ -41,7 +41,7 @@ struct Opened {
     heads: BTreeMap<Key, Option<KeyEntry>>,
     /// For each id: the key and version of its head, and an empty delta.
     large: BTreeMap<u64, (Key, u64, Delta)>,
-    meter: Meter,
+    meter: DirectMeter,
 }
 
 impl<'a> SnapshotView<'a> {
@@ -102,7 +102,7 @@ impl KeyspaceView for SnapshotView<'_> {
             }
         }
         let head_bytes = head.as_ref().filter(|head| head.kind.is_head()).map_or(0, |head| head.value.len());
-        opened.meter.charge_direct(1, head_bytes)?;
+        opened.meter.charge(1, head_bytes)?;
         opened.heads.insert(key, head.clone());
         Ok(head)
     }
@@ -114,7 +114,7 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.opened.get_or_insert_default().meter.charge_direct(elements, bytes)
+        self.opened.get_or_insert_default().meter.charge(elements, bytes)
     }
 
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {

@@ -4,6 +4,7 @@
 use crate::keyspace::database::with_key;
 use crate::keyspace::elements::Elements;
 use crate::keyspace::guards::guards_of;
+use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
@@ -91,6 +92,9 @@ pub(crate) trait KeyspaceView {
         Err(Stop::NeedsExecutor)
     }
     fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    fn meter(&mut self) -> Result<&mut Meter, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn write(&mut self, _write: AtomicWrite<'_>) -> CommandResult<'static> {
@@ -234,6 +238,21 @@ impl<'t> Txn<'t> {
     /// memory beyond them.
     pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.view.charge(elements, bytes)
+    }
+
+    /// Returns the account of the run's time and memory. Only the executor has one.
+    pub(crate) fn meter(&mut self) -> Result<&mut Meter, Stop> {
+        self.view.meter()
+    }
+
+    /// Runs `work`, which frees all the memory that it is charged for.
+    pub(crate) fn briefly<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let Ok(before) = self.meter().map(|meter| meter.working()) else { return work(self) };
+        let result = work(self);
+        if let Ok(meter) = self.meter() {
+            meter.rewind(before);
+        }
+        result
     }
 
     /// Checks that the command may change a key.

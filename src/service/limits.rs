@@ -8,6 +8,16 @@ use std::time::Duration;
 
 // Limits for one command, transaction or script.
 
+/// The default of `--command-time`. No other transaction or script runs meanwhile.
+pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(10);
+/// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
+const COMMAND_MEMORY: usize = 384 << 20;
+
+/// Returns the default of `--command-memory` for a node with this much memory.
+pub(crate) fn default_command_memory(memory: u64) -> u64 {
+    (memory / 8).max(COMMAND_MEMORY as u64)
+}
+
 /// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read
 /// and then set with a TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands
 /// share the entry.
@@ -275,6 +285,10 @@ pub(crate) struct Limits {
     pub(crate) key_bytes_max: u32,
     /// `--max-value-bytes`.
     pub(crate) value_bytes_max: u32,
+    /// `--command-time`.
+    pub(crate) command_time: Duration,
+    /// `--command-memory`.
+    pub(crate) command_memory: usize,
     /// `--max-connections`.
     pub(crate) connections_max: usize,
     /// At the connection limit, a client that has been idle for this long may be evicted.
@@ -323,6 +337,8 @@ impl Default for Limits {
         Limits {
             key_bytes_max: DEFAULT_MAX_KEY,
             value_bytes_max: DEFAULT_MAX_VALUE,
+            command_time: COMMAND_TIME,
+            command_memory: COMMAND_MEMORY,
             connections_max: 10_000,
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),

@@ -48,6 +48,13 @@ pub(crate) struct Share {
     used: Arc<AtomicUsize>,
 }
 
+/// A share without a limit, which only counts.
+impl Default for Share {
+    fn default() -> Share {
+        Share::new(usize::MAX, Arc::default())
+    }
+}
+
 impl Share {
     pub(crate) fn new(limit: usize, used: Arc<AtomicUsize>) -> Share {
         Share { limit, used }
@@ -55,6 +62,10 @@ impl Share {
 
     pub(crate) fn limit(&self) -> usize {
         self.limit
+    }
+
+    pub(crate) fn used(&self) -> usize {
+        self.used.load(Relaxed)
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {

@@ -85,6 +85,9 @@ impl ClientLimits {
         let limits = Limits {
             key_bytes_max: self.key_bytes_max,
             value_bytes_max: self.value_bytes_max,
+            // An application cannot set these, so its endless scripts end as soon as they always did.
+            command_time: Duration::from_millis(500),
+            command_memory: Limits::default().command_memory,
             connections_max: self.connections_max,
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,
