@@ -90,7 +90,7 @@ impl ReadContext<'_> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
             let answer = call.run(&mut Txn::new(&mut view, &self.sender.permissions, &self.node.shared));
-            if !view.has_opened_collections() {
+            if !view.has_opened_collections() && !matches!(answer, Err(Stop::NeedsExecutor)) {
                 return Some(answer);
             }
             match answer {

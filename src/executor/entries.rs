@@ -1,15 +1,15 @@
 //! Turns the groups of a batch into records.
 
+use crate::keyspace::blind::operations_max;
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::overlay::{OwnedMessage, message_op};
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::{
-    MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, append_op, bind_index, encode_ops_if_valid,
-};
+use crate::storage::files::record::{Op, Operation, append_op, bind_index, encode_ops_if_valid};
 use crate::storage::files::reserved::{LISTED, NEVER};
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
@@ -100,9 +100,9 @@ impl Footprint<'_> {
     /// `applied` is an index at which its reads were valid. An absent key that is set and removed again is back at
     /// version 0, so if such a key is watched, the replica also checks for removals after that index. For
     /// listed prefixes, it checks for any change.
-    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
+    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
         let start = records.len();
-        let mut fits = self.encode_changes(records, applied, has_bulk_records);
+        let mut fits = self.encode_changes(records, applied, level);
         for message in &self.messages {
             fits = fits && append_op(records, start, &message_op(message));
         }
@@ -115,11 +115,12 @@ impl Footprint<'_> {
         fits
     }
 
-    fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
+    fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
         if let Some(solo) = self.solo {
             records.extend_from_slice(&solo.record);
             return true;
         }
+        let has_bulk_records = Feature::BulkRecords.is_available_at(level);
         let states = || self.cells.iter().map(|cell| &cell.state);
         let shrinks =
             has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
@@ -136,14 +137,14 @@ impl Footprint<'_> {
             && has_several_parts
             && ops.iter().map(Op::bytes).sum::<usize>() + appended_bytes > PLAIN_RECORD_BYTES_MAX
         {
+            drop(ops);
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
         if ops.is_empty() {
             ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let operations_max = if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS };
-        let is_valid = encode_ops_if_valid(records, &ops, operations_max - self.origins.len());
+        let is_valid = encode_ops_if_valid(records, &ops, operations_max(level) - self.origins.len());
         if is_valid && (self.watches_absent_key() || !self.listed.is_empty()) {
             bind_index(&mut records[start..], applied);
         }

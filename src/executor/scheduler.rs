@@ -404,11 +404,11 @@ impl<J: Job> Scheduler<J> {
             let before = entries.records.len();
             if has_entry && let Some(applied) = valid_at {
                 footprint.origins = origins(&commands, reply_bytes_max(shared));
-                let mut fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
+                let mut fits = footprint.encode(&mut entries.records, applied, cells.level);
                 if !fits && !footprint.origins.is_empty() {
                     // Replies must not count against the limits of a command.
                     footprint.origins = origins(&commands, 0);
-                    fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
+                    fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if fits {
                     entries.requests.push(Request::Write { slot });

@@ -9,8 +9,6 @@ use std::time::Duration;
 /// The clock is read once for this many steps. A step is a visit of a key or an element, or a copy of some bytes.
 const STEPS_PER_CHECK: usize = 1_024;
 const BYTES_PER_STEP: usize = 1 << 10;
-/// A run may use this part of the memory whatever others hold, so that a slow reader holds up only large runs.
-const GUARANTEED_PART: usize = 16;
 
 const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SSCAN and ZSCAN";
 
@@ -40,28 +38,27 @@ pub(crate) struct Meter {
     /// Steps since the clock was read.
     steps: usize,
     memory_limit: usize,
-    /// What the unsent replies of earlier runs leave of the limit.
-    available: usize,
     /// Bytes that outlast a command: keys, changes, messages, the replies of a MULTI, and the heap of a script.
     held: usize,
     /// Bytes that the current command works with.
     working: usize,
-    is_crowded_out: bool,
 }
 
 impl Meter {
     pub(crate) fn new(shared: &SharedState) -> Meter {
-        let memory_limit = shared.limits.command_memory;
         Meter {
             time_limit: shared.limits.command_time,
             budget: None,
             steps: 0,
-            memory_limit,
-            available: memory_limit.saturating_sub(shared.reply_memory.used()).max(memory_limit / GUARANTEED_PART),
+            memory_limit: shared.limits.command_memory,
             held: 0,
             working: 0,
-            is_crowded_out: false,
         }
+    }
+
+    /// Forgets the time and the memory of a run that has been undone.
+    pub(crate) fn restart(&mut self) {
+        *self = Meter { budget: None, steps: 0, held: 0, working: 0, ..*self };
     }
 
     /// Counts visits, and bytes that are in use until the current command ends.
@@ -94,23 +91,17 @@ impl Meter {
     }
 
     pub(crate) fn memory_left(&self) -> usize {
-        self.available.saturating_sub(self.held + self.working)
+        self.memory_limit.saturating_sub(self.held + self.working)
     }
 
-    fn check_room(&mut self, bytes: usize) -> Result<(), Stop> {
+    fn check_room(&self, bytes: usize) -> Result<(), Stop> {
         if bytes > self.memory_left() { Err(self.out_of_memory()) } else { Ok(()) }
     }
 
     /// Returns the error that ends a run that needs more than [`Meter::memory_left`].
-    pub(crate) fn out_of_memory(&mut self) -> Stop {
-        self.is_crowded_out = self.available < self.memory_limit;
+    pub(crate) fn out_of_memory(&self) -> Stop {
         let limit = self.memory_limit >> 20;
         Stop::beyond_limit(format_args!("the command needs more than {limit} MiB; raise --command-memory, {IN_STEPS}"))
-    }
-
-    /// Whether the run has lacked memory while others held some. It may succeed once they have released it.
-    pub(crate) fn is_crowded_out(&self) -> bool {
-        self.is_crowded_out
     }
 
     /// Returns the CPU budget of the whole run, which starts at the first call.

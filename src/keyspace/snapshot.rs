@@ -12,7 +12,7 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::format::unreadable;
-use crate::service::limits::NAMES_BYTES_MAX;
+use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
@@ -134,6 +134,10 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
+        if keys.len() > READ_KEYS_MAX {
+            // The executor takes the index lock for one key at a time.
+            return Err(Stop::NeedsExecutor);
+        }
         self.look_up_once()?;
         let (index, found) = self.values.store.lookup_all(keys);
         Ok((index, found.into_iter().map(|located| located.map(KeyEntry::from)).collect()))

@@ -11,7 +11,6 @@ use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
-use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, REPLY_BYTES_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
@@ -33,6 +32,9 @@ pub(crate) const RESERVED: &str =
 /// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of
 /// its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
+
+/// The memory of an element or a name that a command collects, and of its place in the reply.
+const ITEM_OVERHEAD: usize = 192;
 
 /// What a command returns.
 pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
@@ -72,6 +74,10 @@ pub(crate) trait KeyspaceView {
         Err(Stop::NeedsExecutor)
     }
     fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Takes the value out of a string that this run has written. The caller must put one back.
+    fn take_written(&mut self, _key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
         Err(Stop::NeedsExecutor)
     }
     /// Like `get`, but all calls see one state, and the value of an inline collection is in memory.
@@ -240,6 +246,18 @@ impl<'t> Txn<'t> {
         self.view.charge(elements, bytes)
     }
 
+    /// Counts the memory of items that the command collects, with `bytes` in all. Outside the executor, the number of
+    /// visits bounds it already.
+    pub(crate) fn charge_items(&mut self, count: usize, bytes: usize) -> Result<(), Stop> {
+        let Ok(meter) = self.meter() else { return Ok(()) };
+        meter.charge(0, count.saturating_mul(ITEM_OVERHEAD).saturating_add(bytes))
+    }
+
+    /// Moves the command to the executor, which bounds its memory, unless it runs there.
+    pub(crate) fn require_executor(&mut self) -> Result<(), Stop> {
+        self.meter().map(drop)
+    }
+
     /// Returns the account of the run's time and memory. Only the executor has one.
     pub(crate) fn meter(&mut self) -> Result<&mut Meter, Stop> {
         self.view.meter()
@@ -305,11 +323,7 @@ impl<'t> Txn<'t> {
     /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of
     /// [`Txn::get`] could see half of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
-        if keys.len() > READ_KEYS_MAX {
-            return Err(
-                format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into()
-            );
-        }
+        self.charge_items(keys.len(), 0)?;
         for key in keys {
             self.require(Need::Read(key))?;
         }
@@ -401,13 +415,9 @@ impl<'t> Txn<'t> {
     }
 
     /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
-    pub(crate) fn detach(&self, reply: Reply<'_>) -> CommandResult<'static> {
-        let mut bytes = 0;
-        reply.into_owned(&mut |stored| {
-            let is_first = bytes == 0;
-            bytes += stored.range.len();
-            if bytes > REPLY_BYTES_MAX && !is_first { Err(reply_too_large()) } else { self.view.load(&stored) }
-        })
+    pub(crate) fn detach(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
+        self.briefly(|txn| txn.charge_items(0, reply.stored_bytes()))?;
+        reply.into_owned(&mut |stored| self.view.load(&stored))
     }
 
     /// Returns the maximum length of a value for `key`.
@@ -418,6 +428,24 @@ impl<'t> Txn<'t> {
     /// Sets a key. `expires_at` is its expiry field; see [`KeyEntry::expires_at`].
     pub(crate) fn put(&mut self, key: &[u8], value: Vec<u8>, expires_at: u64) -> Result<(), Stop> {
         self.put_value(key, NewValue::string(value, expires_at))
+    }
+
+    /// Changes a string, which is empty if it does not exist, and keeps its TTL. `change` returns whether it has
+    /// changed anything. A run copies the value only once, however often it changes it.
+    pub(crate) fn update(&mut self, key: &[u8], change: impl FnOnce(&mut Vec<u8>) -> bool) -> Result<(), Stop> {
+        let entry = self.get(key)?;
+        let expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
+        let is_written = entry.is_some_and(|entry| entry.version == PENDING_VERSION);
+        if is_written && let Some(mut value) = self.view.take_written(&self.stored_key(key)?)? {
+            change(&mut value);
+            return self.put(key, value, expires_at);
+        }
+        let mut value = match self.get(key)? {
+            Some(entry) => self.load(key, &entry)?,
+            None => Vec::new(),
+        };
+        let has_changed = change(&mut value);
+        if has_changed { self.put(key, value, expires_at) } else { Ok(()) }
     }
 
     pub(super) fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
@@ -548,34 +576,6 @@ impl<'t> Txn<'t> {
         if self.is_nested && !self.is_system { self.view.depend_on_prefix(stored_prefix) } else { Ok(()) }
     }
 
-    /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply,
-    /// or once `is_late`.
-    pub(crate) fn all_names(
-        &mut self,
-        prefix: &[u8],
-        filter: impl Fn(&[u8]) -> bool,
-        is_late: impl Fn() -> bool,
-    ) -> Result<Option<Vec<Box<[u8]>>>, Stop> {
-        let mut all = Vec::new();
-        let mut bytes = 0;
-        let mut after = Box::default();
-        loop {
-            let (page, more) = self.names(prefix, &after, READ_KEYS_MAX)?;
-            after = page.last().cloned().unwrap_or_default();
-            for name in page.into_iter().filter(|name| filter(name)) {
-                // The 7 bytes estimate the length prefix and line end of a name in the reply.
-                bytes += name.len() + 7;
-                all.push(name);
-            }
-            if bytes > NAMES_BYTES_MAX || (more && is_late()) {
-                return Ok(None);
-            }
-            if !more {
-                return Ok(Some(all));
-            }
-        }
-    }
-
     /// Returns the number of keys. It is validated like [`Txn::names`].
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
@@ -622,8 +622,4 @@ impl<'t> Txn<'t> {
         let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });
         self.view.write_alone(&[&[user_is_unchanged], ops].concat())
     }
-}
-
-pub(crate) fn reply_too_large() -> Stop {
-    Stop::beyond_limit(format_args!("the replies have more than {} MiB", REPLY_BYTES_MAX >> 20))
 }

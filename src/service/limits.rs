@@ -26,28 +26,23 @@ pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
 /// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole
 /// record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
-/// The same two limits in the executor from feature level 2 on, where a read verifies only its own value. An element
+/// The same two limits in the executor at feature level 2, where a read verifies only its own value. An element
 /// counts as one operation, and a key that is read and set as two. The bytes do not include the longest value.
 pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of values that it may hold in memory while it runs.
 pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
-/// Bytes of the keys that it uses. The executor keeps a copy of each, and a script can make up far more than a request
-/// holds.
-pub(crate) const KEYS_BYTES_MAX: usize = 64 << 20;
-/// Keys that it may look up at once, which holds the index lock. At feature level 1, also all keys that it may read.
+/// Bytes of its changes and messages from feature level 3 on. The rest of the entry is for its user, the prefixes that
+/// it has listed, and its origin.
+pub(crate) const ENTRY_BYTES_MAX: usize = MAX_BODY - (64 << 10);
+/// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
-/// Accesses to elements of collections. A reply is built in memory, with about 100 bytes for each.
-pub(crate) const ELEMENT_ACCESSES_MAX: usize = 1 << 21;
 /// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
-/// The sources of a BITOP times the length of the longest. It cannot be interrupted, but must fit a month of bitmaps of
-/// 16 MiB.
-pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
@@ -56,11 +51,6 @@ pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
 /// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
 pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;
-/// Messages that it may publish, and (for several messages) their bytes and their total deliveries, which one thread
-/// performs.
-pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
-pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
-pub(crate) const DELIVERIES_MAX: usize = 100_000;
 /// Timeout of commands that need many entries, like FLUSHDB.
 pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 
@@ -70,9 +60,10 @@ pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 pub(crate) const INLINE_COLLECTION_BYTES_MAX: usize = 2 << 10;
 /// The keys of elements are in memory, so commands shorten long names to a prefix and a digest.
 pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
-/// Entries that one trimming of a stream with `~` removes, so that an XADD is never refused for the size of its log
-/// entry.
-pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 1_000;
+/// Entries that one trimming of a stream with `~` removes, whatever its LIMIT, so that an XADD is never refused for the
+/// size of its log entry.
+pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 500_000;
+pub(crate) const APPROXIMATE_TRIM_MAX_AT_LEVEL_2: u64 = 1_000;
 /// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would
 /// otherwise be refused.
 pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
@@ -103,7 +94,7 @@ pub(crate) const MEMORY_SAMPLES_MAX: u64 = 1_000;
 
 /// Matching costs one step per key byte for every 64 bytes of the pattern.
 pub(crate) const KEY_PATTERN_BYTES_MAX: usize = 1 << 10;
-/// Bytes of a list of key names, which is built in memory.
+/// Bytes of a page of key names. KEYS moves to the executor if it finds more.
 pub(crate) const NAMES_BYTES_MAX: usize = SCAN_PAGE_BYTES;
 /// Open cursors of a node, and the bytes of their keys. Beyond that, used ones are evicted first, then the oldest.
 pub(crate) const CURSORS_MAX: usize = 16 << 10;

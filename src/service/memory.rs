@@ -48,13 +48,6 @@ pub(crate) struct Share {
     used: Arc<AtomicUsize>,
 }
 
-/// A share without a limit, which only counts.
-impl Default for Share {
-    fn default() -> Share {
-        Share::new(usize::MAX, Arc::default())
-    }
-}
-
 impl Share {
     pub(crate) fn new(limit: usize, used: Arc<AtomicUsize>) -> Share {
         Share { limit, used }
@@ -62,10 +55,6 @@ impl Share {
 
     pub(crate) fn limit(&self) -> usize {
         self.limit
-    }
-
-    pub(crate) fn used(&self) -> usize {
-        self.used.load(Relaxed)
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {

@@ -7,7 +7,6 @@ use crate::service::etcd_urls::EtcdUrls;
 use crate::service::export_slots::ExportSlots;
 use crate::service::limits::Limits;
 use crate::service::lookups::LookupCounts;
-use crate::service::memory::Share;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::script_cache::ScriptCache;
@@ -42,8 +41,6 @@ pub(crate) struct ClientSession {
 #[derive(Default)]
 pub(crate) struct SharedState {
     pub(crate) limits: Limits,
-    /// The part of `--command-memory` that the unsent replies of earlier runs hold.
-    pub(crate) reply_memory: Share,
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,

@@ -8,11 +8,13 @@
 //! | `recorded` | the recordings in `redis/` |
 //! | `replay/` | their format, and how replies are compared |
 //! | `families` | hashes, lists, sets and sorted sets: limits, commands that change nothing |
+//! | `budgets` | large commands, `--command-time`, `--command-memory`, SCAN in scripts |
 //! | `streams` | idle times, approximate trimming, limits |
 //! | `collections` | reads while a collection changes |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
+mod budgets;
 mod collections;
 mod families;
 mod node;

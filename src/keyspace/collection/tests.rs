@@ -10,7 +10,7 @@ use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::fixture::{rounds, seed};
-use crate::service::limits::{BULK_OPERATIONS_MAX, KEYS_BYTES_MAX};
+use crate::service::limits::BULK_OPERATIONS_MAX;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
@@ -23,7 +23,7 @@ use crate::storage::recovery::OpenedStorage;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ impl KeySource for Source {
     }
 
     fn count(&mut self) -> u64 {
-        unreachable!("no job counts the keys")
+        self.values.store.keys()
     }
 
     fn removed_after(&self, _: &[u8], _: u64) -> bool {
@@ -106,6 +106,7 @@ struct Node {
     storage: RefCell<OpenedStorage>,
     values: Values,
     shared: SharedState,
+    level: u32,
     /// The last record that it has applied.
     last: RefCell<Vec<u8>>,
     pages: Rc<Cell<usize>>,
@@ -113,12 +114,17 @@ struct Node {
 
 impl Node {
     fn new() -> Rc<Node> {
+        Node::at_level(2)
+    }
+
+    fn at_level(level: u32) -> Rc<Node> {
         let storage = fixture::open();
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
         Rc::new(Node {
             storage: RefCell::new(storage),
             values,
             shared: SharedState::default(),
+            level,
             last: RefCell::default(),
             pages: Rc::default(),
         })
@@ -141,7 +147,7 @@ impl Node {
         for job in jobs {
             scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0));
         }
-        let start = BatchStart { term: 1, level: 2, ..BatchStart::default() };
+        let start = BatchStart { term: 1, level: self.level, ..BatchStart::default() };
         while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {
             for (request, record) in entries.requests.iter().zip(record::split(&entries.records)) {
                 scheduler.answered(request.slot(), &self.apply(record), &mut finished);
@@ -416,29 +422,78 @@ fn a_short_page_of_names_skips_the_removed_ones_in_few_steps() {
         for number in 0..3_000 {
             txn.remove(&key(number))?;
         }
-        assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
+        for _ in 0..10 {
+            assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
+        }
         Ok(())
     })]);
-    assert_eq!((errors.len(), node.pages.get()), (0, 3));
+    assert_eq!((errors.len(), node.pages.get()), (0, 11 + 9), "only the first call passes the removed names");
 }
 
 #[test]
-fn the_keys_that_a_command_only_reads_are_limited_in_size() {
-    const KEY_BYTES: usize = 64 << 10;
-    let read = |count: usize| {
-        let long_key = |number| [&key(number)[..], &[0; KEY_BYTES - 5]].concat();
-        Node::new().run([job(move |txn| {
-            for number in 0..count {
-                txn.get(&long_key(number))?;
+fn emptying_a_large_collection_element_by_element_removes_only_its_head() {
+    let node = Node::new();
+    node.fill(NAME, 0..2_000);
+    node.run([job(|txn| {
+        let collection = open(txn, NAME)?;
+        for number in 0..2_000 {
+            collection.remove(txn, &key(number))?;
+        }
+        Ok(())
+    })]);
+    assert_eq!((node.len(NAME), node.last_ops()), (0, 1));
+}
+
+#[test]
+fn a_trim_takes_the_side_with_fewer_bytes() {
+    for (kept_bytes, operations) in [(1_000, 10), (100_000, 5_000)] {
+        let node = Node::at_level(3);
+        node.fill(NAME, 0..5_000);
+        node.run([job(move |txn| {
+            for number in 5_000..5_010 {
+                open(txn, NAME)?.put(txn, &key(number), vec![0; kept_bytes])?;
             }
             Ok(())
-        })])
-    };
-    assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
-    assert_eq!(
-        read(KEYS_BYTES_MAX / KEY_BYTES + 1),
-        ["the keys of one transaction may have 64 MiB; split it; nothing was done"]
-    );
+        })]);
+        node.run([job(|txn| open(txn, NAME)?.remove_ranges(txn, &[0..2_000, 2_000..5_000]))]);
+        assert_eq!((node.len(NAME), node.last_ops()), (10, operations + 2));
+    }
+}
+
+#[test]
+fn names_and_counts_follow_the_changes_of_a_run() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let node = Node::new();
+    let model = Rc::new(RefCell::new([BTreeSet::new(), BTreeSet::new()]));
+    for _ in 0..rounds(40, 400) {
+        let model = Rc::clone(&model);
+        let seed = random.random();
+        let errors = node.run([job(move |txn| {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            for _ in 0..60 {
+                let database = random.random_range(0..2);
+                let txn = &mut txn.in_database(database);
+                let model = &mut model.borrow_mut()[usize::from(database)];
+                let name = key(random.random_range(0..20));
+                if random.random() {
+                    txn.put(&name, Vec::new(), 0)?;
+                    model.insert(name);
+                } else {
+                    txn.remove(&name)?;
+                    model.remove(&name);
+                }
+                let prefix: &[u8] = if random.random() { b"" } else { b"0001" };
+                let after = if random.random() { Vec::new() } else { key(random.random_range(0..20)) };
+                let limit = random.random_range(1..5);
+                let mut rest = model.iter().filter(|name| name.starts_with(prefix) && **name > after);
+                let page: Vec<Box<[u8]>> = rest.by_ref().take(limit).map(|name| name[..].into()).collect();
+                assert_eq!(txn.names(prefix, &after, limit)?, (page, rest.next().is_some()));
+                assert_eq!(txn.count()?, model.len() as u64);
+            }
+            Ok(())
+        })]);
+        assert_eq!(errors, [""; 0]);
+    }
 }
 
 #[test]
@@ -446,8 +501,8 @@ fn a_string_that_shares_a_long_record_only_with_elements_gets_its_own_crc() {
     let node = Node::new();
     node.fill(NAME, 0..2_000);
     node.run([job(|txn| {
-        open(txn, NAME)?.remove_ranges(txn, &[0..500, 1_000..1_500])?;
-        txn.put(NAME, b"string".to_vec(), 0)
+        open(txn, NAME)?.remove_ranges(txn, &[0..200, 1_000..1_200])?;
+        txn.put(NAME, vec![0; 8_000], 0)
     })]);
     assert!(
         record::ops(record::view(&node.last.borrow()).0.payload)
