@@ -4,9 +4,9 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
 use crate::commands::numbers::{INFINITE, decimal, digits, integer};
 use crate::keyspace::args::{Args, OptionReader};
-use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
 use crate::service::limits::OPERATIONS_MAX;
-use crate::service::reply::{PENDING_VERSION, Reply, WriteResult};
+use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -45,9 +45,9 @@ pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
             *entry = None;
         }
     }
-    // The reply copies the values that are not stored yet, as often as the command names them.
-    let unstored = entries.iter().flatten().filter(|entry| entry.version == PENDING_VERSION);
-    txn.charge_items(0, unstored.map(KeyEntry::len).sum())?;
+    // The reply copies the values that are in memory, as often as the command names them.
+    let copied = entries.iter().flatten().filter(|entry| matches!(entry.value, EntryValue::InMemory(_)));
+    txn.charge_items(0, copied.map(KeyEntry::len).sum())?;
     Ok(Reply::Array(keys.into_iter().zip(entries).map(|(key, entry)| value_or_nil(key, entry)).collect()))
 }
 

@@ -35,6 +35,8 @@ const KEY_OVERHEAD: usize = 448;
 /// The memory of a message besides its bytes, and of its place in the queue of one subscriber.
 const MESSAGE_OVERHEAD: usize = 112;
 const DELIVERY_OVERHEAD: usize = 16;
+/// Stored strings are cached in at most this part of the memory that a run has left.
+const CACHE_PART: usize = 8;
 /// How many overdue keys, and bytes of them, a transaction looks at before it lists. It may list the others.
 const OVERDUE_KEYS_MAX: (usize, usize) = (1_000, 256 << 10);
 
@@ -120,6 +122,8 @@ pub(crate) struct Overlay<'a, 'b> {
     anchor: Option<usize>,
     /// Bytes of the messages for its entry.
     logged_bytes: usize,
+    /// Bytes of the stored strings that it keeps in memory.
+    cached_bytes: usize,
     has_listed: bool,
     effects: RunEffects,
 }
@@ -142,6 +146,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             meter: Meter::new(shared),
             anchor: None,
             logged_bytes: 0,
+            cached_bytes: 0,
             has_listed: false,
             effects: RunEffects::default(),
         }
@@ -525,6 +530,21 @@ impl KeyspaceView for Overlay<'_, '_> {
         }
         self.meter.release(replaced);
         self.meter.hold(added)
+    }
+
+    fn cache(&mut self, key: &[u8]) -> Result<(), Stop> {
+        let Some(mut entry) = self.get(key)? else { return Ok(()) };
+        let EntryValue::Stored(located) = entry.value else { return Ok(()) };
+        let bytes = located.value_bytes as usize;
+        if self.cached_bytes + bytes > self.meter.memory_left() / CACHE_PART {
+            return Ok(());
+        }
+        self.cached_bytes += bytes;
+        self.meter.hold(bytes)?;
+        let value = self.load(&StoredValue { key: key.into(), range: 0..located.value_bytes, located })?;
+        entry.value = EntryValue::InMemory(Arc::new(value));
+        self.touch(key)?.state.entry = Some(entry);
+        Ok(())
     }
 
     fn take_written(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {

@@ -36,6 +36,10 @@ const RECORD_OVERHEAD: usize = 34 + 128;
 /// The memory of an element or a name that a command collects, and of its place in the reply.
 const ITEM_OVERHEAD: usize = 192;
 
+/// Reading a part of a string verifies all of it. A transaction that skips more than this keeps the string in memory,
+/// since it may test thousands of its bits.
+const UNUSED_BYTES_MAX: usize = 16 << 10;
+
 /// What a command returns.
 pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
 
@@ -75,6 +79,10 @@ pub(crate) trait KeyspaceView {
     }
     fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    /// Brings a stored string into memory for the rest of the run, if there is plenty.
+    fn cache(&mut self, _key: &[u8]) -> Result<(), Stop> {
+        Ok(())
     }
     /// Takes the value out of a string that this run has written. The caller must put one back.
     fn take_written(&mut self, _key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
@@ -398,6 +406,9 @@ impl<'t> Txn<'t> {
         match &entry.value {
             EntryValue::Stored(located) => {
                 let key = database_key(entry.database, key);
+                if self.is_nested && entry.len() - (end - start) > UNUSED_BYTES_MAX {
+                    self.view.cache(&key)?;
+                }
                 self.view.load(&StoredValue { key, located: located.clone(), range: start as u32..end as u32 })
             }
             EntryValue::InMemory(bytes) => Ok(bytes[start..end].to_vec()),

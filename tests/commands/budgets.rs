@@ -124,6 +124,16 @@ fn a_string_that_is_changed_in_place_is_rolled_back() {
 }
 
 #[test]
+fn a_transaction_reads_and_changes_the_bits_of_a_long_string() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    redis.run("SETBIT s 800000 1");
+    let replies = redis.transact(&["GETBIT s 0", "GETBIT s 800000", "SETBIT s 0 1", "GETBIT s 0"]);
+    assert_eq!(replies, Reply::List([0, 1, 0, 1].map(Reply::Number).into()));
+    assert_eq!(redis.run("BITCOUNT s"), Reply::Number(2));
+}
+
+#[test]
 fn approximate_trimming_follows_its_limit() {
     let node = MemoryNode::at_level(3, Limits::default());
     let mut redis = node.redis();
