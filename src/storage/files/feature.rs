@@ -25,6 +25,8 @@ pub(crate) enum Feature {
     Messages,
     /// Receipts that hold the time of their pop.
     TimedReceipts,
+    /// Records with any number of operations.
+    LargeEntries,
 }
 
 impl Feature {
@@ -39,7 +41,7 @@ impl Feature {
             | Feature::Receipts
             | Feature::BulkRecords
             | Feature::SegmentsWithoutFill => 2,
-            Feature::Origins | Feature::Messages | Feature::TimedReceipts => 3,
+            Feature::Origins | Feature::Messages | Feature::TimedReceipts | Feature::LargeEntries => 3,
         }
     }
 
@@ -58,6 +60,7 @@ impl Feature {
             Feature::Origins => "exactly-once forwarding needs",
             Feature::Messages => "replicated messages need",
             Feature::TimedReceipts => "receipts with a time need",
+            Feature::LargeEntries => "larger transactions need",
         }
     }
 
