@@ -175,19 +175,17 @@ pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;
 
 // Subscriptions.
 
+/// Bytes of a channel's name or of a pattern. Matching costs their product; programs use a prefix and a few ids.
 pub(crate) const CHANNEL_BYTES_MAX: usize = 1 << 10;
-/// Each message is matched against all patterns in the cluster.
-pub(crate) const CHANNEL_PATTERN_BYTES_MAX: usize = 128;
-pub(crate) const CHANNEL_PATTERNS_MAX: usize = 4_096;
-/// Bytes of a connection's subscriptions, each counted with [`SUBSCRIPTION_OVERHEAD`].
-pub(crate) const SUBSCRIPTIONS_BYTES_MAX: usize = 4 << 20;
+/// The memory of a subscription besides its name. Half of the session share holds up to 230,000; Celery has reached
+/// 75,000 channels on a connection, and Socket.IO 20,000 patterns.
 pub(crate) const SUBSCRIPTION_OVERHEAD: usize = 512;
-/// Subscriptions of a connection to the Sentinel port, which needs no login.
-pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 8;
+/// The Sentinel port needs no login, so each of its connections has a session share of its own. It allows about 45
+/// subscriptions; clients follow up to nine events.
+pub(crate) const SENTINEL_SESSION_BYTES: usize = 48 << 10;
 /// Bytes of applied records whose messages wait for delivery, and pin their files. Above it, subscribers are closed.
+/// Delivery waits for no subscriber, so only a node that lacks CPU time gets there.
 pub(crate) const UNDELIVERED_BYTES_MAX: usize = 256 << 20;
-/// A subscriber with this many bytes of unsent messages is closed.
-pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
 // Leases and sessions.
 

@@ -5,6 +5,7 @@
 //! | `reply`, `fault` | the protocol-independent result of a request |
 //! | `format` | reply encoding; streaming of large replies |
 //! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
+//! | `unsent_messages`, `message_holders` | a subscriber's unread messages; who is closed when there are too many |
 //! | `returned` | withholds the errors of requests that the next leader can run |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
@@ -26,6 +27,7 @@ pub(crate) mod input_budget;
 pub(crate) mod limits;
 pub(crate) mod lookups;
 pub(crate) mod memory;
+pub(crate) mod message_holders;
 pub(crate) mod pubsub;
 pub(crate) mod reply;
 pub(crate) mod reply_queue;
@@ -35,5 +37,6 @@ pub(crate) mod session;
 pub(crate) mod slots;
 pub(crate) mod standing;
 pub(crate) mod topology;
+mod unsent_messages;
 pub(crate) mod users;
 pub(crate) mod values;

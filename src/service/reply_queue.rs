@@ -14,9 +14,11 @@ use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::{BlockedClient, Flusher};
 use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::memory::{ClientMemory, Share};
+use crate::service::memory::{ClientMemory, Reservation, Share};
+use crate::service::message_holders::MessageHolder;
 use crate::service::reply::Reply;
 use crate::service::slots::{ReplySlot, ReplySlots, Wait};
+use crate::service::unsent_messages::SharedMessage;
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -29,6 +31,8 @@ use std::{fmt, io};
 /// A client that has read nothing for this long while it keeps sending is assumed to send its whole pipeline before it
 /// reads.
 const SENDS_FIRST_TIME: Duration = Duration::from_millis(100);
+/// A subscriber may pause for any time while it has fewer bytes of unread replies. A longer reply may pin files.
+const PAUSED_REPLY_BYTES: usize = 64 << 10;
 
 /// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must
 /// not block.
@@ -116,6 +120,8 @@ struct QueueState {
     charged: usize,
     /// See [`ReplyQueue::dedicate_to_watches`].
     has_watches: bool,
+    /// Its part of the message share, if the client has ever subscribed.
+    message_memory: Option<Reservation>,
     finishing: bool,
 }
 
@@ -269,17 +275,42 @@ impl ReplyQueue {
         self.next_slot() - 1
     }
 
-    /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still
-    /// open.
-    pub(crate) fn push_message(self: &Arc<Self>, message: &[u8]) -> bool {
-        let is_scarce = self.outlet.memory.output.is_above(2);
-        let pushed =
-            self.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.push_message(message, is_scarce)) });
-        let Ok(fits) = pushed else { return false };
-        if !fits {
-            self.evict(format_args!("the subscriber does not read its messages fast enough"));
+    /// Must be called before the client gets its first message.
+    pub(crate) fn expect_messages(self: &Arc<Self>) {
+        let memory = &self.outlet.memory;
+        let earlier = self.with_state(|state| state.message_memory.replace(memory.message.reservation()));
+        if earlier.is_none() {
+            memory.message_holders.add(self);
         }
-        fits
+    }
+
+    /// Makes a message for any subscribers of this node. If memory is exhausted, that evicts the slowest ones.
+    pub(super) fn new_message(&self, bytes: Vec<u8>) -> Arc<SharedMessage> {
+        self.outlet.memory.make_room_for_message();
+        SharedMessage::new(bytes, &self.outlet.memory.message)
+    }
+
+    /// Queues messages for a subscriber, and returns whether it is still open.
+    pub(super) fn push_messages(self: &Arc<Self>, messages: impl IntoIterator<Item = Arc<SharedMessage>>) -> bool {
+        self.with(|slots| {
+            for message in messages {
+                slots.push_message(message);
+            }
+            !slots.is_closed()
+        })
+    }
+
+    /// Completes a subscriber's reserved slot with replies that count as a message, and so cause no backpressure.
+    pub(crate) fn fill_as_message(self: &Arc<Self>, slot: SlotId, mut replies: Encoded) {
+        replies.counts.report(&self.outlet.metrics);
+        let message = self.new_message(replies.bytes);
+        self.with(|slots| slots.fill_with_message(slot, message));
+    }
+
+    /// Whether the client is exempt from the stall timeout.
+    fn may_pause(self: &Arc<Self>) -> bool {
+        !self.sink.is_unauthenticated()
+            && self.with_state(|state| state.message_memory.is_some() && state.slots.unsent() < PAUSED_REPLY_BYTES)
     }
 
     /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not
@@ -433,11 +464,17 @@ impl ReplyQueue {
 
     fn send(&self, state: &mut QueueState) {
         let mut has_progressed = false;
-        if self.has_unsent(state) {
+        if state.slots.messages.has_sendable() {
+            match state.slots.messages.send(|bytes| self.sink.offer(bytes)) {
+                Ok(has_sent) => has_progressed = has_sent,
+                Err(_) => self.close_locked(state),
+            }
+        }
+        if self.has_unsent(state) && !state.slots.messages.has_sendable() {
             match self.sink.offer(state.slots.sendable(&self.outlet.metrics)) {
                 Ok((taken, has_sent)) => {
                     state.slots.mark_sent(taken);
-                    has_progressed = has_sent;
+                    has_progressed |= has_sent;
                 }
                 Err(_) => self.close_locked(state),
             }
@@ -475,6 +512,9 @@ impl ReplyQueue {
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
         state.charge(&self.outlet.memory, unsent);
+        if let Some(memory) = &mut state.message_memory {
+            memory.resize(state.slots.messages.own_memory());
+        }
         let is_wait_over = state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some());
         if is_wait_over && let Some((_, thread)) = state.waiter.take() {
             thread.unpark();
@@ -504,7 +544,10 @@ impl BlockedClient for ReplyQueue {
             state.watched = state.blocked.is_some();
             state.blocked
         });
-        if blocked.is_some_and(|since| since.elapsed() >= stall) && self.sink.descriptor().is_some() {
+        if blocked.is_some_and(|since| since.elapsed() >= stall)
+            && self.sink.descriptor().is_some()
+            && !self.may_pause()
+        {
             self.evict(format_args!("the client read none of its replies for {stall:?}"));
         }
         blocked.is_some()
@@ -522,6 +565,19 @@ impl BlockedClient for ReplyQueue {
         let unsent = Arc::clone(&self).unsent();
         self.evict(format_args!(
             "the client had {unsent} bytes of unread replies while the node's reply memory was exhausted"
+        ));
+    }
+}
+
+impl MessageHolder for ReplyQueue {
+    fn message_bytes(self: Arc<Self>) -> usize {
+        self.with(|slots| slots.messages.memory())
+    }
+
+    fn drop_messages(self: Arc<Self>) {
+        let unread = Arc::clone(&self).message_bytes();
+        self.evict(format_args!(
+            "the subscriber had {unread} bytes of unread messages while the node's memory for messages was exhausted"
         ));
     }
 }

@@ -9,9 +9,10 @@ use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
-use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_MAX};
+use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
 use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
 use crate::service::returned::ReturnedRequests;
+use crate::service::unsent_messages::{SharedMessage, UnsentMessages};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -92,12 +93,9 @@ pub(crate) struct ReplySlots {
     /// Replies in order. The sink has accepted the bytes before `sent`.
     buffer: Encoded,
     sent: usize,
-    /// Bytes of replies and messages that wait for an earlier slot.
+    /// Bytes of replies that wait for an earlier slot.
     held: usize,
-    /// Pub/sub messages. Each is sent once all slots before its id are answered, so never in the middle of a reply.
-    messages: VecDeque<(SlotId, Vec<u8>)>,
-    /// Upper bound for the bytes of unsent messages.
-    message_bytes: usize,
+    pub(crate) messages: UnsentMessages,
     /// The number of open slots that [`Wait::Writes`] waits for.
     writes: usize,
     cost: usize,
@@ -298,14 +296,14 @@ impl ReplySlots {
         self.advance();
     }
 
-    /// Moves all replies and messages before the first unanswered slot to the buffer.
+    /// Makes all replies and messages before the first unanswered slot sendable.
     pub(crate) fn advance(&mut self) {
         loop {
-            while let Some((_, message)) = self.messages.pop_front_if(|(before, _)| *before <= self.first) {
-                self.held -= message.len();
-                if !self.closed {
-                    self.buffer.bytes.extend_from_slice(&message);
-                }
+            if self.messages.has_due(self.first) {
+                let mut earlier = std::mem::take(&mut self.buffer.bytes);
+                earlier.drain(..self.sent);
+                self.sent = 0;
+                self.messages.release(self.first, earlier);
             }
             let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_)))
             else {
@@ -318,21 +316,22 @@ impl ReplySlots {
         self.returned.release(&mut self.buffer);
     }
 
-    /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory
-    /// `is_scarce`. Only messages count, because a client may take its time to read a large reply.
-    pub(crate) fn push_message(&mut self, message: &[u8], is_scarce: bool) -> bool {
-        let unsent = self.unsent();
-        let limit = if is_scarce { UNSENT_MESSAGES_BYTES_MAX / 16 } else { UNSENT_MESSAGES_BYTES_MAX + message.len() };
-        self.message_bytes = self.message_bytes.min(unsent) + message.len();
-        if self.message_bytes > limit {
-            return false;
+    /// Queues a message after the replies to all requests so far.
+    pub(super) fn push_message(&mut self, message: Arc<SharedMessage>) {
+        if !self.closed {
+            self.messages.push(self.first + self.open.len() as u64, message);
         }
-        self.held += message.len();
-        self.messages.push_back((self.first + self.open.len() as u64, message.to_vec()));
-        true
     }
 
-    /// Returns the bytes for the sink, and adds their replies to the metrics.
+    /// Completes a reserved slot with a message.
+    pub(super) fn fill_with_message(&mut self, id: SlotId, message: Arc<SharedMessage>) {
+        if !self.closed {
+            self.messages.push(id, message);
+        }
+        self.fill(id, Encoded::default());
+    }
+
+    /// Returns the bytes that the sink gets after the sendable messages, and adds their replies to the metrics.
     pub(crate) fn sendable(&mut self, metrics: &Metrics) -> &[u8] {
         self.buffer.counts.report(metrics);
         &self.buffer.bytes[self.sent..]
@@ -356,12 +355,16 @@ impl ReplySlots {
     }
 
     pub(crate) fn has_sendable(&self) -> bool {
-        self.sent < self.buffer.bytes.len()
+        self.sent < self.buffer.bytes.len() || self.messages.has_sendable()
     }
 
-    /// Returns the bytes that the sink has not accepted, including those after an open slot.
+    fn sendable_reply_bytes(&self) -> usize {
+        self.messages.reply_bytes() + self.buffer.bytes.len() - self.sent
+    }
+
+    /// Returns the bytes of replies that the sink has not accepted, including those after an open slot.
     pub(crate) fn unsent(&self) -> usize {
-        self.buffer.bytes.len() - self.sent + self.held
+        self.sendable_reply_bytes() + self.held
     }
 
     /// Returns the id of the first open slot. It increases as requests are answered.
@@ -399,6 +402,7 @@ impl ReplySlots {
     /// Discards all current and future output. Open slots stay, because they will still be answered.
     pub(crate) fn close(&mut self) {
         self.closed = true;
+        self.messages = UnsentMessages::default();
         self.buffer.bytes = Vec::new();
         self.sent = 0;
     }
@@ -423,7 +427,7 @@ impl ReplySlots {
             Wait::Capacity { unsent, slots, cost } => {
                 self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost
             }
-            Wait::UnsentBelow(unsent) => self.buffer.bytes.len() - self.sent < allowed(unsent),
+            Wait::UnsentBelow(unsent) => self.sendable_reply_bytes() < allowed(unsent),
             Wait::Drained => self.open.is_empty() && !self.has_sendable(),
         }
     }

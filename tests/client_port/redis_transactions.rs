@@ -328,7 +328,7 @@ fn every_part_of_a_scripts_result_counts() {
 fn no_single_command_exceeds_the_limits_on_subscriptions_and_watched_keys() {
     let server = server();
     let mut client = server.connect();
-    for (command, count, length) in [("PSUBSCRIBE", 5_000, 5), ("SUBSCRIBE", 10_000, 5), ("WATCH", 5, 60_000)] {
+    for (command, count, length) in [("PSUBSCRIBE", 1, 1_025), ("SUBSCRIBE", 1, 1_025), ("WATCH", 5, 60_000)] {
         let names: String = (0..count).map(|number| format!(" {number:0length$}")).collect();
         let reply = client.redis(&format!("{command}{names}"));
         assert!(reply.starts_with("-ERR "), "{command}: {}", &reply[..reply.len().min(100)]);

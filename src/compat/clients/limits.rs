@@ -121,6 +121,8 @@ impl ClientLimits {
             session: Share::new(SESSION_BYTES_MAX, Arc::clone(&self.queued)),
             // An embedded port serves no watches.
             watch: Share::new(0, Arc::default()),
+            message: Share::new(self.unsent_bytes_total / 2, Arc::default()),
+            message_holders: Arc::default(),
         }
     }
 }
