@@ -70,20 +70,27 @@ pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
 
 // Requests of the Redis protocol.
 
-pub(crate) const ARGUMENTS_MAX: usize = 1 << 20;
-/// Bytes of an inline command, or of the line that announces a length.
+/// A million pairs, which fill a log entry. Redis took half as many before version 7.
+pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
+/// Below feature level 3 the leader may run release 0.2.0, which cannot parse more.
+pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
+/// Bytes of an inline command, or of the line that announces a length, as in Redis.
 pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
-/// A request may be this much longer than the longest value.
+/// A request of the etcd API may be this much longer than the longest value. By default, etcd takes 1.5 MiB in all.
 pub(crate) const REQUEST_EXTRA_BYTES: usize = 16 << 20;
-/// Commands and bytes that a connection queues between MULTI and EXEC.
-pub(crate) const QUEUED_COMMANDS_MAX: usize = BULK_OPERATIONS_MAX;
-pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
-/// Keys that a connection watches, and their bytes if there are several.
-pub(crate) const WATCHED_KEYS_MAX: usize = 2_000;
-pub(crate) const WATCHED_BYTES_MAX: usize = 256 << 10;
+/// More than a log entry holds, and the most that a leader of release 0.2.0 parses.
+pub(crate) const REQUEST_BYTES_MAX: usize = MAX_VALUE + REQUEST_EXTRA_BYTES;
+/// The commands between MULTI and EXEC may take half of the session share. Of a small share they may take more, up to
+/// this size, so that they can fill a log entry.
+pub(crate) const QUEUE_BYTES_MIN: usize = 64 << 20;
+/// Keys that a connection watches, and their bytes. The Raft thread checks the absent ones in one step. Programs watch
+/// few keys, because a change of any one makes them start again.
+pub(crate) const WATCHED_KEYS_MAX: usize = 25_000;
+pub(crate) const WATCHED_BYTES_MAX: usize = 4 << 20;
 /// Bytes that PING and ECHO send back, and bytes of a client name. Neither permissions nor a memory budget cover them.
+/// Clients echo a short token, and are named after a host or a queue.
 pub(crate) const ECHO_BYTES_MAX: usize = 16 << 10;
-pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 128;
+pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 1 << 10;
 /// Names in one COMMAND INFO or COMMAND DOCS, whose reply is built in memory. Redis has fewer than 400 commands and
 /// subcommands.
 pub(crate) const DESCRIBED_COMMANDS_MAX: usize = 1_000;
@@ -102,13 +109,11 @@ pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
 // Watches on ranges of keys.
 
-/// They take turns on the connection's thread.
+/// Of the native protocol, where one watch covers a prefix. They take turns on the connection's thread. Only memory
+/// limits the watches of the etcd API, and those of a node.
 pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
-/// In one stream of the etcd API. Without its cache, Kubernetes passes all watches of a resource on through one stream.
-pub(crate) const ETCD_WATCHES_PER_STREAM_MAX: usize = 10_000;
-/// Each gets a message every 5 s, even if nothing changes.
-pub(crate) const WATCHES_MAX: usize = 100_000;
 /// Keys for which one blocking command waits. Each change of one of them makes it look at all, on its client's thread.
+/// GitLab's Sidekiq has waited for 270 queues, and Celery takes four keys for each queue.
 pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
 
 // Messages of the etcd API.
@@ -141,7 +146,7 @@ pub(crate) const ETCD_CALLS_MAX: usize = 1_000;
 pub(crate) const ETCD_STREAMING_CALLS_MAX: usize = 10_000;
 /// Streams that an unauthenticated client may leave open. No memory budget covers them.
 pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
-/// Bytes of the headers of a request, when decoded.
+/// Bytes of the headers of a request, when decoded. The longest is the token.
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 /// A token has a user's name and secret, encoded.
 pub(crate) const ETCD_TOKEN_BYTES_MAX: usize = 4 << 10;
@@ -169,7 +174,8 @@ pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
 pub(crate) const SCRIPT_NESTING_MAX: usize = 1_000;
 /// Bytes of a string pattern. Its compiled form is up to 50 times as large, and lies outside the script's memory.
 pub(crate) const SCRIPT_PATTERN_BYTES_MAX: usize = 32 << 10;
-/// Scripts that a node caches, and their bytes. The least recently used ones are evicted.
+/// Scripts that a node caches, and their bytes. The least recently used ones are evicted, and clients send them again
+/// after NOSCRIPT. Programs have fewer than a hundred, and recent versions of Redis keep 500 of EVAL.
 pub(crate) const CACHED_SCRIPTS_MAX: usize = 1_000;
 pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;
 
@@ -189,7 +195,8 @@ pub(crate) const UNDELIVERED_BYTES_MAX: usize = 256 << 20;
 
 // Leases and sessions.
 
-/// Both together. Each takes memory on every node until it expires, whoever has asked for it.
+/// Both together. Each takes memory on every node until it expires, whoever has asked for it. Kubernetes and Cilium
+/// attach many keys to one lease, and etcd has been seen to expire leases ten minutes late at 900,000.
 pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
 /// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the
 /// leases of locks.
@@ -212,7 +219,7 @@ pub(crate) const ETCD_LEASE_THREADS_MAX: usize = 256;
 pub(crate) const ETCD_LEASE_TTL_MIN: i64 = 2;
 pub(crate) const ETCD_LEASE_TTL_MAX: i64 = 9_000_000_000;
 
-// One request of the data browser, which the page repeats every second.
+// One request of the data browser, which the page repeats every second. These bound what it shows, and refuse nothing.
 
 /// Rows of a page, and the bytes of their names, after which it ends early.
 pub(crate) const BROWSE_ROWS_MAX: usize = 100;
@@ -250,11 +257,12 @@ pub(crate) const BULK_BYTES: usize = 64 << 10;
 /// So is a client with a single command or transaction of this size, which can take a healthy cluster most of
 /// `--redis-timeout`.
 pub(crate) const BULK_REQUEST_BYTES: usize = 512 << 10;
-/// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads.
+/// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads. That is millions of
+/// replies to writes. Requests that fit into the buffers of the sockets may have replies of any size.
 pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
-/// Failed logins after which a connection is closed.
+/// Failed logins after which a connection is closed, which slows down guessing.
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
-/// Bytes of a user's record. It is decoded before the client's permissions are checked.
+/// Bytes of a user's record, enough for thousands of prefixes. It is decoded before permissions are checked.
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;

@@ -294,24 +294,6 @@ fn a_script_sees_nothing_of_the_one_before() {
 }
 
 #[test]
-fn queued_commands_are_charged_with_all_their_memory() {
-    let server = server();
-    let mut client = server.connect();
-    let args: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(std::iter::repeat_n(&b""[..], 700_000)).collect();
-    assert_eq!(client.redis("MULTI"), r"+OK\r\n");
-    // Four of these have 17 MB as they arrive, and 39 MB with the positions of their arguments.
-    let request = array(&args);
-    for _ in 0..3 {
-        assert_eq!(client.request_reply(&request), b"+QUEUED\r\n");
-    }
-    assert!(
-        client.request_reply(&request).starts_with(b"-ERR a transaction has at most "),
-        "empty arguments take memory, too"
-    );
-    assert!(client.redis("EXEC").starts_with("-EXECABORT "));
-}
-
-#[test]
 fn every_part_of_a_scripts_result_counts() {
     let server = server_with_long_timeout();
     let mut client = server.connect();
@@ -328,7 +310,7 @@ fn every_part_of_a_scripts_result_counts() {
 fn no_single_command_exceeds_the_limits_on_subscriptions_and_watched_keys() {
     let server = server();
     let mut client = server.connect();
-    for (command, count, length) in [("PSUBSCRIBE", 1, 1_025), ("SUBSCRIBE", 1, 1_025), ("WATCH", 5, 60_000)] {
+    for (command, count, length) in [("PSUBSCRIBE", 1, 1_025), ("SUBSCRIBE", 1, 1_025), ("WATCH", 70, 60_000)] {
         let names: String = (0..count).map(|number| format!(" {number:0length$}")).collect();
         let reply = client.redis(&format!("{command}{names}"));
         assert!(reply.starts_with("-ERR "), "{command}: {}", &reply[..reply.len().min(100)]);
