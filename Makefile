@@ -35,6 +35,7 @@ help:
 	@echo 'make sim          simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                  with CHANGES=1 machines also come, go and are replaced'
 	@echo '                  with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
+	@echo '                  with LARGE=1 entries are applied in tiny parts'
 	@echo 'make cluster      three nodes in this terminal, clients at localhost:9001 to 9003; ARGS=--etcd adds etcd at 11001 to 11003'
 	@echo 'make kill-leader  kill -9 the leader of the running cluster'
 	@echo 'make demo         unattended: a cluster, three killed leaders, the verdict'
@@ -142,7 +143,7 @@ bless: cargo
 
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
-	simulation::runs::swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,no_seed))) -- --nocapture
+	simulation::runs::swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,no_seed)))) -- --nocapture
 
 cluster: build
 	@$(BIN)/apexkv-chaos cluster $(ARGS)

@@ -9,8 +9,9 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::{Op, Operation, append_op, bind_index, encode_ops_if_valid};
+use crate::storage::files::record::{MAX_OPERATIONS, Op, Operation, append_op, bind_index, encode_ops_if_valid};
 use crate::storage::files::reserved::{LISTED, NEVER};
+use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,10 @@ impl Footprint<'_> {
         self.cells.iter().any(|cell| cell.state.is_watched_absent)
     }
 
+    fn is_bound(&self) -> bool {
+        self.watches_absent_key() || !self.listed.is_empty()
+    }
+
     pub(super) fn keys(&self) -> Vec<Key> {
         self.cells.iter().filter(|cell| !cell.key.is_empty()).map(|cell| cell.key.clone()).collect()
     }
@@ -109,7 +114,9 @@ impl Footprint<'_> {
         for origin in &self.origins {
             fits = fits && origin.append_to(records, start);
         }
-        if !fits {
+        if fits {
+            summary::write(&mut records[start..]);
+        } else {
             records.truncate(start);
         }
         fits
@@ -145,7 +152,7 @@ impl Footprint<'_> {
         }
         let start = records.len();
         let is_valid = encode_ops_if_valid(records, &ops, operations_max(level) - self.origins.len());
-        if is_valid && (self.watches_absent_key() || !self.listed.is_empty()) {
+        if is_valid && self.is_bound() {
             bind_index(&mut records[start..], applied);
         }
         is_valid
@@ -154,8 +161,18 @@ impl Footprint<'_> {
     fn ops(&self, encoding: Encoding) -> Vec<Op<'_>> {
         let listed = self.listed.iter().map(|key| Op::from(Operation::Check { key, version: 0 }));
         let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
-        let mut ops: Vec<Op<'_>> =
-            listed.chain(users).chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
+        let mut ops: Vec<Op<'_>> = listed.chain(users).collect();
+        // The Raft thread validates only the operations before a check of `NEVER`.
+        let has_separator = (self.cells.len() > MAX_OPERATIONS || !self.deltas.is_empty()) && self.is_bound();
+        let ops_of_cells = |are_first: bool| {
+            let is_first = move |cell: &Cell| has_separator && cell.state.is_watched_absent;
+            self.cells.iter().filter(move |cell| is_first(cell) == are_first).flat_map(move |cell| cell.ops(encoding))
+        };
+        if has_separator {
+            ops.extend(ops_of_cells(true));
+            ops.push(Operation::Check { key: NEVER, version: 0 }.into());
+        }
+        ops.extend(ops_of_cells(false));
         if self.deltas.is_empty() {
             return ops;
         }

@@ -83,11 +83,5 @@ pub(crate) fn fence_in(records: &[u8]) -> Option<RequestId> {
     if let Op::Origin { key, value: [FENCE] } = ops.next()? { Some(RequestId::from_key(key)) } else { None }
 }
 
-/// Returns the keys of a record's origins.
-pub(crate) fn origins_of(record: &[u8]) -> impl Iterator<Item = RequestId> {
-    let ops = record::ops(record::view(record).0.payload).flatten();
-    ops.filter_map(|op| if let Op::Origin { key, .. } = op { Some(RequestId::from_key(key)) } else { None })
-}
-
 #[cfg(test)]
 mod tests;
