@@ -359,7 +359,7 @@ fn perform(value: &mut [u8], field: Field, action: Action) -> Reply<'static> {
 fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> CommandResult<'a> {
     let actions = parse_actions(args)?;
     let mut replies = Vec::new();
-    let mut perform_all = |value: &mut [u8]| {
+    let perform_all = |value: &mut [u8]| {
         let mut has_changed = false;
         for (field, action) in &actions {
             let before = field.window(value);
@@ -375,8 +375,14 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
         Some(_) if !may_write => return Err("BITFIELD_RO only supports the GET subcommand".into()),
         Some(length) => update(txn, &args[1], length, perform_all)?,
         None => {
-            let mut value = read(txn, &args[1], 0..usize::MAX)?;
-            perform_all(&mut value);
+            let fields = || actions.iter().map(|(field, _)| *field);
+            let start = fields().map(|field| field.bytes().start).min().unwrap_or(0);
+            let end = fields().map(|field| field.bytes().end).max().unwrap_or(0);
+            let part = read(txn, &args[1], start..end)?;
+            for field in fields() {
+                let within_part = Field { offset: field.offset - 8 * start, ..field };
+                replies.push(Reply::Int(within_part.get(&part)));
+            }
         }
     }
     Ok(Reply::Array(replies))
