@@ -388,13 +388,6 @@ fn many_names_arrive_whole() {
         names.len(),
         &names[..40]
     );
-    for part in 0..5 {
-        let line =
-            (0..16).fold("MSET".to_owned(), |line, number| format!("{line} {part}:{number}{} v", "a".repeat(65_000)));
-        assert_eq!(client.redis(&line), r"+OK\r\n");
-    }
-    let names = client.redis("KEYS *a*");
-    assert!(names.starts_with(r"*80\r\n"), "more than 4 MiB come from the executor: {names:.200}");
 }
 
 #[test]

@@ -39,6 +39,8 @@ fn a_read_of_many_keys_moves_to_the_executor() {
     let mut redis = node.redis();
     redis.run("MSET 0 first 10000 last");
     assert_eq!(redis.run(&format!("EXISTS {}", each("#", 0..10_001))), Reply::Number(2));
+    redis.run(&format!("MSET {}", each(&format!("{}# v", "k".repeat(65_000)), 0..66)));
+    assert!(matches!(redis.run("KEYS *"), Reply::List(names) if names.len() == 68));
 }
 
 #[test]
