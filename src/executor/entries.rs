@@ -97,7 +97,11 @@ impl Footprint<'_> {
     /// Returns the versions that a group without writes has read.
     pub(super) fn versions(&self) -> Vec<(&[u8], u64)> {
         let read = self.cells.iter().filter(|cell| cell.state.is_read).map(|cell| (&*cell.key, cell.version));
-        self.users.iter().map(|(key, version)| (&**key, *version)).chain(read).collect()
+        self.user_versions().chain(read).collect()
+    }
+
+    pub(super) fn user_versions(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        self.users.iter().map(|(key, version)| (&**key, *version))
     }
 
     /// Appends the group's record. Returns false if the record format cannot hold it.

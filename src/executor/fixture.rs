@@ -59,7 +59,8 @@ impl Node {
     /// Runs one batch, which never runs out of time. Returns whether any job ran.
     pub(crate) fn batch(&mut self) -> bool {
         let start = BatchStart { term: TERM, applied: self.applied(), level: self.level, ..BatchStart::default() };
-        let mut source = StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600) };
+        let mut source =
+            StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600), long_after: None };
         let mut finished = Vec::new();
         let entries = self.scheduler.run(&mut source, start, &self.shared, &mut finished);
         self.finish(finished);

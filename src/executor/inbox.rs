@@ -91,6 +91,10 @@ impl Job for ClientJob {
         self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
     }
 
+    fn is_abandoned(&self) -> bool {
+        self.origin.replies.with(|slots| slots.is_closed()) || self.origin.replies.has_hung_up()
+    }
+
     fn is_patient(&self) -> bool {
         self.origin.term > 0
     }
@@ -162,6 +166,10 @@ impl Job for ExecutorJob {
 
     fn may_run(&self) -> bool {
         if let ExecutorJob::Client(job) = self { job.may_run() } else { true }
+    }
+
+    fn is_abandoned(&self) -> bool {
+        matches!(self, ExecutorJob::Client(job) if job.is_abandoned())
     }
 
     fn is_patient(&self) -> bool {

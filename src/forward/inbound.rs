@@ -8,7 +8,9 @@ use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::executor::numbered::NumberedBatch;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
-use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE, read_request_id};
+use crate::forward::frames::{
+    BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, PROGRESS_LANE, SUBSCRIPTIONS_LANE, read_request_id,
+};
 use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
@@ -112,6 +114,12 @@ impl ForwardServer {
                 SUBSCRIPTIONS_LANE,
                 &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()],
             );
+        }
+    }
+
+    pub(super) fn announce_progress(&self) {
+        for link in self.links.lock().values() {
+            link.outbox.send(FrameKind::Ping, PROGRESS_LANE, &[]);
         }
     }
 

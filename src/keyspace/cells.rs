@@ -150,6 +150,10 @@ pub(crate) struct Cells {
     pub(crate) solo_entries: Vec<(usize, SoloEntry)>,
     /// What a transaction has listed or counted. It is then the only command of the batch.
     pub(crate) listed: Prefixes,
+    /// The applied index before its first listing.
+    pub(crate) listed_from: u64,
+    /// The applied index after the last read that has no cell, such as a listing.
+    pub(crate) seen_until: u64,
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,

@@ -296,6 +296,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
         self.base.source.store().expect("a source for feature level 2 has a store")
     }
 
+    fn note_read_without_cell(&mut self) {
+        self.cells.seen_until = self.base.source.store().map_or(0, Store::newest_seen);
+    }
+
     /// Whether the messages of this batch go into its entries.
     fn logs_messages(&mut self) -> bool {
         let level = self.cells.level;
@@ -431,7 +435,11 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn peek(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         match self.cells.find(key).map(|number| &self.cells.all[number]).filter(|cell| cell.state.is_changed) {
             Some(cell) => Ok(cell.state.entry.clone()),
-            None => self.base.source.lookup(key),
+            None => {
+                let found = self.base.source.lookup(key);
+                self.note_read_without_cell();
+                found
+            }
         }
     }
 
@@ -606,6 +614,9 @@ impl KeyspaceView for Overlay<'_, '_> {
         if self.cells.listed.covers(prefix) {
             return Ok(());
         }
+        if self.cells.listed.is_empty() {
+            self.cells.listed_from = store.applied();
+        }
         self.cells.listed.add(prefix);
         let overdue = store.ended(self.base.expired_at, OVERDUE_KEYS_MAX);
         self.anchor();
@@ -631,6 +642,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         let (presence, source) = self.presence(database);
         let stored = |after: &[u8], limit| source.names(prefix, after, limit);
         let (names, more) = presence.names(prefix, after, limit, NAMES_BYTES_MAX, stored);
+        self.note_read_without_cell();
         self.meter.charge(names.len(), 0)?;
         Ok((names, more))
     }
@@ -638,6 +650,7 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn count(&mut self, database: u8) -> Result<u64, Stop> {
         self.anchor().is_timed = true;
         let stored = if database == 0 { self.base.source.count() } else { key_count(self.applied(), database) };
+        self.note_read_without_cell();
         let (presence, _) = self.presence(database);
         Ok(stored.saturating_add_signed(presence.added))
     }

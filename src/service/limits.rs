@@ -41,8 +41,6 @@ pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
-/// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
-pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
@@ -163,11 +161,10 @@ pub(crate) const HTTP2_UNSENT_ACKS_MAX: usize = 1_000;
 
 // Scripts.
 
-/// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.
-pub(crate) const SCRIPT_BYTES_MAX: usize = 64 << 10;
-pub(crate) const SCRIPT_MEMORY_MAX: usize = 64 << 20;
-/// Values in the result of a script, and their nesting depth. A Lua table may contain itself.
-pub(crate) const SCRIPT_VALUES_MAX: usize = 1 << 18;
+/// Compilation cannot be interrupted, and its time can be quadratic in the length of the script: seconds at this
+/// length. The longest known script, that of qless, has 86 kB.
+pub(crate) const SCRIPT_BYTES_MAX: usize = 256 << 10;
+/// The nesting depth of a script's result, which is encoded recursively. A Lua table may contain itself.
 pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
 /// The nesting depth of JSON and MessagePack: the default of `cjson`. Each open table takes some of the 8,000
 /// references from Rust to Lua.

@@ -9,6 +9,7 @@
 //! | `returned` | withholds the errors of requests that the next leader can run |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
+//! | `long_work`, `running_script` | by how much long work puts deadlines off; stopping a script |
 //! | `export_slots` | who may open an export |
 //! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
@@ -25,6 +26,7 @@ pub(crate) mod format;
 pub(crate) mod glob;
 pub(crate) mod input_budget;
 pub(crate) mod limits;
+pub(crate) mod long_work;
 pub(crate) mod lookups;
 pub(crate) mod memory;
 pub(crate) mod message_holders;
@@ -32,6 +34,7 @@ pub(crate) mod pubsub;
 pub(crate) mod reply;
 pub(crate) mod reply_queue;
 mod returned;
+pub(crate) mod running_script;
 pub(crate) mod script_cache;
 pub(crate) mod session;
 pub(crate) mod slots;

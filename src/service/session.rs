@@ -6,9 +6,11 @@ use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
 use crate::service::export_slots::ExportSlots;
 use crate::service::limits::Limits;
+use crate::service::long_work::LongWork;
 use crate::service::lookups::LookupCounts;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
+use crate::service::running_script::RunningScript;
 use crate::service::script_cache::ScriptCache;
 use crate::service::standing::PublishedStanding;
 use crate::service::users::caller::Caller;
@@ -44,6 +46,8 @@ pub(crate) struct SharedState {
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,
+    pub(crate) running_script: RunningScript,
+    pub(crate) long_work: LongWork,
     pub(crate) cursors: Cursors,
     pub(crate) standing: PublishedStanding,
     pub(crate) exports: Arc<ExportSlots>,

@@ -189,17 +189,11 @@ fn a_script_that_times_out_has_no_effect_and_cannot_continue() {
         assert!(found.starts_with("-ERR script stopped after 500 ms; nothing was written"), "{script}: {found}");
         assert_eq!(client.redis("EXISTS k"), r":0\r\n");
     }
-    // On a slow machine the time limit may be hit first.
-    wait_until("memory ends a script", || {
-        client.eval("local s = 'x' while true do s = s .. s end", &[], &[]).starts_with("-ERR not enough memory")
-    });
     assert_eq!(
         client.eval("local t = {} t[1] = t return t", &[], &[]),
         r"-ERR the result of the script is too large\r\n"
     );
 }
-
-const FULL: &str = r"-ERR not enough memory; nothing was written\r\n";
 
 /// The time limit is not checked inside Lua's library functions, and all other commands wait meanwhile.
 #[test]
@@ -215,18 +209,8 @@ fn no_function_of_the_library_takes_long() {
             level, call = above, table.foreach
         end
         table.foreach(level[1], call)";
-    // When memory is exhausted, the time limit cannot be checked.
-    let full =
-        "local t, k, pcall, set, sub = {}, 0, pcall, redis.setresp, string.sub for i = 1, 20000 do t[i] = false end
-        local function add(n) k = k + 1 t[k] = sub(s, 1, n) .. k end
-        local function spin() while true do end end
-        local n = 2 ^ 20 while n >= 1 do while pcall(add, n) do end n = n / 2 end
-        for _ = 1, 40 do pcall(add, 1) end
-        for _ = 1, 5 do pcall(set, 9) end
-        while true do pcall(spin) end";
     let scripts = [
         callbacks,
-        full,
         "string.rep('', 2147483647)",
         "table.insert({}, -2147483647, 1)",
         "table.insert({}, 2147483648, 1)",
@@ -250,13 +234,7 @@ fn no_function_of_the_library_takes_long() {
     }
     assert_eq!(client.eval("return string.rep('x', -3e9)", &[], &[]), r"$0\r\n\r\n");
     assert_eq!(client.eval("return #ARGV", &[], &["x"; 10_000]), r":10000\r\n");
-    let full =
-        client.eval("redis.call('set', KEYS[1], 'v') local s = 'x' while true do s = s .. s end", &["full"], &[]);
-    assert_eq!(
-        (full.as_str(), client.eval("return redis.call('exists', KEYS[1])", &["full"], &[]).as_str()),
-        (FULL, r":0\r\n")
-    );
-    let script = format!("return 1 --{}", "x".repeat(64 << 10));
+    let script = format!("return 1 --{}", "x".repeat(256 << 10));
     assert!(client.eval(&script, &[], &[]).starts_with("-ERR the script has "));
     assert_eq!(client.eval("return {unpack(KEYS, 2)}", &["a", "b", "c"], &[]), r"*2\r\n$1\r\nb\r\n$1\r\nc\r\n");
 }
@@ -291,19 +269,6 @@ fn a_script_sees_nothing_of_the_one_before() {
     assert_ne!(after_seed(), after_seed());
     let binary = [b"\x1bLuaQ\0\x01\x04\x08\x04\x08\0".as_slice(), &[0; 40]].concat();
     assert!(client.exchange(&array(&[b"EVAL", &binary, b"0"]), false).starts_with(b"-ERR Error compiling script"));
-}
-
-#[test]
-fn every_part_of_a_scripts_result_counts() {
-    let server = server_with_long_timeout();
-    let mut client = server.connect();
-    // Converting the result up to its limit takes many seconds in a debug build on a busy machine.
-    client.socket.set_read_timeout(Some(Duration::from_secs(300))).expect("an option");
-    for name in ["ok", "err"] {
-        let script =
-            format!("local t, r = {{{name} = string.rep('x', 1048576)}}, {{}} for i = 1, 100 do r[i] = t end return r");
-        assert_eq!(client.eval(&script, &[], &[]), r"-ERR the result of the script is too large\r\n");
-    }
 }
 
 #[test]

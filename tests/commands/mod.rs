@@ -11,12 +11,14 @@
 //! | `budgets` | large commands, `--command-time`, `--command-memory`, SCAN in scripts |
 //! | `streams` | idle times, approximate trimming, limits |
 //! | `collections` | reads while a collection changes |
+//! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
 mod budgets;
 mod collections;
 mod families;
+mod long_runs;
 mod node;
 mod recorded;
 mod replay;

@@ -48,7 +48,9 @@ impl<C: Clone> Replica<C> {
 
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
-        for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.now) {
+        for HeldBatch { batch, refusal, .. } in
+            self.held.take_expired(self.now.saturating_sub(self.grace.timeouts_ms()))
+        {
             self.refuse(&batch, refusal, true);
         }
     }

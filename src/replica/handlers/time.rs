@@ -6,7 +6,7 @@ use crate::replica::event::ReplicaMessage;
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::time::{HANDOVER, LeaderClock, TIME_UNKNOWN};
 use crate::storage::files::record::{Operation, encode_operation, encode_operations};
-use crate::storage::files::reserved::{CLOCK, lease_key};
+use crate::storage::files::reserved::{CLOCK, LEASES, lease_key};
 use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
@@ -132,6 +132,8 @@ impl<C: Clone> Replica<C> {
         let postponed = store.postponed_expiry.lock().clone();
         orphans.retain(|of_lease| !of_lease.keys.iter().any(|(key, _)| postponed.covers(key)));
         expired.retain(|(key, _)| !postponed.covers(key));
+        let lease_time = time.saturating_sub(self.grace.leases.as_millis() as u64);
+        expired.retain(|(key, _)| !key.starts_with(LEASES) || self.applier.expires_at(key) <= lease_time);
         let groups = [orphan_records(&orphans), expiry_records(&expired)];
         let mut has_proposed = false;
         for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {

@@ -427,6 +427,22 @@ fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
     assert!(follower.replica.has_space_for_append(1, &large));
 }
 
+#[test]
+fn long_work_puts_off_the_timeouts_of_held_and_patient_writes() {
+    let mut leader = TestLeader::with_small_backlog();
+    leader.followers_lag = true;
+    leader.replica().grace.timeouts = std::time::Duration::from_millis(100);
+    for slot in [1, 2] {
+        let mut batch = ClientBatch { deadline_ms: 50, ..set(slot, 600) };
+        bind_term(&mut batch.records, leader.replica().node().term());
+        leader.send(batch);
+    }
+    leader.pass(149);
+    assert!(leader.outcomes.is_empty(), "{:?}", leader.outcomes);
+    leader.pass(1);
+    assert_eq!(leader.outcomes.len(), 2);
+}
+
 // ---- the drain ----
 
 #[test]
