@@ -5,7 +5,7 @@ use crate::commands::arguments::{COUNTED_KEYS, NEGATIVE_LIMIT, NO_NUMKEYS};
 use crate::commands::errors::SYNTAX;
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
-use crate::commands::members::{Member, MemberKey, Members, smallest_first};
+use crate::commands::members::{Member, MemberKey, Members, is_long, smallest_first};
 use crate::commands::numbers::{at_least, parse_integer, pop_count};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
@@ -67,7 +67,11 @@ fn replies(names: Vec<Vec<u8>>) -> Vec<Reply<'static>> {
 }
 
 fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
-    names(txn, members).map(replies).map(Reply::Set)
+    // Only short names can be integers.
+    if !members.iter().any(|member| is_long(member.short_name())) {
+        return names(txn, members).map(replies).map(Reply::Set);
+    }
+    members.iter().map(|member| member.clone().into_name_reply(txn, 0)).collect::<Result<_, _>>().map(Reply::Set)
 }
 
 /// Adds a member unless it exists, and returns whether it is new.

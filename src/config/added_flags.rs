@@ -79,6 +79,15 @@ pub(crate) struct AddedFlags {
     /// It holds the keys, changes, Lua values, messages and reply. One that needs more ends without effect.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_COMMAND_MEMORY", display_order = 29)]
     pub(super) command_memory: Option<u64>,
+    /// Compares, and operations in each branch, that an etcd transaction may have [default: 128]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        value_parser = clap::value_parser!(u32).range(1..=65_536),
+        env = "APEXKV_MAX_TXN_OPS",
+        display_order = 29
+    )]
+    pub(super) max_txn_ops: Option<u32>,
     /// Members that may change to a certificate without their node URI
     ///
     /// Once a member has shown its URI, a certificate without it is refused, because it may be that of another service

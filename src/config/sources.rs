@@ -163,6 +163,11 @@ impl Settings {
         self.added_flags().command_memory
     }
 
+    /// Returns `--max-txn-ops`, if it is given.
+    pub(crate) fn max_txn_ops(&self) -> Option<usize> {
+        self.added_flags().max_txn_ops.map(|count| count as usize)
+    }
+
     /// Returns the addresses of the etcd port, if the node has one.
     pub(crate) fn etcd(&self, config: &Config) -> Option<EtcdAddresses> {
         self.added_flags().etcd(config)

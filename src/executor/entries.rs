@@ -9,7 +9,7 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::{MAX_OPERATIONS, Op, Operation, append_op, bind_index, encode_ops_if_valid};
+use crate::storage::files::record::{self, MAX_OPERATIONS, Op, Operation, append_op, bind_index, encode_ops_if_valid};
 use crate::storage::files::reserved::{LISTED, NEVER};
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
@@ -127,7 +127,9 @@ impl Footprint<'_> {
     }
 
     fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
-        if let Some(solo) = self.solo {
+        if let Some(solo) = self.solo
+            && self.listed.is_empty()
+        {
             records.extend_from_slice(&solo.record);
             return true;
         }
@@ -166,6 +168,11 @@ impl Footprint<'_> {
         let listed = self.listed.iter().map(|key| Op::from(Operation::Check { key, version: 0 }));
         let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
         let mut ops: Vec<Op<'_>> = listed.chain(users).collect();
+        if let Some(solo) = self.solo {
+            ops.push(Operation::Check { key: NEVER, version: 0 }.into());
+            ops.extend(record::ops(record::view(&solo.record).0.payload).flatten());
+            return ops;
+        }
         // The Raft thread validates only the operations before a check of `NEVER`.
         let has_separator = (self.cells.len() > MAX_OPERATIONS || !self.deltas.is_empty()) && self.is_bound();
         let ops_of_cells = |are_first: bool| {

@@ -11,6 +11,7 @@ use crate::replica::outcome::{self, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
+use crate::service::chunks::REPLY_CHUNK_BYTES;
 use crate::service::clock::machine_time;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
@@ -62,7 +63,7 @@ impl Job for ClientJob {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
         match &self.work {
-            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.detach(reply)),
+            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.keep(reply)),
             ClientWork::Multi(multi) => multi.run(txn),
         }
     }
@@ -84,7 +85,11 @@ impl Job for ClientJob {
     }
 
     fn memory(reply: &Reply<'static>) -> usize {
-        reply.memory()
+        reply.memory() + if ClientJob::is_streamed(reply) { REPLY_CHUNK_BYTES } else { 0 }
+    }
+
+    fn is_streamed(reply: &Reply<'static>) -> bool {
+        reply.stored_bytes() > 0
     }
 
     fn may_run(&self) -> bool {
@@ -162,6 +167,10 @@ impl Job for ExecutorJob {
 
     fn memory(reply: &Reply<'static>) -> usize {
         ClientJob::memory(reply)
+    }
+
+    fn is_streamed(reply: &Reply<'static>) -> bool {
+        ClientJob::is_streamed(reply)
     }
 
     fn may_run(&self) -> bool {

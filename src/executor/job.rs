@@ -23,6 +23,11 @@ pub(crate) trait Job {
     /// Returns the approximate memory usage of a result.
     fn memory(output: &Self::Output) -> usize;
 
+    /// Whether a result leaves its values in the store. No entry records such a reply.
+    fn is_streamed(_output: &Self::Output) -> bool {
+        false
+    }
+
     /// Returns false while its client has too many unsent replies.
     fn may_run(&self) -> bool {
         true

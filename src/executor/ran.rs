@@ -149,7 +149,11 @@ pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> V
             origins.push(OriginReplies::new(id));
         }
         let origin = origins.last_mut().expect("one takes the reply");
-        origin.push(id, bytes_max, |out| job.record(result, out));
+        if result.is_ok_and(J::is_streamed) {
+            origin.omit(id);
+        } else {
+            origin.push(id, bytes_max, |out| job.record(result, out));
+        }
     }
     origins
 }

@@ -17,6 +17,7 @@ use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::gather::{Gatherer, Turn};
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
+use crate::service::chunks::Streamer;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::timeout_ms;
 use crate::service::long_work::LONG_WORK;
@@ -65,6 +66,7 @@ impl Executor {
         let mut has_more = false;
         let mut owes_messages = false;
         let mut gatherer = Gatherer::default();
+        let streamer = self.shared.streamer(&self.values, &self.outlet.memory.output);
         let mut gather = None;
         let mut pace = Pace::default();
         let mut postpones_all = false;
@@ -141,7 +143,7 @@ impl Executor {
             let (submitted, answered) = scheduler.progress();
             gather =
                 gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
-            self.answer(finished);
+            self.answer(finished, &streamer);
         }
     }
 
@@ -240,7 +242,7 @@ impl Executor {
     }
 
     /// Gives each client all its replies at once.
-    fn answer(&self, all: Finished<ExecutorJob>) {
+    fn answer(&self, all: Finished<ExecutorJob>, streamer: &Streamer) {
         let mut finished = Vec::new();
         for (job, verdict) in all {
             match job {
@@ -257,7 +259,7 @@ impl Executor {
         while let Some((first, _)) = finished.peek() {
             let queue = Arc::clone(&first.origin.replies);
             let own = std::iter::from_fn(|| finished.next_if(|(job, _)| Arc::ptr_eq(&job.origin.replies, &queue)));
-            queue.executed(own.map(|(job, verdict)| match verdict {
+            let replies = own.map(|(job, verdict)| match verdict {
                 JobOutcome::Done { mut output, version, .. } => {
                     output.resolve_version(version);
                     (job.slot, output, (version > 0).then_some(version))
@@ -269,7 +271,8 @@ impl Executor {
                 JobOutcome::Failed(outcome) => {
                     (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None)
                 }
-            }));
+            });
+            queue.executed(replies, streamer);
         }
     }
 }

@@ -11,7 +11,8 @@
 //! `cells` holds the keys of an execution batch; `element_changes` and `presence` track one run in it, and `meter` and
 //! `cpu_budget` limit its time and memory. `session` and `guards` add the conditions of sessions and leases to a write.
 //! `collection` is what hashes, lists, sets, sorted sets and streams are made of, and `database` maps the Redis
-//! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other.
+//! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other. `replies` copies or pins
+//! the values of a reply.
 
 pub(crate) mod args;
 pub(crate) mod blind;
@@ -28,6 +29,7 @@ pub(crate) mod meter;
 pub(crate) mod multi;
 pub(crate) mod overlay;
 mod presence;
+mod replies;
 pub(crate) mod session;
 pub(crate) mod snapshot;
 pub(crate) mod solo_entry;

@@ -79,7 +79,7 @@ impl Multi {
             let reply = match command {
                 QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),
                 QueuedCommand::Call(call) => match call.run(txn) {
-                    Ok(reply) => txn.detach(reply)?,
+                    Ok(reply) => reply,
                     Err(Stop::Error(fault)) => fault.into(),
                     Err(stop) => return Err(stop),
                 },
@@ -87,6 +87,6 @@ impl Multi {
             txn.meter()?.hold(reply.memory())?;
             replies.push(reply);
         }
-        Ok(Reply::Array(replies))
+        txn.keep(Reply::Array(replies))
     }
 }

@@ -689,6 +689,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(())
     }
 
+    fn values(&self) -> Option<&Values> {
+        self.base.source.values()
+    }
+
     fn applied_state(&mut self) -> Result<&Values, Stop> {
         self.anchor();
         Ok(self.base.source.values().expect("a source for solo jobs has values"))

@@ -148,6 +148,10 @@ pub(crate) trait KeyspaceView {
     fn store(&self) -> Result<&Values, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    /// Returns the store, if replies may pin its values.
+    fn values(&self) -> Option<&Values> {
+        None
+    }
     fn applied_state(&mut self) -> Result<&Values, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -425,12 +429,6 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
-    pub(crate) fn detach(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
-        self.briefly(|txn| txn.charge_items(0, reply.stored_bytes()))?;
-        reply.into_owned(&mut |stored| self.view.load(&stored))
-    }
-
     /// Returns the maximum length of a value for `key`.
     pub(crate) fn value_bytes_max(&self, key: &[u8]) -> usize {
         (self.shared.limits.value_bytes_max as usize).min(MAX_BODY.saturating_sub(2 * key.len() + RECORD_OVERHEAD))
@@ -624,6 +622,11 @@ impl<'t> Txn<'t> {
     /// itself. Unless it calls [`Txn::write_alone`], its result is confirmed by ReadIndex.
     pub(crate) fn applied_state(&mut self) -> Result<&Values, Stop> {
         self.view.applied_state()
+    }
+
+    /// For a solo job that is about to write: voids its entry if any key with this prefix changes first.
+    pub(crate) fn depend_on_prefix(&mut self, prefix: &[u8]) -> Result<(), Stop> {
+        self.view.depend_on_prefix(prefix)
     }
 
     /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for

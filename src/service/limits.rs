@@ -3,7 +3,7 @@
 
 use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
-use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES, TXN_ANSWER_BYTES};
+use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
 use std::time::Duration;
 
 // Limits for one command, transaction or script.
@@ -30,8 +30,6 @@ pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
 /// counts as one operation, and a key that is read and set as two. The bytes do not include the longest value.
 pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
-/// Bytes of values that it may hold in memory while it runs.
-pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
 /// Bytes of its changes and messages from feature level 3 on. The rest of the entry is for its user, the prefixes that
 /// it has listed, and its origin.
 pub(crate) const ENTRY_BYTES_MAX: usize = MAX_BODY - (64 << 10);
@@ -41,8 +39,6 @@ pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
-/// Bytes of a reply with several values.
-pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same on a full disk, where a pop must not take as much space as it frees.
@@ -62,9 +58,11 @@ pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
 /// size of its log entry.
 pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 500_000;
 pub(crate) const APPROXIMATE_TRIM_MAX_AT_LEVEL_2: u64 = 1_000;
-/// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would
-/// otherwise be refused.
+/// New entries, and their bytes, after which an XREADGROUP without COUNT ends. Its client reads in a loop.
 pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
+pub(crate) const DELIVERED_BYTES_MAX: usize = 16 << 20;
+/// The same with COUNT, from feature level 3 on. Far more would not fit into a log entry.
+pub(crate) const COUNTED_DELIVERIES_MAX: u64 = 250_000;
 
 // Requests of the Redis protocol.
 
@@ -114,25 +112,32 @@ pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
 /// GitLab's Sidekiq has waited for 270 queues, and Celery takes four keys for each queue.
 pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
 
+// Large replies.
+
+/// Bytes of a Redis reply. Its length has four bytes on a forwarding link.
+pub(crate) const REPLY_LENGTH_MAX: usize = u32::MAX as usize;
+/// While memory or disk space is short, a longer reply is cut off unless it is read at this rate: it pins its files.
+pub(crate) const PACED_REPLY_BYTES: usize = 64 << 20;
+pub(crate) const REPLY_BYTES_PER_SECOND_MIN: usize = 1 << 20;
+
 // Messages of the etcd API.
 
 /// Messages inside each other, which are decoded recursively. A transaction in a transaction takes two levels.
 pub(crate) const ETCD_NESTING_MAX: usize = 16;
-/// Compares of a Txn, and operations in each of its branches, nested ones included. It is the default of etcd.
+/// The default of `--max-txn-ops`, as in etcd.
 pub(crate) const ETCD_TXN_ITEMS_MAX: usize = 128;
-/// Keys that the compares and deletes of one writing call may visit in the executor. Their ranges may overlap.
-pub(crate) const ETCD_VISITED_KEYS_MAX: usize = 2 * BULK_OPERATIONS_MAX;
 /// Bytes of a value, whatever `--max-value-bytes` allows. A put over an existing key stores the key's counters before
 /// it.
 pub(crate) const ETCD_VALUE_BYTES_MAX: usize = MAX_VALUE - Counters::BYTES;
 /// Bytes of a reply. gRPC clients refuse longer ones.
 pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
-/// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The
-/// largest valid transaction has 384 items and about 5,000 values.
+/// Items in all lists of a request. Each takes a hundred times its length in memory.
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
-pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
-/// Fields of a request in protobuf, including unknown and overwritten ones. Decoding millions of them takes a second.
-pub(crate) const ETCD_FIELDS_MAX: usize = ETCD_JSON_VALUES_MAX;
+/// The same for a Txn, unless `--max-txn-ops` needs more. etcd's default admits 64 nested ones with 64 items per list.
+pub(crate) const ETCD_TXN_LIST_ITEMS_MIN: usize = 16 << 10;
+/// For each item that a request may have: its fields in protobuf, including unknown and overwritten ones, or its values
+/// in JSON. Decoding millions of them takes a second.
+pub(crate) const ETCD_FIELDS_PER_ITEM: usize = 4;
 
 // HTTP on the etcd port.
 
@@ -283,6 +288,8 @@ pub(crate) struct Limits {
     pub(crate) command_time: Duration,
     /// `--command-memory`.
     pub(crate) command_memory: usize,
+    /// `--max-txn-ops`.
+    pub(crate) txn_ops_max: usize,
     /// `--max-connections`.
     pub(crate) connections_max: usize,
     /// At the connection limit, a client that has been idle for this long may be evicted.
@@ -333,6 +340,7 @@ impl Default for Limits {
             value_bytes_max: DEFAULT_MAX_VALUE,
             command_time: COMMAND_TIME,
             command_memory: COMMAND_MEMORY,
+            txn_ops_max: ETCD_TXN_ITEMS_MAX,
             connections_max: 10_000,
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),

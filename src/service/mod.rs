@@ -3,7 +3,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `reply`, `fault` | the protocol-independent result of a request |
-//! | `format` | reply encoding; streaming of large replies |
+//! | `format` | reply encoding |
+//! | `streamed`, `chunks`, `fields` | large replies, whose values stay in the store until the client reads them |
 //! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
 //! | `unsent_messages`, `message_holders` | a subscriber's unread messages; who is closed when there are too many |
 //! | `returned` | withholds the errors of requests that the next leader can run |
@@ -15,12 +16,14 @@
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 
+pub(crate) mod chunks;
 pub(crate) mod clock;
 pub(crate) mod cluster;
 pub(crate) mod cursors;
 pub(crate) mod etcd_urls;
 pub(crate) mod export_slots;
 pub(crate) mod fault;
+pub(crate) mod fields;
 pub(crate) mod flusher;
 pub(crate) mod format;
 pub(crate) mod glob;
@@ -39,6 +42,7 @@ pub(crate) mod script_cache;
 pub(crate) mod session;
 pub(crate) mod slots;
 pub(crate) mod standing;
+pub(crate) mod streamed;
 pub(crate) mod topology;
 mod unsent_messages;
 pub(crate) mod users;

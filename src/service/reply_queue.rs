@@ -11,6 +11,8 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
+use crate::runtime::promise::Waker;
+use crate::service::chunks::Streamer;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::{BlockedClient, Flusher};
 use crate::service::format::{Encoded, ReplyFormat};
@@ -215,12 +217,16 @@ impl ReplyQueue {
     }
 
     /// Answers slots with replies from the executor, each with the version that its command wrote.
-    pub(crate) fn executed(self: &Arc<Self>, replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>) {
+    pub(crate) fn executed(
+        self: &Arc<Self>,
+        replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>,
+        streamer: &Streamer,
+    ) {
         let now = Instant::now();
         let cost = self.with(|slots| {
             let mut cost = 0;
             for (id, reply, version) in replies {
-                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics);
+                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics, streamer);
             }
             cost
         });
@@ -402,6 +408,10 @@ impl ReplyQueue {
         self.close();
     }
 
+    pub(crate) fn evict_slow_reader(self: &Arc<Self>) {
+        self.evict(format_args!("the client read a large reply slowly while memory or disk space was short"));
+    }
+
     fn close_locked(&self, state: &mut QueueState) {
         if !state.slots.is_closed() {
             state.slots.close();
@@ -462,7 +472,45 @@ impl ReplyQueue {
         !state.slots.is_closed() && (state.slots.has_sendable() || self.sink.buffered() > 0)
     }
 
-    fn send(&self, state: &mut QueueState) {
+    /// Continues a large reply. The thread that copies its next chunk also sends it.
+    fn poll_chunk(self: &Arc<Self>, state: &mut QueueState) {
+        let queue = Arc::downgrade(self);
+        let wake: Waker = Arc::new(move || {
+            if let Some(queue) = queue.upgrade() {
+                queue.resume();
+            }
+        });
+        if !state.slots.poll_chunk(&wake) {
+            self.close_locked(state);
+        }
+    }
+
+    /// Offers replies to the sink until it blocks or none is ready. Returns whether it has sent any byte.
+    fn send_replies(self: &Arc<Self>, state: &mut QueueState) -> bool {
+        let mut has_progressed = false;
+        loop {
+            let is_streaming = state.slots.is_streaming();
+            if is_streaming {
+                self.poll_chunk(state);
+            }
+            if !self.has_unsent(state) {
+                return has_progressed;
+            }
+            let bytes = state.slots.sendable(&self.outlet.metrics);
+            let offered = bytes.len();
+            let Ok((taken, has_sent)) = self.sink.offer(bytes) else {
+                self.close_locked(state);
+                return has_progressed;
+            };
+            state.slots.mark_sent(taken);
+            has_progressed |= has_sent;
+            if !is_streaming || taken == 0 || taken < offered {
+                return has_progressed;
+            }
+        }
+    }
+
+    fn send(self: &Arc<Self>, state: &mut QueueState) {
         let mut has_progressed = false;
         if state.slots.messages.has_sendable() {
             match state.slots.messages.send(|bytes| self.sink.offer(bytes)) {
@@ -470,14 +518,8 @@ impl ReplyQueue {
                 Err(_) => self.close_locked(state),
             }
         }
-        if self.has_unsent(state) && !state.slots.messages.has_sendable() {
-            match self.sink.offer(state.slots.sendable(&self.outlet.metrics)) {
-                Ok((taken, has_sent)) => {
-                    state.slots.mark_sent(taken);
-                    has_progressed |= has_sent;
-                }
-                Err(_) => self.close_locked(state),
-            }
+        if !state.slots.messages.has_sendable() {
+            has_progressed |= self.send_replies(state);
         }
         if !self.has_unsent(state) {
             state.blocked = None;
@@ -486,6 +528,9 @@ impl ReplyQueue {
         let was_blocked = state.blocked.is_some();
         if has_progressed || !was_blocked {
             state.blocked = Some(Instant::now());
+        }
+        if !was_blocked {
+            self.outlet.metrics.client_sends_blocked.increment();
         }
         if !was_blocked && let Some((_, thread)) = &state.waiter {
             // From now on the client's thread must check whether the client sends before it reads.
@@ -502,9 +547,6 @@ impl ReplyQueue {
         self.settled.store(state.slots.front().min(returned.unwrap_or(SlotId::MAX)), Relaxed);
         if state.blocked.is_none() {
             self.send(state);
-            if state.blocked.is_some() {
-                self.outlet.metrics.client_sends_blocked.increment();
-            }
         }
         if state.blocked.is_some() && !state.watched {
             state.watched = true;
@@ -549,6 +591,9 @@ impl BlockedClient for ReplyQueue {
             && !self.may_pause()
         {
             self.evict(format_args!("the client read none of its replies for {stall:?}"));
+        }
+        if self.with(|slots| slots.is_read_too_slowly()) {
+            self.evict_slow_reader();
         }
         blocked.is_some()
     }

@@ -4,8 +4,9 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
-use crate::runtime::promise::Promise;
+use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
+use crate::service::chunks::{NextChunk, Streamer};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
@@ -93,6 +94,9 @@ pub(crate) struct ReplySlots {
     /// Replies in order. The sink has accepted the bytes before `sent`.
     buffer: Encoded,
     sent: usize,
+    /// The part of a large reply that is due at `sent`, and how much of it the sink has accepted.
+    chunk: Vec<u8>,
+    chunk_sent: usize,
     /// Bytes of replies that wait for an earlier slot.
     held: usize,
     pub(crate) messages: UnsentMessages,
@@ -119,11 +123,11 @@ impl ReplySlots {
                     self.cost += *cost as usize;
                 }
                 ReplySlot::Reads(pending, reads) => {
-                    self.held += reads.replies.bytes.len();
+                    self.held += reads.replies.memory();
                     self.cost += pending.cost as usize;
                 }
                 ReplySlot::Polled(pending, _) => self.cost += pending.cost as usize,
-                ReplySlot::Ready(replies) => self.held += replies.bytes.len(),
+                ReplySlot::Ready(replies) => self.held += replies.memory(),
                 ReplySlot::Reserved => {}
             }
             self.open.push_back(slot);
@@ -161,12 +165,12 @@ impl ReplySlots {
                     None => fault(&outcome, true, cluster).into(),
                 };
                 self.note_end(id, &pending, &reply, decided.is_some());
-                self.reply(id, format, &reply);
+                self.reply(id, |out| out.push(format, &reply));
                 pending.cost
             }
             ReplySlot::Reads(pending, reads) => {
                 let Unconfirmed { mut replies, formats } = *reads;
-                self.held -= replies.bytes.len();
+                self.held -= replies.memory();
                 pending.record_reads(now, formats.len(), outcome.failure(), metrics);
                 if !matches!(outcome, Outcome::Proceed) {
                     let fault = fault(&outcome, false, cluster);
@@ -215,6 +219,7 @@ impl ReplySlots {
         version: Option<u64>,
         now: Instant,
         metrics: &Metrics,
+        streamer: &Streamer,
     ) -> usize {
         let ReplySlot::Executed(pending, format) = self.take(id) else {
             panic!("slot {id} does not wait for the executor")
@@ -227,7 +232,7 @@ impl ReplySlots {
         };
         pending.record_write(now, version, failure, metrics);
         self.note_end(id, &pending, reply, version.is_some());
-        self.reply(id, format, reply);
+        self.reply(id, |out| out.push_pinned(format, reply, streamer));
         self.writes -= 1;
         self.cost -= pending.cost as usize;
         pending.cost as usize
@@ -244,14 +249,14 @@ impl ReplySlots {
         }
     }
 
-    fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
+    fn reply(&mut self, id: SlotId, encode: impl FnOnce(&mut Encoded)) {
         if id == self.first && !self.closed && !self.returned.withholds(id) {
-            self.buffer.push(format, reply);
+            encode(&mut self.buffer);
             self.pop();
             return;
         }
         let mut encoded = Encoded::default();
-        encoded.push(format, reply);
+        encode(&mut encoded);
         self.fill(id, encoded);
     }
 
@@ -264,7 +269,7 @@ impl ReplySlots {
             self.pop();
             return;
         }
-        self.held += replies.bytes.len();
+        self.held += replies.memory();
         self.open[(id - self.first) as usize] = ReplySlot::Ready(Box::new(replies));
     }
 
@@ -299,7 +304,9 @@ impl ReplySlots {
     /// Makes all replies and messages before the first unanswered slot sendable.
     pub(crate) fn advance(&mut self) {
         loop {
-            if self.messages.has_due(self.first) {
+            if self.is_streaming() {
+                self.messages.release_into(self.first, &mut self.buffer.bytes);
+            } else if self.messages.has_due(self.first) {
                 let mut earlier = std::mem::take(&mut self.buffer.bytes);
                 earlier.drain(..self.sent);
                 self.sent = 0;
@@ -309,7 +316,7 @@ impl ReplySlots {
             else {
                 break;
             };
-            self.held -= replies.bytes.len();
+            self.held -= replies.memory();
             self.append(*replies);
             self.first += 1;
         }
@@ -334,14 +341,55 @@ impl ReplySlots {
     /// Returns the bytes that the sink gets after the sendable messages, and adds their replies to the metrics.
     pub(crate) fn sendable(&mut self, metrics: &Metrics) -> &[u8] {
         self.buffer.counts.report(metrics);
-        &self.buffer.bytes[self.sent..]
+        self.next_bytes()
+    }
+
+    fn next_bytes(&self) -> &[u8] {
+        if !self.chunk.is_empty() {
+            return &self.chunk[self.chunk_sent..];
+        }
+        let end = self.buffer.large.first().map_or(self.buffer.bytes.len(), |(at, _)| *at);
+        &self.buffer.bytes[self.sent..end]
+    }
+
+    /// Whether a large reply is among those in order.
+    pub(super) fn is_streaming(&self) -> bool {
+        !self.chunk.is_empty() || !self.buffer.large.is_empty()
+    }
+
+    pub(super) fn is_read_too_slowly(&self) -> bool {
+        self.buffer.large.first().is_some_and(|(_, chunks)| chunks.is_evicted())
+    }
+
+    /// Asks a large reply for its next chunk, if all before that is sent. Returns false if the reply has failed.
+    #[must_use]
+    pub(super) fn poll_chunk(&mut self, wake: &Waker) -> bool {
+        let is_due = self.next_bytes().is_empty();
+        let Some((_, chunks)) = self.buffer.large.first_mut().filter(|_| is_due) else { return true };
+        match chunks.poll(wake) {
+            NextChunk::Ready(chunk) => self.chunk = chunk,
+            NextChunk::Pending => {}
+            NextChunk::Failed => return false,
+        }
+        if chunks.remaining() == 0 {
+            self.buffer.large.remove(0);
+        }
+        true
     }
 
     /// Records that the sink has accepted `count` bytes.
     pub(crate) fn mark_sent(&mut self, count: usize) {
-        self.sent += count;
+        if self.chunk.is_empty() {
+            self.sent += count;
+        } else if self.chunk_sent + count < self.chunk.len() {
+            self.chunk_sent += count;
+        } else {
+            self.chunk = Vec::new();
+            self.chunk_sent = 0;
+        }
+        let is_streaming = self.is_streaming();
         let bytes = &mut self.buffer.bytes;
-        if self.sent == bytes.len() {
+        if self.sent == bytes.len() && !is_streaming {
             self.sent = 0;
             self.sends_first = false;
             bytes.clear();
@@ -350,19 +398,23 @@ impl ReplySlots {
             }
         } else if self.sent >= COMPACT_BYTES && self.sent * 2 > bytes.len() {
             bytes.drain(..self.sent);
+            for (at, _) in &mut self.buffer.large {
+                *at -= self.sent;
+            }
             self.sent = 0;
         }
     }
 
     pub(crate) fn has_sendable(&self) -> bool {
-        self.sent < self.buffer.bytes.len() || self.messages.has_sendable()
+        !self.next_bytes().is_empty() || self.messages.has_sendable()
     }
 
     fn sendable_reply_bytes(&self) -> usize {
-        self.messages.reply_bytes() + self.buffer.bytes.len() - self.sent
+        self.messages.reply_bytes() + self.chunk.len() + self.buffer.memory() - self.sent
     }
 
-    /// Returns the bytes of replies that the sink has not accepted, including those after an open slot.
+    /// Returns the bytes of replies that the sink has not accepted, including those after an open slot. A large
+    /// reply counts with its memory.
     pub(crate) fn unsent(&self) -> usize {
         self.sendable_reply_bytes() + self.held
     }
@@ -402,6 +454,8 @@ impl ReplySlots {
     /// Discards all current and future output. Open slots stay, because they will still be answered.
     pub(crate) fn close(&mut self) {
         self.closed = true;
+        self.buffer.large.clear();
+        self.chunk = Vec::new();
         self.messages = UnsentMessages::default();
         self.buffer.bytes = Vec::new();
         self.sent = 0;
@@ -428,7 +482,7 @@ impl ReplySlots {
                 self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost
             }
             Wait::UnsentBelow(unsent) => self.sendable_reply_bytes() < allowed(unsent),
-            Wait::Drained => self.open.is_empty() && !self.has_sendable(),
+            Wait::Drained => self.open.is_empty() && !self.has_sendable() && !self.is_streaming(),
         }
     }
 }

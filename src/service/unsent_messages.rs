@@ -103,6 +103,14 @@ impl UnsentMessages {
         shrink_if_sparse(&mut self.waiting);
     }
 
+    /// Appends the due messages to `replies` instead, which cannot be moved here.
+    pub(super) fn release_into(&mut self, front: SlotId, replies: &mut Vec<u8>) {
+        while let Some((_, message)) = self.waiting.pop_front_if(|(slot, _)| *slot <= front) {
+            self.shared_bytes -= message.memory();
+            replies.extend_from_slice(&message.bytes);
+        }
+    }
+
     fn push_chunk(&mut self, chunk: UnsentChunk) {
         if let Some(UnsentChunk::Copied(bytes)) = self.chunks.back_mut() {
             bytes.shrink_to_fit();

@@ -12,6 +12,7 @@
 //! | `streams` | idle times, approximate trimming, limits |
 //! | `collections` | reads while a collection changes |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
+//! | `replies` | replies that are larger than the memory of their command |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
@@ -22,5 +23,6 @@ mod long_runs;
 mod node;
 mod recorded;
 mod replay;
+mod replies;
 mod streams;
 mod tools;

@@ -74,9 +74,9 @@ def calls(size: Size) -> Iterator[Call]:
     yield Call("Range of the deleted", "get --prefix n")
 
 
-def load(port: int, size: Size) -> None:
+def load(port: int, size: Size, lease: int = 0) -> None:
     pairs = zip(sorted(size.names()), size.values(), strict=True)
-    puts = [{"request_put": {"key": encoded(name), "value": encoded(value)}} for name, value in pairs]
+    puts = [{"request_put": {"key": encoded(name), "value": encoded(value), "lease": lease}} for name, value in pairs]
 
     def put_from(first: int) -> None:
         gateway(port, "kv/txn", {"success": puts[first : first + TXN_OPERATIONS]})
@@ -93,6 +93,19 @@ def visit_forty_times(cluster: ObservedCluster) -> None:
     with cluster.undisturbed():
         reply = gateway(cluster.etcd_ports[cluster.follower()], "kv/txn", request)
         expect(json.loads(reply).get("succeeded"), f"the compares failed: {reply}")
+
+
+def revoke_at_once(cluster: ObservedCluster, size: Size) -> None:
+    port = cluster.etcd_ports[cluster.follower()]
+    gateway(port, "lease/grant", {"ID": 1, "TTL": 3_600})
+    load(port, size, lease=1)
+    count = {"key": encoded(b"n"), "range_end": encoded(b"o"), "count_only": True}
+    first = int(json.loads(gateway(port, "kv/range", count))["header"]["revision"])
+    with cluster.undisturbed():
+        last = int(json.loads(gateway(port, "lease/revoke", {"ID": 1}))["header"]["revision"])
+    replies = [gateway(port, "kv/range", {**count, "revision": revision}) for revision in range(first, last + 1)]
+    counts = {int(json.loads(reply).get("count", 0)) for reply in replies}
+    expect(counts == {size.count, 0}, f"the revisions of the revocation have {sorted(counts)} keys")
 
 
 def compare_etcd(suite: Suite, timings: Timings) -> None:
@@ -114,3 +127,5 @@ def compare_etcd(suite: Suite, timings: Timings) -> None:
                         expect_equal(actual, expected, "the reply differs from etcd's")
                         timing = Timing(seconds, etcd_seconds, cluster.peak_bytes - cluster.idle_bytes)
                         timings.add("etcd", call.name, size, timing)
+        with suite.case(f"LeaseRevoke of {timings.large.count:,} keys"):
+            revoke_at_once(cluster, timings.large)

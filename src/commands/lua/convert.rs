@@ -78,7 +78,9 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
             let items = pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value]));
             to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
         }
-        Reply::Stored(stored) => unreachable!("a script gets detached replies, not {stored:?}"),
+        Reply::Stored(_) | Reply::StoredFields(_) | Reply::Pinned(_) | Reply::PinnedFields(_) => {
+            unreachable!("a script gets detached replies")
+        }
     }
 }
 

@@ -131,6 +131,18 @@ impl Member {
         Ok(Reply::Bytes(self.name(txn)?.into()))
     }
 
+    /// Converts the name into a reply without reading it, given the length of the payload.
+    pub(super) fn into_name_reply(self, txn: &mut Txn<'_>, payload_bytes: usize) -> CommandResult<'static> {
+        if !is_long(self.short_name()) {
+            return Ok(Reply::bytes(self.short_name()));
+        }
+        let start = size_of::<u32>();
+        let length = self.0.len().checked_sub(start + payload_bytes).ok_or_else(malformed)?;
+        let reply = self.0.reply_range(start..start + length);
+        txn.charge(0, reply.memory())?;
+        Ok(reply)
+    }
+
     /// Converts the payload into a reply. It is read only if the name is long.
     pub(super) fn payload_reply(self, txn: &mut Txn<'_>) -> CommandResult<'static> {
         if is_long(self.short_name()) { Ok(Reply::Bytes(self.payload(txn)?.into())) } else { Ok(self.0.reply()) }

@@ -164,6 +164,22 @@ impl Ranked<'_> {
         Ok(members)
     }
 
+    /// Returns the names and scores of the members with these ranks, without reading long names.
+    pub(super) fn replies(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<(Reply<'static>, f64)>, Stop> {
+        let keys = self.keys(txn, ranks)?;
+        let mut replies = Vec::with_capacity(keys.len());
+        for Scored { name, score } in keys {
+            let name = if is_long(&name) {
+                let member = self.set.0.get(txn, MemberKey::from_short_name(&name).bytes())?.ok_or_else(malformed)?;
+                member.into_name_reply(txn, size_of::<f64>())?
+            } else {
+                Reply::Bytes(name.into())
+            };
+            replies.push((name, score));
+        }
+        Ok(replies)
+    }
+
     /// Returns the rank of a member that has this score.
     pub(super) fn rank(&self, txn: &mut Txn<'_>, key: &MemberKey, score: f64) -> Result<u64, Stop> {
         self.rank_of_key(txn, &score_key(sortable(score), key.short_name()))

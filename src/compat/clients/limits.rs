@@ -88,6 +88,7 @@ impl ClientLimits {
             // An application cannot set these, so its endless scripts end as soon as they always did.
             command_time: Duration::from_millis(500),
             command_memory: Limits::default().command_memory,
+            txn_ops_max: Limits::default().txn_ops_max,
             connections_max: self.connections_max,
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,

@@ -103,7 +103,13 @@ fn value_of(reply: Reply<'_>) -> Value {
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
             Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect())
         }
-        Reply::Silent | Reply::Stored(_) | Reply::Version(_) | Reply::Tagged(..) => {
+        Reply::Silent
+        | Reply::Stored(_)
+        | Reply::StoredFields(_)
+        | Reply::Pinned(_)
+        | Reply::PinnedFields(_)
+        | Reply::Version(_)
+        | Reply::Tagged(..) => {
             unreachable!("no script returns {reply:?}")
         }
     }

@@ -42,10 +42,18 @@ impl Element {
 
     /// Converts the value into a reply, without reading it.
     pub(crate) fn reply(self) -> Reply<'static> {
+        let len = self.len();
+        self.reply_range(0..len)
+    }
+
+    /// Like [`Element::reply`], for a part of the value.
+    pub(crate) fn reply_range(self, range: Range<usize>) -> Reply<'static> {
         match self.value {
+            EntryValue::InMemory(bytes) if range.len() < bytes.len() => Reply::bytes(&bytes[range]),
             EntryValue::InMemory(bytes) => Reply::Bytes(Arc::unwrap_or_clone(bytes).into()),
             EntryValue::Stored(located) => {
-                Reply::Stored(StoredValue { key: self.stored_key.into(), range: 0..located.value_bytes, located })
+                let range = range.start as u32..range.end as u32;
+                Reply::Stored(StoredValue { key: self.stored_key.into(), range, located })
             }
         }
     }

@@ -3,6 +3,7 @@
 use super::fixture::{Collected, FORMAT, queue, queue_in};
 use super::*;
 use crate::runtime::slow::KeyPrefix;
+use crate::service::chunks::fixture::scripted;
 use crate::service::reply::WriteResult;
 use crate::service::slots::PendingRequest;
 
@@ -179,4 +180,40 @@ fn only_a_subscriber_without_a_large_reply_may_pause() {
     queue.push_reply(FORMAT, &Reply::bytes(vec![0; PAUSED_REPLY_BYTES]));
     queue.push_messages([queue.new_message(vec![0])]);
     assert!(!queue.may_pause());
+}
+
+fn push_large(queue: &Arc<ReplyQueue>, chunks: &[&'static str]) {
+    let encoded = Encoded { large: vec![(0, scripted(chunks))], ..Encoded::default() };
+    queue.push([ReplySlot::Ready(Box::new(encoded))], |_| ());
+}
+
+#[test]
+fn large_replies_keep_their_places_however_the_client_reads() {
+    let expected = "Nil;first;second;message;Nil;third;";
+    for step in 1..=expected.len() {
+        let (queue, sink) = queue(1);
+        sink.accept_only(0);
+        queue.push_reply(FORMAT, &Reply::Nil);
+        push_large(&queue, &["fir", "st;"]);
+        push_large(&queue, &["second;"]);
+        assert!(queue.push_messages([queue.new_message(b"message;".to_vec())]));
+        queue.push_reply(FORMAT, &Reply::Nil);
+        push_large(&queue, &["t", "hird", ";"]);
+        for _ in 0..expected.len().div_ceil(step) {
+            assert!(!queue.with(|slots| slots.satisfies(Wait::Drained)));
+            sink.accept_only(step);
+            queue.resume();
+        }
+        assert_eq!(sink.text(), expected);
+        assert!(queue.with(|slots| slots.satisfies(Wait::Drained) && slots.unsent() == 0));
+    }
+}
+
+#[test]
+fn a_large_reply_that_fails_closes_the_client() {
+    let (queue, sink) = queue(1);
+    push_large(&queue, &["begun", "", "rest"]);
+    queue.push_reply(FORMAT, &Reply::Nil);
+    assert_eq!(sink.text(), "begun");
+    assert!(queue.with(|slots| slots.is_closed()));
 }

@@ -48,6 +48,13 @@ impl OriginReplies {
         LE::write_u32(&mut self.value[header + 5..], if is_omitted { OMITTED } else { length as u32 });
     }
 
+    /// Names a request whose reply is known to be too long.
+    pub(crate) fn omit(&mut self, id: RequestId) {
+        self.push(id, 0, |_| 0);
+        let length_at = self.value.len() - size_of::<u32>();
+        LE::write_u32(&mut self.value[length_at..], OMITTED);
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.value.len()
     }
