@@ -298,6 +298,10 @@ impl ReplyQueue {
 
     /// Queues messages for a subscriber, and returns whether it is still open.
     pub(super) fn push_messages(self: &Arc<Self>, messages: impl IntoIterator<Item = Arc<SharedMessage>>) -> bool {
+        // Messages behind a large reply are copied to the output share, and nothing else slows their publishers down.
+        if self.outlet.memory.output.is_exhausted() && self.with(|slots| slots.is_streaming()) {
+            Arc::clone(self).evict_for_memory();
+        }
         self.with(|slots| {
             for message in messages {
                 slots.push_message(message);
@@ -315,8 +319,9 @@ impl ReplyQueue {
 
     /// Whether the client is exempt from the stall timeout.
     fn may_pause(self: &Arc<Self>) -> bool {
+        let has_few_replies = |slots: &ReplySlots| slots.unsent() < PAUSED_REPLY_BYTES && !slots.is_streaming();
         !self.sink.is_unauthenticated()
-            && self.with_state(|state| state.message_memory.is_some() && state.slots.unsent() < PAUSED_REPLY_BYTES)
+            && self.with_state(|state| state.message_memory.is_some() && has_few_replies(&state.slots))
     }
 
     /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not

@@ -217,3 +217,13 @@ fn a_large_reply_that_fails_closes_the_client() {
     assert_eq!(sink.text(), "begun");
     assert!(queue.with(|slots| slots.is_closed()));
 }
+
+#[test]
+fn messages_behind_a_large_reply_are_bounded_by_the_output_share() {
+    let memory = ClientMemory::new(16 << 20);
+    let subscribers = [paused_subscriber(&memory).0];
+    push_large(&subscribers[0], &["large"]);
+    assert!(!subscribers[0].may_pause());
+    assert!(publish(&subscribers, 5, memory.output.limit() / 10));
+    assert!(!publish(&subscribers, 7, memory.output.limit() / 10));
+}
