@@ -177,7 +177,7 @@ impl FollowerProgress {
         self.arriving_ticks > 0
     }
 
-    /// Records that the follower had no space for the probe's entries. The next probe is sent within `pause` ticks.
+    /// Records that the probe was dropped, or its entries found no space. The next probe is sent within `pause` ticks.
     pub(super) fn note_refused(&mut self, pause: u32) {
         self.pause = self.pause.min(pause);
         self.arriving_ticks = 0;

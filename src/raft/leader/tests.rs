@@ -177,3 +177,18 @@ fn a_large_entry_gets_more_time_before_it_is_resent_or_its_leader_gives_up() {
     assert_eq!(sent_at, [0, node.settings.resend_ticks + 100]);
     assert_eq!(now, node.settings.stall_ticks + 100);
 }
+
+#[test]
+fn a_large_probe_that_is_dropped_gets_no_more_time() {
+    let mut node = leader(10, 10);
+    node.link_up(NodeId(2), true);
+    node.propose(1).expect("it leads");
+    node.ready(&LargeSizes);
+    node.dropped(NodeId(2));
+    for _ in 0..node.settings.resend_ticks {
+        assert!(appends(&mut node).is_empty());
+        receive(&mut node, 2, Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false });
+        node.tick(1);
+    }
+    assert_eq!(appends(&mut node).len(), 1);
+}
