@@ -64,6 +64,12 @@ pub(crate) struct AddedFlags {
     /// cannot be combined with --listen-sentinel.
     #[arg(long, value_name = "ROLE", value_enum, default_value = "raft", env = "APEXKV_REDIS_ROLE", display_order = 7)]
     pub(super) redis_role: RedisRole,
+    /// Free disk space kept for deletes and queue workers; 0 for none [default: 4 segments, at most 1/16 of the disk]
+    ///
+    /// With less free space, new jobs and plain writes are refused, so that workers can still drain their queues. Below
+    /// feature level 3 the default is 0.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HEADROOM_BYTES", display_order = 26)]
+    pub(super) headroom_bytes: Option<u64>,
     /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory]
     ///
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.

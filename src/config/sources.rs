@@ -148,6 +148,11 @@ impl Settings {
         self.added_flags().tls_allow_without_uri
     }
 
+    /// Returns `--headroom-bytes`, if it is set.
+    pub(crate) fn headroom_bytes(&self) -> Option<u64> {
+        self.added_flags().headroom_bytes
+    }
+
     /// Returns the memory limit of the history.
     pub(crate) fn history_bytes(&self) -> u64 {
         self.added_flags().history_bytes()

@@ -123,6 +123,10 @@ impl Footprint<'_> {
         } else {
             records.truncate(start);
         }
+        if fits && self.solo.is_none() {
+            let space_use = self.cells.iter().map(|cell| cell.state.space_use).max().unwrap_or_default();
+            space_use.note_in(&mut records[start..]);
+        }
         fits
     }
 

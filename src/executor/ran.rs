@@ -9,6 +9,7 @@ use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
@@ -26,9 +27,15 @@ pub(super) fn run_job<J: Job>(
     if let Some(abort) = final_abort.as_ref().filter(|abort| abort.term == term) {
         return Err(Stop::Abort(abort.fault.clone()));
     }
+    if shared.space.is_short.load(Relaxed) {
+        overlay.open_balance();
+    }
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
+    }
+    if matches!(result, Ok(_) | Err(Stop::Error(_))) {
+        overlay.close_balance()?;
     }
     result
 }

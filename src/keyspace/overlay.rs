@@ -2,6 +2,7 @@
 //! optimistic concurrency: a group's entry takes effect only if every key that was read from the store still has the
 //! same version, and no key has changed under a prefix that a transaction has listed.
 
+use crate::keyspace::balance::{Balance, UsedKey};
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::cells::{Cell, CellState, Cells, Key, OpenCollection};
 use crate::keyspace::database::key_count;
@@ -126,6 +127,8 @@ pub(crate) struct Overlay<'a, 'b> {
     cached_bytes: usize,
     has_listed: bool,
     effects: RunEffects,
+    /// Only while space is short.
+    balance: Option<Balance>,
 }
 
 impl<'a, 'b> Overlay<'a, 'b> {
@@ -149,7 +152,30 @@ impl<'a, 'b> Overlay<'a, 'b> {
             cached_bytes: 0,
             has_listed: false,
             effects: RunEffects::default(),
+            balance: None,
         }
+    }
+
+    /// Has the run count what it adds and frees.
+    pub(crate) fn open_balance(&mut self) {
+        self.balance = Some(Balance::default());
+    }
+
+    /// Notes in the changed cells what the run needs space for.
+    pub(crate) fn close_balance(&mut self) -> Result<(), Stop> {
+        let Some(mut balance) = self.balance.take().filter(|_| self.effects.changes) else { return Ok(()) };
+        let keys = self.touched.iter().map(|(number, before)| {
+            let cell = &self.cells.all[*number];
+            UsedKey { key: &cell.key, before: before.entry.as_ref(), after: cell.state.entry.as_ref() }
+        });
+        balance.count_keys(keys, |id| self.elements(id))?;
+        for (number, before) in &self.touched {
+            let state = &mut self.cells.all[*number].state;
+            if state.is_changed {
+                balance.note_in(state, before);
+            }
+        }
+        Ok(())
     }
 
     /// The effects of the run so far.
@@ -477,6 +503,9 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn put_element(&mut self, id: u64, key: &[u8], value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
         let (change, length_before) = self.elements(id)?.prepare(key, value, self.cells.runs)?;
+        if let Some(balance) = &mut self.balance {
+            balance.count_element(id, key, length_before, change.value.as_ref().map(|value| value.len()));
+        }
         if change.value.is_none() && length_before.is_none() {
             return Ok(None);
         }
@@ -682,6 +711,12 @@ impl KeyspaceView for Overlay<'_, '_> {
         }
         cell.state.is_watched_absent = cell.version == 0;
         Ok(cell.version > 0 || !self.base.source.removed_after(key, since))
+    }
+
+    fn note_delivery(&mut self) {
+        if let Some(balance) = &mut self.balance {
+            balance.takes = true;
+        }
     }
 
     fn run_again(&mut self) -> Result<(), Stop> {

@@ -142,6 +142,7 @@ pub(crate) trait KeyspaceView {
     fn is_unchanged(&mut self, _key: &[u8], _since: u64) -> Result<bool, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    fn note_delivery(&mut self) {}
     fn run_again(&mut self) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -605,6 +606,11 @@ impl<'t> Txn<'t> {
     pub(crate) fn is_unchanged(&mut self, key: &[u8], since: u64) -> Result<bool, Stop> {
         self.require(Need::Read(key))?;
         self.view.is_unchanged(&self.stored_key(key)?, since)
+    }
+
+    /// Marks the command as that of a queue's consumer, although it may remove nothing.
+    pub(crate) fn note_delivery(&mut self) {
+        self.view.note_delivery();
     }
 
     /// Has the command run again after its changes have taken effect. Only the reply of the last run is sent.

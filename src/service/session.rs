@@ -14,6 +14,7 @@ use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::running_script::RunningScript;
 use crate::service::script_cache::ScriptCache;
+use crate::service::space::PublishedSpace;
 use crate::service::standing::PublishedStanding;
 use crate::service::users::caller::Caller;
 use crate::service::values::Values;
@@ -63,6 +64,7 @@ pub(crate) struct SharedState {
     pub(crate) fences: Mutex<Fences>,
     /// Whether this node leads, and accepts only removals because disks are full.
     pub(crate) lacks_space: AtomicBool,
+    pub(crate) space: PublishedSpace,
 }
 
 impl SharedState {

@@ -207,6 +207,7 @@ impl<'a> Group<'a> {
 
     /// Stores a pending entry. `owner` is the consumer that has had it so far.
     pub(super) fn assign(&self, txn: &mut Txn<'_>, pending: &Pending, owner: Option<&Label>) -> Result<(), Stop> {
+        txn.note_delivery();
         let key = |consumer| id_key(&self.label.pending(consumer), pending.id);
         if owner != Some(&pending.consumer) {
             if owner.is_some() {

@@ -15,6 +15,7 @@ use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::{self, Op, Operation};
+use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
@@ -26,6 +27,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 const NAME: &[u8] = b"name";
 
@@ -508,4 +510,49 @@ fn a_string_that_shares_a_long_record_only_with_elements_gets_its_own_crc() {
         record::ops(record::view(&node.last.borrow()).0.payload)
             .any(|op| matches!(op, Some(Op::Typed(put)) if put.key == NAME))
     );
+}
+
+type CommandStep = fn(&mut Txn<'_>) -> Result<(), Stop>;
+
+/// Runs the steps as one command while space is short, on a long list and a large hash. Returns `None` if a full disk
+/// would accept its entry.
+fn space_use_of(steps: &[CommandStep]) -> Option<SpaceUse> {
+    let node = Node::new();
+    node.fill(NAME, 0..600);
+    node.run((0..50).map(|number| job(move |txn| push(txn, b"queue", number))));
+    node.shared.space.is_short.store(true, Relaxed);
+    let steps = steps.to_vec();
+    assert_eq!(node.run([job(move |txn| steps.iter().try_for_each(|step| step(txn)))]), [""; 0]);
+    let record = node.last.borrow();
+    record::may_add_values(&record).then(|| SpaceUse::of(&record))
+}
+
+fn push(txn: &mut Txn<'_>, name: &[u8], number: usize) -> Result<(), Stop> {
+    txn.open(name, ValueType::List)?.put(txn, &key(number), vec![7; 5_000])?;
+    Ok(())
+}
+
+#[test]
+fn while_space_is_short_an_entry_tells_consumers_from_producers() {
+    let enqueue = |txn: &mut Txn<'_>| push(txn, b"queue", 50);
+    let pop = |txn: &mut Txn<'_>| txn.open(b"queue", ValueType::List)?.remove(txn, &key(0)).map(drop);
+    let store = |txn: &mut Txn<'_>| txn.put(b"job", vec![7; 20_000], 0);
+    let lock = |txn: &mut Txn<'_>| txn.put(b"lock", Vec::new(), 0);
+    let deliver = |txn: &mut Txn<'_>| {
+        txn.note_delivery();
+        Ok(())
+    };
+    let rename = |txn: &mut Txn<'_>| {
+        let entry = txn.get_any(NAME)?.expect("it was filled");
+        txn.move_value(NAME, &entry, b"new", 0)
+    };
+    assert_eq!(space_use_of(&[store, enqueue]), Some(SpaceUse::Producing));
+    assert_eq!(space_use_of(&[store]), Some(SpaceUse::Bookkeeping));
+    assert_eq!(space_use_of(&[|txn| push(txn, b"replies", 0)]), Some(SpaceUse::Bookkeeping));
+    assert_eq!(space_use_of(&[|txn| push(txn, b"queue", 0)]), Some(SpaceUse::Consuming), "it adds nothing");
+    assert_eq!(space_use_of(&[pop, store]), Some(SpaceUse::Consuming));
+    assert_eq!(space_use_of(&[deliver, lock]), Some(SpaceUse::Consuming));
+    assert_eq!(space_use_of(&[pop, lock]), None);
+    assert_eq!(space_use_of(&[|txn| txn.remove(NAME), store]), None);
+    assert!(space_use_of(&[rename, store]).is_some(), "the elements stay");
 }

@@ -5,14 +5,11 @@ use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
 use crate::replica::hold::{HeldBatch, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause, Outcome};
-use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::replica::time::HANDOVER;
 use crate::replica::waiting::PendingRequests;
 use crate::replica::{PERMISSIONS_CHANGED, Replica, bound, listed};
 use crate::storage::files::origin::fence_in;
 use crate::storage::files::{record, summary};
-use crate::storage::log::LogSpace;
-use crate::storage::log::spare::Purpose;
 
 const OTHER_TERM: &str = "the leader has changed since the request was sent; try again";
 const BEHIND_LARGE_ENTRY: &str = "the transaction waits for an earlier one that changes many keys; try again";
@@ -143,13 +140,7 @@ impl<C: Clone> Replica<C> {
     /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before
     /// them.
     fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), WriteRefusal> {
-        // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
-        if self.applier.index_bytes() >= self.limits.index_bytes && summary::may_grow_index(records) {
-            let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a \
-                        higher limit";
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text))
-                .counted(|all| &all.busy_index));
-        }
+        self.check_headroom(records)?;
         let backlog = self.check_backlog(bytes);
         // Check the space even if there is a backlog: a batch must not be held only to fail afterwards.
         if backlog.is_ok() || self.admission_control {
@@ -193,29 +184,5 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_quorum));
         }
         Ok(())
-    }
-
-    /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only
-    /// delete keys, which is allowed on a full disk.
-    fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), WriteRefusal> {
-        if let Err(busy) = self.check_cluster_space(records, &removes) {
-            let reason = if self.node.has_full_voter() { RefusalReason::Persistent } else { RefusalReason::Backlog };
-            return Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_nodes));
-        }
-        let space = self.log.room(bytes);
-        self.preparing.note_space(space);
-        let may_remove = self.preparing.is_disk_full() && removes();
-        let fits =
-            if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
-        if fits {
-            return Ok(());
-        }
-        let reason = if self.preparing.has_failed(space, self.now) {
-            RefusalReason::Persistent
-        } else {
-            RefusalReason::NoSegment
-        };
-        let busy = if may_remove { Busy::new(Cause::Disk, TOO_MANY_DELETES) } else { self.preparing.refuse(space) };
-        Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_room))
     }
 }

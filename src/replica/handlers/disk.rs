@@ -40,6 +40,7 @@ impl<C: Clone> Replica<C> {
             Completion::Listed(segment) => {
                 self.log.add_prepared(segment);
                 self.preparing.succeeded();
+                self.maintenance.progress_at = self.now;
                 // Expiry records get the new segment before held batches can fill it.
                 self.clock.retry_now();
             }

@@ -8,7 +8,7 @@ use crate::storage::files::value_type::{ValueKind, ValueType};
 /// More operations than feature level 2 allows.
 const MANY: u32 = MAX_OPERATIONS_LEVEL_2 as u32 + 100;
 
-fn upgraded(limits: Limits) -> Alone {
+pub(super) fn upgraded(limits: Limits) -> Alone {
     let mut alone = Alone::new(limits);
     alone.replica.enable_upgrades(Arc::default());
     alone.replica.enable_admission_control();
@@ -17,13 +17,13 @@ fn upgraded(limits: Limits) -> Alone {
     alone
 }
 
-fn record(ops: &[Op<'_>]) -> Vec<u8> {
+pub(super) fn record(ops: &[Op<'_>]) -> Vec<u8> {
     let mut record = Vec::new();
     encode_ops(&mut record, ops);
     record
 }
 
-fn head(key: &[u8], collection: u64, shrinks: bool) -> Op<'_> {
+pub(super) fn head(key: &[u8], collection: u64, shrinks: bool) -> Op<'_> {
     Op::Typed(TypedPut {
         key,
         value: b"",

@@ -140,7 +140,7 @@ impl Engine {
         let named: BTreeSet<u64> = model.values().map(|stored| stored.kind.collection).collect();
         let orphaned = model.keys().filter(|key| split_element(key).is_some_and(|(id, _)| !named.contains(&id)));
         let mut found = BTreeSet::new();
-        self.store.visit_orphaned_elements(|key| found.insert(key.to_vec()));
+        self.store.visit_orphaned_elements(u64::MAX, |key| found.insert(key.to_vec()));
         assert!(found.iter().eq(orphaned) && self.store.orphaned_elements() == found.len() as u64);
     }
 
@@ -249,7 +249,7 @@ fn a_rename_makes_no_orphan_in_either_order() {
     engine.write(&[put(&item, b"item", ValueType::String, 0), put(b"a", b"", ValueType::List, 7)]);
     engine.write(&[Operation::Remove { key: b"a" }.into(), put(b"b", b"", ValueType::List, 7)]);
     assert_eq!(engine.store.orphaned_elements(), 0);
-    engine.store.visit_orphaned_elements(|key| panic!("{key:?} would be collected"));
+    engine.store.visit_orphaned_elements(u64::MAX, |key| panic!("{key:?} would be collected"));
     engine.write(&[put(b"c", b"", ValueType::List, 7), Operation::Remove { key: b"b" }.into()]);
     assert_eq!(engine.store.orphaned_elements(), 0);
     engine.write(&[Operation::Set { key: b"c", value: b"string" }.into()]);

@@ -1,0 +1,88 @@
+//! Refuses producers before consumers while the disks or the index fill up.
+
+use crate::replica::Replica;
+use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
+use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::outcome::{Busy, Cause};
+use crate::storage::files::feature::Feature;
+use crate::storage::files::space_use::SpaceUse;
+use crate::storage::files::summary;
+
+const INDEX_FULL: &str =
+    "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
+const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
+                             of queues; delete keys or enlarge the disk, and writes resume automatically";
+
+impl<C: Clone> Replica<C> {
+    /// Takes the host's latest measurements. See [`DiskSpace::of_majority`].
+    pub(crate) fn set_disk_space(&mut self, own: DiskSpace, majority: DiskSpace) {
+        if own.free > self.headroom.own.free {
+            self.preparing.retry_now();
+        }
+        self.headroom.own = own;
+        self.headroom.majority = majority;
+        let bytes = self.headroom_of(majority);
+        if majority.free >= bytes {
+            self.headroom.live_bytes_max = None;
+        } else if self.headroom.live_bytes_max.is_none() {
+            let live = self.applier.store().live_bytes();
+            self.headroom.live_bytes_max = Some(live + share(SpaceUse::Bookkeeping, bytes));
+        }
+    }
+
+    fn headroom_of(&self, disk: DiskSpace) -> u64 {
+        match self.headroom.configured_bytes {
+            Some(bytes) => bytes,
+            None if Feature::Headroom.is_available_at(self.level()) => disk.default_headroom(self.log.usual_bytes()),
+            None => 0,
+        }
+    }
+
+    /// The size of the headroom on this node's disk.
+    pub(crate) fn headroom_bytes(&self) -> u64 {
+        self.headroom_of(self.headroom.own)
+    }
+
+    /// Whether this node's disk has no free space besides.
+    pub(super) fn is_in_headroom(&self) -> bool {
+        self.headroom.own.free < self.headroom_bytes()
+    }
+
+    /// Whether the admission of a record depends on what it adds and frees.
+    pub(crate) fn is_space_short(&self) -> bool {
+        self.headroom.live_bytes_max.is_some() || self.is_index_full() || self.lacks_space()
+    }
+
+    fn is_index_full(&self) -> bool {
+        self.applier.index_bytes() >= self.limits.index_bytes
+    }
+
+    /// Checks that these client records take no space that is kept for others.
+    pub(super) fn check_headroom(&self, records: &[u8]) -> Result<(), WriteRefusal> {
+        let refusal = |cause, text| WriteRefusal::new(RefusalReason::Persistent, Busy::new(cause, text));
+        if self.exceeds_index_share(records) {
+            return Err(refusal(Cause::Index, INDEX_FULL).counted(|all| &all.busy_index));
+        }
+        if self.exceeds_disk_share(records) {
+            return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
+        }
+        Ok(())
+    }
+
+    /// Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
+    fn exceeds_index_share(&self, records: &[u8]) -> bool {
+        self.is_index_full()
+            && summary::may_grow_index(records)
+            && self.applier.index_bytes() >= index_bytes_max(SpaceUse::of(records), self.limits.index_bytes)
+    }
+
+    fn exceeds_disk_share(&self, records: &[u8]) -> bool {
+        let Some(live_bytes_max) = self.headroom.live_bytes_max else { return false };
+        let is_used_up = match SpaceUse::of(records) {
+            SpaceUse::Consuming => false,
+            SpaceUse::Bookkeeping => self.applier.store().live_bytes() >= live_bytes_max,
+            SpaceUse::Producing => true,
+        };
+        is_used_up && summary::may_add_values(records)
+    }
+}
