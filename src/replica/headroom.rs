@@ -46,6 +46,9 @@ pub(crate) struct Headroom {
     /// While the majority is in its headroom: the live bytes up to which bookkeeping is admitted. The free space would
     /// be a poor measure for that, since merges make it swing by whole segments.
     pub(super) live_bytes_max: Option<u64>,
+    /// The bytes that removals may take before they wait for merges. Short keys would otherwise be removed faster than
+    /// they are reclaimed, until no merge fits any more.
+    pub(super) removal_credit: u64,
     /// Since when the log has taken only small deletes, in milliseconds since startup.
     pub(super) full_since: Option<u64>,
 }
@@ -57,6 +60,7 @@ impl Default for Headroom {
             own: DiskSpace::UNKNOWN,
             majority: DiskSpace::UNKNOWN,
             live_bytes_max: None,
+            removal_credit: 0,
             full_since: None,
         }
     }

@@ -96,7 +96,8 @@ def drain_queue(name: str, limit: str, scratch: Scratch, options: Namespace) -> 
     tally = app.tally()
     if not backlog or events["error"] or tally.lost or tally.repeated or tally.exits:
         raise Failure(f"{tally}, with {events['error']} errors of workers; see {app.journal.path}")
-    cluster.wait_for_space()
+    if limit == "disk":
+        cluster.wait_for_space()
     return f"a backlog of {backlog:,} jobs and {events['sent'] - backlog:,} later ones ran once each"
 
 

@@ -173,7 +173,10 @@ pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
     Some(if used >= limit {
         (
             Critical,
-            format!("Its index of keys is full ({size}), so as the leader it accepts only reads and deletes. {remedy}"),
+            format!(
+                "Its index of keys is full ({size}), so as the leader it accepts only reads, deletes and queue \
+                 workers. {remedy}"
+            ),
         )
     } else {
         (Warning, format!("Its index of keys is at {percent} % of {size}, and at 100 % writes are refused. {remedy}"))

@@ -122,6 +122,7 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER))
                 .counted(|all| &all.busy_no_leader));
         };
+        self.charge_removals(&batch.records);
         let records = std::mem::take(&mut batch.records);
         if let Some(fence) = fence_in(&records) {
             self.fences.raise(fence);
@@ -157,6 +158,7 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.check_backlog(records.len())?;
         }
+        self.pace_removals(records)?;
         self.check_space(records, records.len(), || true)
     }
 

@@ -5,13 +5,19 @@ use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
 use crate::replica::hold::{RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
 use crate::storage::files::feature::Feature;
-use crate::storage::files::space_use::SpaceUse;
+use crate::storage::files::space_use::{SpaceUse, removal_cost};
 use crate::storage::files::summary;
 
 const INDEX_FULL: &str =
     "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
 const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
                              of queues; delete keys or enlarge the disk, and writes resume automatically";
+const MERGES_BEHIND: &str = "the disk is nearly full, and deletes wait until merges have freed space; try again";
+
+/// The next merge begins within this time after the last, if there is one.
+const MERGE_GAP_MS: u64 = 20;
+/// Each look at the files grants removals `1 / CREDIT_DIVISOR` of a segment, so that none waits for a long merge.
+const CREDIT_DIVISOR: u64 = 256;
 
 impl<C: Clone> Replica<C> {
     /// Takes the host's latest measurements. See [`DiskSpace::of_majority`].
@@ -21,6 +27,9 @@ impl<C: Clone> Replica<C> {
         }
         self.headroom.own = own;
         self.headroom.majority = majority;
+        if !self.is_in_headroom() {
+            self.headroom.removal_credit = self.log.usual_bytes() / 2;
+        }
         let bytes = self.headroom_of(majority);
         if majority.free >= bytes {
             self.headroom.live_bytes_max = None;
@@ -66,7 +75,34 @@ impl<C: Clone> Replica<C> {
         if self.exceeds_disk_share(records) {
             return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
         }
+        self.pace_removals(records)
+    }
+
+    /// Holds these records if they remove keys while merges are behind.
+    pub(super) fn pace_removals(&self, records: &[u8]) -> Result<(), WriteRefusal> {
+        if self.headroom.removal_credit == 0 && self.merges_set_the_pace() && removal_cost(records) > 0 {
+            return Err(WriteRefusal::new(RefusalReason::Backlog, MERGES_BEHIND.into()).counted(|all| &all.busy_room));
+        }
         Ok(())
+    }
+
+    pub(super) fn merges_set_the_pace(&self) -> bool {
+        let is_at_work = !self.maintenance.is_idle() || self.now < self.maintenance.progress_at + MERGE_GAP_MS;
+        is_at_work && self.is_in_headroom()
+    }
+
+    /// Counts the commands that this leader proposes against the credit for removals.
+    pub(super) fn charge_removals(&mut self, records: &[u8]) {
+        if self.is_in_headroom() {
+            self.headroom.removal_credit = self.headroom.removal_credit.saturating_sub(removal_cost(records));
+        }
+    }
+
+    /// Lets removals have the bytes that merges have `freed`.
+    pub(crate) fn credit_removals(&mut self, freed: u64) {
+        let segment = self.log.usual_bytes();
+        let credit = self.headroom.removal_credit + freed.max(segment / CREDIT_DIVISOR);
+        self.headroom.removal_credit = credit.min(segment / 2);
     }
 
     /// Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.

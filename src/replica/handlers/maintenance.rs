@@ -140,7 +140,9 @@ impl<C: Clone> Replica<C> {
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
         self.request_scrub();
         (self.maintenance.file_bytes, self.maintenance.live_bytes) = self.log.file_bytes();
-        self.maintenance.disk_bytes = self.log.disk_bytes();
+        let disk_bytes = self.log.disk_bytes();
+        self.credit_removals(self.maintenance.disk_bytes.saturating_sub(disk_bytes));
+        self.maintenance.disk_bytes = disk_bytes;
         self.actions.discard.add(self.log.take_unpinned());
         self.reclaim_space();
         self.seal_if_quiet();

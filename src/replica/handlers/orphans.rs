@@ -66,8 +66,9 @@ impl<C: Clone> Replica<C> {
         if !removals.is_empty() {
             return Some(removals);
         }
-        let is_tight = is_full || free < self.headroom_bytes() / 2;
-        if is_tight && !self.maintenance.is_idle() {
+        // Clients get the last of the credit.
+        let lacks_credit = self.merges_set_the_pace() && self.headroom.removal_credit < self.log.usual_bytes() / 4;
+        if lacks_credit || (is_full && !self.maintenance.is_idle()) {
             self.collector.retry_at = self.now + RETRY_AFTER;
             return None;
         }

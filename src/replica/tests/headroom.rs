@@ -99,6 +99,20 @@ fn the_index_may_exceed_its_limit_by_a_twentieth_for_consumers() {
 }
 
 #[test]
+fn in_the_headroom_deletes_do_not_outrun_a_merge() {
+    let mut alone = upgraded(Limits::default());
+    assert!(alone.admits(noted(Producing, b"k", 1)));
+    alone.replica.set_disk_space(LOW, LOW);
+    assert!(alone.admits(removal(300_000)));
+    alone.replica.maintenance.merge.running = true;
+    alone.request(vec![Request::Write { slot: 0 }], record(&[Operation::Remove { key: b"k" }.into()]));
+    assert!(alone.replies_of_turns(10).is_empty());
+    alone.replica.credit_removals(1_000);
+    alone.replies_of_turns(10);
+    assert!(!alone.has(b"k"));
+}
+
+#[test]
 fn deletes_on_a_full_disk_wait_for_the_next_spare_segment() {
     let mut alone = on_a_full_disk();
     for number in 0..100 {

@@ -2,12 +2,14 @@
 //!
 //! The executor notes it in the unsealed header. Sealing overwrites the note, so it never reaches a log.
 
-use crate::storage::files::record::{self, Op, Operation};
+use crate::storage::files::record::{self, Change, Op, Operation};
 
 /// The note is in the last byte of the header's CRC.
 const NOTE_AT: usize = record::HEADER_BYTES - 1;
 /// A longer record holds data, and not just a lock or a lease.
 const LOCK_BYTES_MAX: usize = 1024;
+/// A removal is this much longer in a hint than in the log.
+const HINT_EXTRA_BYTES: usize = 15;
 
 /// The greatest is refused first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,4 +62,14 @@ fn takes_lock(bytes: &[u8]) -> bool {
 pub(crate) fn only_publish(records: &[u8]) -> bool {
     let all = || record::split(records).flat_map(ops);
     all().all(|op| op.effect().is_none()) && all().any(|op| matches!(op, Op::Message { .. }))
+}
+
+/// About the bytes that the removals in these records take, in the log and in a hint.
+pub(crate) fn removal_cost(records: &[u8]) -> u64 {
+    let mut all = record::split(records).flat_map(ops);
+    let first = all.by_ref().take(record::MAX_OPERATIONS);
+    let removals = first.filter(|op| op.untyped().change() == Some(Change::Removed));
+    let cost: usize = removals.map(|op| 2 * op.bytes() + HINT_EXTRA_BYTES).sum();
+    // The Raft thread has no time for the others.
+    if all.next().is_some() { 2 * records.len() as u64 } else { cost as u64 }
 }
