@@ -5,13 +5,19 @@ use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
 use crate::replica::hold::{RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
 use crate::storage::files::feature::Feature;
+use crate::storage::files::record::{self, MAX_OPERATIONS_LEVEL_2};
 use crate::storage::files::space_use::{SpaceUse, removal_cost};
 use crate::storage::files::summary;
+
+/// A record with very many operations needs so many times its size free.
+const FREE_BYTES_FACTOR: u64 = 4;
 
 const INDEX_FULL: &str =
     "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
 const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
                              of queues; delete keys or enlarge the disk, and writes resume automatically";
+const TOO_MANY_KEYS: &str = "the disk is too full for a command that changes so many keys or elements; work in steps \
+                             of 20,000, or enlarge the disk";
 const MERGES_BEHIND: &str = "the disk is nearly full, and deletes wait until merges have freed space; try again";
 
 /// The next merge begins within this time after the last, if there is one.
@@ -75,7 +81,18 @@ impl<C: Clone> Replica<C> {
         if self.exceeds_disk_share(records) {
             return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
         }
+        if self.lacks_space_for_many_keys(records) {
+            return Err(refusal(Cause::Disk, TOO_MANY_KEYS).counted(|all| &all.busy_room));
+        }
         self.pace_removals(records)
+    }
+
+    /// The hint and the merge of a record beyond the limits of feature level 2 may exceed the reserve, and a hint that
+    /// does not fit blocks all later ones.
+    fn lacks_space_for_many_keys(&self, records: &[u8]) -> bool {
+        let free = self.headroom.own.free.min(self.headroom.majority.free);
+        let has_many = |bytes| record::ops(record::view(bytes).0.payload).nth(MAX_OPERATIONS_LEVEL_2).is_some();
+        free < FREE_BYTES_FACTOR * records.len() as u64 && record::split(records).any(has_many)
     }
 
     /// Holds these records if they remove keys while merges are behind.
