@@ -3,6 +3,7 @@
 //! The executor notes it in the unsealed header. Sealing overwrites the note, so it never reaches a log.
 
 use crate::storage::files::record::{self, Change, Op, Operation};
+use crate::storage::files::reserved::is_reserved;
 
 /// The note is in the last byte of the header's CRC.
 const NOTE_AT: usize = record::HEADER_BYTES - 1;
@@ -53,7 +54,9 @@ fn ops(bytes: &[u8]) -> impl Iterator<Item = Op<'_>> {
 /// Whether it is a `SET` with `NX` and a TTL.
 fn takes_lock(bytes: &[u8]) -> bool {
     ops(bytes).zip(ops(bytes).skip(1)).any(|(first, second)| match (first.untyped(), second.untyped()) {
-        (Operation::Check { key: absent, version: 0 }, Operation::SetWithLife { key, .. }) => absent == key,
+        (Operation::Check { key: absent, version: 0 }, Operation::SetWithLife { key, .. }) => {
+            absent == key && !is_reserved(key)
+        }
         _ => false,
     })
 }
