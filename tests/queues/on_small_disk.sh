@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs SMALL_DISK_SERVER with these flags, and with a file system of SMALL_DISK_BYTES at SMALL_DISK_PATH that only it sees.
+# Runs SMALL_DISK_SERVER with these flags, on a file system of SMALL_DISK_BYTES at SMALL_DISK_PATH that only it sees.
 set -eu
 if [ -z "${SMALL_DISK_IS_PRIVATE:-}" ]; then
     export SMALL_DISK_IS_PRIVATE=yes
