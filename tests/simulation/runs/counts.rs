@@ -151,12 +151,12 @@ pub(crate) struct Counts {
     pub(crate) upgrades_with_data: u64,
     /// Segments that were started without fill.
     pub(crate) segments_without_fill: u64,
+    /// Deaths while a batch was written to such a segment.
+    pub(crate) marked_batches_interrupted: u64,
     /// Rounds of a Raft thread that ended within an entry, and the backups and power cuts at such a moment.
     pub(crate) partial_rounds: u64,
     pub(crate) partial_backups: u64,
     pub(crate) partial_power_cuts: u64,
-    /// Deaths while a batch was written to such a segment.
-    pub(crate) marked_batches_interrupted: u64,
     pub(crate) watch_events: u64,
     /// States that were sent because the history had left a watch behind.
     pub(crate) watch_resyncs: u64,
@@ -283,10 +283,10 @@ pub(crate) const COUNTERS: [(&str, CounterField); 109] = [
     ("upgrades of the level", |all| &mut all.upgrades),
     ("of these with data", |all| &mut all.upgrades_with_data),
     ("segments without fill", |all| &mut all.segments_without_fill),
+    ("their batches interrupted", |all| &mut all.marked_batches_interrupted),
     ("rounds within an entry", |all| &mut all.partial_rounds),
     ("backups within an entry", |all| &mut all.partial_backups),
     ("power cuts within an entry", |all| &mut all.partial_power_cuts),
-    ("their batches interrupted", |all| &mut all.marked_batches_interrupted),
     ("events of watches", |all| &mut all.watch_events),
     ("watches resynchronized", |all| &mut all.watch_resyncs),
     ("pages of earlier states", |all| &mut all.watch_pages_undone),
