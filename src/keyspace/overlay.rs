@@ -126,6 +126,8 @@ pub(crate) struct Overlay<'a, 'b> {
     /// Bytes of the stored strings that it keeps in memory.
     cached_bytes: usize,
     has_listed: bool,
+    /// Whether the run reads the applied state itself, where an overdue key still exists.
+    is_solo: bool,
     effects: RunEffects,
     /// Only while space is short.
     balance: Option<Balance>,
@@ -151,6 +153,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             logged_bytes: 0,
             cached_bytes: 0,
             has_listed: false,
+            is_solo: false,
             effects: RunEffects::default(),
             balance: None,
         }
@@ -647,6 +650,9 @@ impl KeyspaceView for Overlay<'_, '_> {
             self.cells.listed_from = store.applied();
         }
         self.cells.listed.add(prefix);
+        if self.is_solo {
+            return Ok(());
+        }
         let overdue = store.ended(self.base.expired_at, OVERDUE_KEYS_MAX);
         self.anchor();
         // Reading removes them. Otherwise the transaction would list keys that it then finds absent.
@@ -729,6 +735,7 @@ impl KeyspaceView for Overlay<'_, '_> {
     }
 
     fn applied_state(&mut self) -> Result<&Values, Stop> {
+        self.is_solo = true;
         self.anchor();
         Ok(self.base.source.values().expect("a source for solo jobs has values"))
     }

@@ -486,6 +486,9 @@ fn a_compare_of_many_keys_names_only_some_and_any_change_of_them_voids_its_entry
     let mut node = Node::new();
     let count = decide::COMPARED_KEYS_MAX + 100;
     node.fill(count, b"");
+    // It must not wait for an overdue key, whose expiry may be postponed for its sake.
+    node.direct(&[Operation::SetWithLife { key: b"k", value: b"", life: 1 }]);
+    node.expired_at = 1;
     let have_no_lease = Compare { target: CompareTarget::Lease as i32, ..is_absent("k", "l").remove(0) };
     node.start(&txn(vec![have_no_lease], vec![put("a")], Vec::new()));
     node.batch();
