@@ -25,6 +25,10 @@ const FLUSH_BYTES: usize = 16 << 10;
 const NAME_OVERHEAD: usize = 128;
 /// A page of SCAN ends early once it takes this part of the memory that its run has left.
 const SCAN_MEMORY_PART: usize = 4;
+/// Without COUNT, SCAN in a transaction visits this many keys, since scripts for 0.2.0 may ignore the cursor. It ends
+/// early once it has found this many names, so that a script can still unpack the page.
+const NESTED_SCAN_KEYS: usize = 1_000_000;
+const NESTED_SCAN_NAMES: usize = 3_500;
 /// RANDOMKEY chooses among this many consecutive keys.
 const RANDOM_AMONG: usize = 1_000;
 
@@ -190,24 +194,33 @@ pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cursor: u64 = args.text(1).parse().map_err(|_| "invalid cursor")?;
     let mut pattern = &b"*"[..];
-    let mut count = 10;
+    let mut count = None;
     let mut wanted_type = None;
     let mut rest = OptionReader::new(args, 2);
     while let Some(option) = rest.option() {
         match &*option {
             "MATCH" => pattern = key_pattern(rest.value()?)?,
-            "COUNT" => count = scan_count(rest.value()?)?,
+            "COUNT" => count = Some(scan_count(rest.value()?)?),
             "TYPE" => wanted_type = Some(rest.value()?),
             _ => return Err(SYNTAX.into()),
         }
     }
+    let (count, enough_names) = match count {
+        Some(count) => (count, count),
+        None if txn.is_nested => (NESTED_SCAN_KEYS, NESTED_SCAN_NAMES),
+        None => (10, 10),
+    };
     // An unknown cursor restarts the scan, which may repeat keys. An error would jam a client that stores its cursor.
     let mut listing = Listing::new(pattern, txn.shared.cursors.key(cursor).unwrap_or_default());
-    listing.advance(txn, count)?;
+    listing.advance(txn, enough_names)?;
     // A client's thread has no memory for more than that.
     let memory_max = txn.meter().map_or(0, |meter| meter.memory_left() / SCAN_MEMORY_PART);
-    while listing.has_more && listing.visited < count && listing.memory() < memory_max {
-        listing.advance(txn, count - listing.visited)?;
+    while listing.has_more
+        && listing.visited < count
+        && listing.names.len() < enough_names
+        && listing.memory() < memory_max
+    {
+        listing.advance(txn, enough_names.min(count - listing.visited))?;
     }
     let next = if listing.has_more { txn.shared.cursors.add(&listing.last) } else { 0 };
     scan_reply(txn, next, listing.names, wanted_type)

@@ -163,4 +163,8 @@ fn a_scan_in_a_script_follows_count_and_sees_the_changes_of_the_script() {
     assert_eq!(eval(&mut redis, "return redis.call('SCAN', 5, 'COUNT', 1)[2]"), Reply::texts(&["a"]));
     redis.run(&format!("MSET {}", each("# v", 0..10_100)));
     assert_eq!(eval(&mut redis, "return #redis.call('SCAN', 0, 'COUNT', 10050)[2]"), Reply::Number(10_050));
+    // Without COUNT, a page has all of a few matches, and never too many to unpack.
+    redis.run("SET zz 1");
+    assert_eq!(eval(&mut redis, "return redis.call('SCAN', 0, 'MATCH', '*zz')[2]"), Reply::texts(&["zz"]));
+    assert_eq!(eval(&mut redis, "return #redis.call('SCAN', 0)[2]"), Reply::Number(3_500));
 }
