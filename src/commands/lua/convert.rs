@@ -11,6 +11,8 @@ use mlua::{Lua, Table, Value as LuaValue};
 
 /// The memory of a value in a reply, besides its bytes.
 const VALUE_OVERHEAD: usize = size_of::<Reply<'_>>() + 16;
+/// The unused capacity of a list counts up to this size. The pages of a larger one are never touched.
+const SPARE_BYTES_MAX: usize = 128 << 10;
 
 /// Returns the length of the strings among the arguments of `redis.call`. All of them may be the same long one.
 pub(super) fn string_bytes(values: &[LuaValue]) -> usize {
@@ -177,7 +179,13 @@ impl ResultReader<'_> {
             }
             entries.push(read(self, &key, &value));
         }
+        self.count_spare::<T>(entries.capacity() - entries.len());
         entries
+    }
+
+    /// Counts the unused slots of a list. A short one may have more of them than values.
+    fn count_spare<T>(&mut self, slots: usize) {
+        self.bytes += SPARE_BYTES_MAX.min(slots * size_of::<T>());
     }
 
     /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying
@@ -224,6 +232,7 @@ impl ResultReader<'_> {
         {
             list.push(self.value(&value, depth + 1));
         }
+        self.count_spare::<Reply<'static>>(list.capacity() - list.len());
         Reply::Array(list)
     }
 }
