@@ -119,6 +119,7 @@ impl ResultReader<'_> {
         let bytes_max = watchdog.memory_left(lua);
         let mut reader = ResultReader { lua, watchdog, resp3, bytes: 0, bytes_max, is_too_deep: false };
         let reply = reader.value(value, 0);
+        watchdog.note_usage(watchdog.used_memory(lua) + reader.bytes);
         if reader.bytes > bytes_max {
             return Err(no_memory());
         }

@@ -10,6 +10,7 @@ use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
 use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::Stop;
+use crate::runtime::allocator::release_free_memory;
 use crate::service::fault::Fault;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
@@ -28,6 +29,8 @@ const COMPILED_BYTES_MAX: usize = 32 << 20;
 const IDLE_BYTES_MAX: usize = 3 * COMPILED_BYTES_MAX;
 /// If more memory than this is in use after a script, garbage is collected immediately.
 const KEPT_MAX: usize = 4 << 20;
+/// The memory of a script that has used more than this goes back to the operating system.
+const RESIDENT_BYTES_MAX: usize = 128 << 20;
 /// The chunk name of a script, as it appears in messages.
 const NAME: &str = "@user_script";
 
@@ -186,6 +189,18 @@ impl LuaEngine {
         let _ = self.lua.gc_collect();
     }
 
+    fn release_memory(&self) {
+        // Each collection only halves Lua's table of strings and its buffer for concatenation.
+        loop {
+            let before = self.lua.used_memory();
+            self.collect_garbage();
+            if before.saturating_sub(self.lua.used_memory()) < KEPT_MAX {
+                break;
+            }
+        }
+        release_free_memory();
+    }
+
     fn compile(&self, script: &Script) -> Result<Function, String> {
         let mut text = script.text.clone();
         if text.starts_with(b"#!") {
@@ -219,6 +234,9 @@ impl LuaEngine {
         // Lua's collector would wait until memory usage has doubled.
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             self.collect_garbage();
+        }
+        if self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
+            self.release_memory();
         }
         if let Some(halt) = halted.into_inner() {
             return Err(ScriptStop::Command(halt));

@@ -27,6 +27,8 @@ pub(super) struct Watchdog {
     memory_limit: Cell<usize>,
     /// The script's heap after the last full garbage collection.
     live_bytes: Cell<usize>,
+    /// The most memory that the script was seen to use.
+    peak_bytes: Cell<usize>,
     /// The bytes in all [`Buffer`]s. There are several if `string.gsub` calls back into the script.
     buffered: Cell<usize>,
 }
@@ -40,6 +42,7 @@ impl Watchdog {
             compiled_bytes: Cell::new(0),
             memory_limit: Cell::new(0),
             live_bytes: Cell::new(0),
+            peak_bytes: Cell::new(0),
             buffered: Cell::new(0),
         }
     }
@@ -56,6 +59,7 @@ impl Watchdog {
         self.has_fired.set(false);
         self.compiled_bytes.set(compiled_bytes);
         self.live_bytes.set(0);
+        self.peak_bytes.set(0);
         let watchdog = Rc::clone(self);
         let hook = move |lua: &Lua, _: &Debug| {
             watchdog.check(lua)?;
@@ -85,6 +89,14 @@ impl Watchdog {
         self.memory_limit.get().saturating_sub(self.used_memory(lua))
     }
 
+    pub(super) fn note_usage(&self, bytes: usize) {
+        self.peak_bytes.update(|peak| peak.max(bytes));
+    }
+
+    pub(super) fn peak_bytes(&self) -> usize {
+        self.peak_bytes.get()
+    }
+
     /// Fails unless the script has room for two copies of `bytes`: one that Rust builds, and one where it is passed.
     pub(super) fn check_room(&self, bytes: usize) -> Result<()> {
         let free = self.memory_limit.get().saturating_sub(self.live_bytes.get());
@@ -96,6 +108,7 @@ impl Watchdog {
     /// the script.
     fn collect_garbage_if_due(&self, lua: &Lua) -> Result<()> {
         let heap = self.heap_bytes(lua);
+        self.note_usage(heap);
         let limit = self.memory_limit.get();
         let mut live = self.live_bytes.get().min(heap);
         if heap > live.midpoint(limit).max(live + limit / UNCOLLECTED_PART) {
