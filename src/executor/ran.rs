@@ -40,8 +40,8 @@ pub(super) fn run_job<J: Job>(
     result
 }
 
-/// Notes that a run was aborted. A killed script never runs again. Another long run may have reached its limit only
-/// because it has read several states, and so gets one more attempt if its reads are not valid.
+/// Notes that a run was aborted. A killed script does not run again in this term. Another long run may have reached its
+/// limit only because it has read several states, and so gets one more attempt if its reads are not valid.
 pub(super) fn note_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, is_long: bool, is_killed: bool, term: u64) {
     if is_killed || (is_long && task.has_aborted) {
         task.final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone() }));
