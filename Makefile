@@ -66,7 +66,7 @@ help:
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                  downloads them with npm, pip and micromamba'
-	@echo 'make scale-test   very large commands and replies against Redis and etcd, with killed leaders and power cuts: six minutes;'
+	@echo 'make scale-test   very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                  ARGS=--help lists the parts'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
 	@echo 'make browser-test check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
