@@ -114,8 +114,7 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     let run = |txn: &mut Txn<'_>| {
         let reply = command.call(txn, &inner)?;
-        // A receipt holds a copy of the item.
-        if receipt.is_empty() { Ok(reply.into_static()) } else { txn.detach(reply) }
+        txn.detach(reply)
     };
     if receipt.is_empty() {
         return run(txn);

@@ -160,8 +160,7 @@ impl Command {
         }
         txn.database = args.database;
         txn.counts_lookups = self.has(flags::READ) && !self.has(flags::DIRECT) && !txn.is_probe;
-        // Of the memory that a command works with, only its reply remains, which the caller counts.
-        if txn.is_nested { txn.briefly(|txn| (self.run)(txn, args)) } else { (self.run)(txn, args) }
+        (self.run)(txn, args)
     }
 }
 

@@ -2,8 +2,10 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
-use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::keyspace::cpu_budget::CpuBudget;
+use crate::keyspace::txn::{CommandResult, Stop, Txn, reply_too_large};
 use crate::service::fault::Fault;
+use crate::service::limits::{CPU_TIME_MAX, REPLY_BYTES_MAX};
 use crate::service::memory::Reservation;
 use crate::service::reply::Reply;
 
@@ -73,20 +75,29 @@ impl Multi {
             }
         }
         let mut replies = Vec::with_capacity(self.commands.len());
+        let mut bytes = 0;
+        let budget = CpuBudget::new(CPU_TIME_MAX);
         let txn = &mut txn.nested();
         for command in &self.commands {
-            txn.meter()?.check_time()?;
+            if budget.is_used_up() {
+                return Err(Stop::Abort(Fault::overload(
+                    "the transaction takes too long; nothing was done, try again",
+                )));
+            }
             let reply = match command {
                 QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),
                 QueuedCommand::Call(call) => match call.run(txn) {
-                    Ok(reply) => reply,
+                    Ok(reply) => txn.detach(reply)?,
                     Err(Stop::Error(fault)) => fault.into(),
                     Err(stop) => return Err(stop),
                 },
             };
-            txn.meter()?.hold(reply.memory())?;
+            bytes += reply.memory();
+            if bytes > REPLY_BYTES_MAX {
+                return Err(reply_too_large());
+            }
             replies.push(reply);
         }
-        txn.keep(Reply::Array(replies))
+        Ok(Reply::Array(replies))
     }
 }

@@ -19,8 +19,7 @@ from measuring import fail
 
 HOST = "127.0.0.1"
 # Below the ephemeral ports, so that no outgoing connection takes the port of a node that is down.
-# Every third, because a node refuses peers whose ports are 1,000 or 2,000 apart.
-PORTS = range(24_000, 30_000, 3)
+PORTS = range(24_000, 27_000)
 TIMEOUT_SECONDS = 120.0
 PR_SET_PDEATHSIG = 1
 LIBC = ctypes.CDLL(None)

@@ -1,6 +1,5 @@
 """An RQ application for workload.py, which describes its roles, its environment and its journal."""
 
-import os
 import sys
 
 from application import PADDING, connect, produce, record, record_warnings, run_job
@@ -9,8 +8,7 @@ from rq import Queue, Worker  # type: ignore[import-not-found]
 if __name__ == "__main__":
     queue = Queue(connection=connect())
     if sys.argv[1] == "produce":
-        result_ttl = 0 if os.environ.get("QUEUE_FORGETS") else None
-        produce(lambda number: queue.enqueue(run_job, number, PADDING, result_ttl=result_ttl))
+        produce(lambda number: queue.enqueue(run_job, number, PADDING))
     else:
         record_warnings()
         worker = Worker([queue], connection=queue.connection)

@@ -4,7 +4,6 @@ mod admission;
 mod bulk_load;
 mod collections;
 mod direct_rounds;
-mod headroom;
 mod history;
 mod listed;
 mod quiet;

@@ -12,11 +12,9 @@ mod schema;
 mod types;
 mod wire;
 
-#[cfg(any(test, fuzzing))]
-pub(crate) use json::request_from_json;
-pub(crate) use json::{JsonReply, request_from_json_within};
+pub(crate) use json::{JsonReply, request_from_json};
 pub(crate) use types::*;
-pub(crate) use wire::{decode, decode_within, items_max};
+pub(crate) use wire::decode;
 
 #[cfg(test)]
 mod tests;
