@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record bench-stability
+.PHONY: differential differential-build record bench-stability scale-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -35,6 +35,7 @@ help:
 	@echo 'make sim          simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                  with CHANGES=1 machines also come, go and are replaced'
 	@echo '                  with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
+	@echo '                  with LARGE=1 entries are applied in tiny parts'
 	@echo 'make cluster      three nodes in this terminal, clients at localhost:9001 to 9003; ARGS=--etcd adds etcd at 11001 to 11003'
 	@echo 'make kill-leader  kill -9 the leader of the running cluster'
 	@echo 'make demo         unattended: a cluster, three killed leaders, the verdict'
@@ -65,6 +66,8 @@ help:
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                  downloads them with npm, pip and micromamba'
+	@echo 'make scale-test   very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
+	@echo '                  ARGS=--help lists the parts'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
 	@echo 'make browser-test check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
@@ -140,7 +143,7 @@ bless: cargo
 
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
-	simulation::runs::swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,no_seed))) -- --nocapture
+	simulation::runs::swarm::$(if $(READ_LEASES),no_read_lease,$(if $(CHANGES),no_change,$(if $(PIPELINES),no_pipeline,$(if $(LARGE),no_large_entry,no_seed)))) -- --nocapture
 
 cluster: build
 	@$(BIN)/apexkv-chaos cluster $(ARGS)
@@ -170,9 +173,10 @@ bench: bench-build
 	@python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
+BUILD_RELEASED = CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised
 PAIRS = --new $(or $(NEW),$(BIN)) --load $(or $(NEW),$(BIN))/load --scratch-in $(SCRATCH)
 bench-pairs: $(if $(NEW),,bench-build)
-	@old=$(or $(OLD),$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised)) && \
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
 	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
 
 # The etcd server, and where the source of its Go client is installed.
@@ -294,6 +298,12 @@ etcd-differential: differential-build
 queue-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER); tests/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
+
+# Only the part `backup` needs the last release, or the programs in OLD=DIR.
+SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARGS)),yes)
+scale-test: $(if $(NEW),,build)
+	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && PYTHONPATH=tests/bench:tests/queues \
+	python3 -B tests/scale/scale.py --new $(or $(NEW),$(BIN)) $${old:+--old "$$old"} --etcd $(ETCD) --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis

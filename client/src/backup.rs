@@ -223,7 +223,7 @@ impl Backup {
         self.opened.header
     }
 
-    /// Returns an upper bound on the total size of the records.
+    /// Returns an estimate of the total size of the records. Large transactions can make them longer.
     pub fn bytes(&self) -> u64 {
         self.opened.bytes
     }

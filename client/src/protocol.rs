@@ -254,7 +254,7 @@ pub enum Command {
     /// every write that was acknowledged before the backup was opened.
     ///
     /// The value `0` (1 byte) opens a backup. The payload is: id u64, cluster id u128, term u64 and index u64 of the
-    /// last entry in the snapshot, and an upper bound u64 on the size of all records. A connection has at most one
+    /// last entry in the snapshot, and an estimate u64 of the size of all records. A connection has at most one
     /// backup; a new one replaces it. A backup is closed when the connection closes, when it has been read to the end,
     /// or after 60 s without a read. Returns `BUSY` if too many are open.
     ///

@@ -1,6 +1,7 @@
 //! Cluster-wide statistics for the status page and the metrics. Once per second, a thread samples this node's stats,
 //! sends them to the other members, and records the total request rates. Any node can therefore show the whole cluster.
-//! The Raft thread is not involved.
+//! The Raft thread is not involved. Free space is measured and sent more often while it is low, since it decides
+//! which writes are admitted.
 
 use crate::admin::health::own_health;
 use crate::admin::members::Members;
@@ -10,6 +11,7 @@ use crate::admin::status::StatusView;
 use crate::error::Result;
 use crate::peers::wire::node_stats::{NodeStats, StatsExtras, TROUBLE_MAX};
 use crate::raft::{NodeId, RoleName};
+use crate::replica::headroom::DiskSpace;
 use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
@@ -19,9 +21,13 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// Free space is measured again before a disk that writes this fast can have reached its headroom.
+const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
+const SPACE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Older rates are ignored, because the same clients may have moved to another node since.
 const RATES_STALE_AFTER: Duration = Duration::from_millis(1500);
 /// Length of the history, at one row per second.
@@ -91,17 +97,63 @@ impl StatsBoard {
                 notified = text;
             }
             next = (next + INTERVAL).max(Instant::now());
-            std::thread::sleep(next.saturating_duration_since(Instant::now()));
+            self.watch_space_until(next);
         }
+    }
+
+    fn watch_space_until(&self, end: Instant) {
+        loop {
+            self.publish_majority_space();
+            let pause = self.space_interval();
+            let left = end.saturating_duration_since(Instant::now());
+            std::thread::sleep(pause.min(left));
+            if left <= pause {
+                return;
+            }
+            self.measure_space();
+            self.send_changed_space();
+        }
+    }
+
+    fn space_interval(&self) -> Duration {
+        let mut free = self.status.metrics.disk_free_bytes.get();
+        if let Some(member) = self.status.member.get() {
+            let space = &member.shared.space;
+            free = free.min(space.majority().free).saturating_sub(space.headroom_bytes.load(Relaxed));
+        }
+        Duration::from_millis(free / FASTEST_BYTES_PER_MS).max(SPACE_INTERVAL_MIN)
+    }
+
+    fn measure_space(&self) {
+        if let Ok(space) = rustix::fs::statvfs(&self.status.data_dir) {
+            self.status.metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
+            self.status.metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
+        }
+    }
+
+    fn send_changed_space(&self) {
+        let free_bytes = self.status.metrics.disk_free_bytes.get();
+        let mut latest = self.latest.lock();
+        if latest.own.free_bytes == free_bytes {
+            return;
+        }
+        Arc::make_mut(&mut latest.own).free_bytes = free_bytes;
+        if let Some(member) = self.status.member.get() {
+            member.peers.send_stats(&latest.own, &latest.extras);
+        }
+    }
+
+    fn publish_majority_space(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let voters = self.member_stats().into_iter().filter(|seen| seen.is_voter);
+        let disks = voters.map(|seen| DiskSpace::measured(seen.stats.free_bytes, seen.stats.size_bytes));
+        member.shared.space.set_majority(DiskSpace::of_majority(disks.collect()));
     }
 
     /// Measures what the checks need, and runs them.
     fn find_problems(&self) -> Problems {
         let status = &*self.status;
-        if let Ok(space) = rustix::fs::statvfs(&status.data_dir) {
-            status.metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
-            status.metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
-        }
+        self.measure_space();
         let problems = status.problems();
         status.advance_trends(&problems);
         problems

@@ -3,13 +3,12 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
-use crate::commands::strings::{TOO_LONG, value_and_expiry};
+use crate::commands::strings::TOO_LONG;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{POINT, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::BITOP_BYTES_MAX;
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
@@ -25,10 +24,6 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false))
         .counted_as(Metric::Get),
 ];
-
-/// A source of BITOP counts as this many accesses to elements. Reading even a short value may verify a record of
-/// several MiB.
-const READ_WORK: usize = 16;
 
 /// An integer at some offset in a string.
 #[derive(Clone, Copy)]
@@ -119,17 +114,17 @@ fn bit_offset(text: &[u8], unit: i64) -> Result<usize, Fault> {
 /// changed anything.
 fn update(txn: &mut Txn<'_>, key: &[u8], length: usize, change: impl FnOnce(&mut [u8]) -> bool) -> Result<(), Stop> {
     txn.require(Need::Write(key))?;
-    let (mut value, expires_at) = value_and_expiry(txn, key)?.unwrap_or_default();
     if length > txn.value_bytes_max(key) {
+        // A wrong type is reported first.
+        txn.get(key)?;
         return Err(TOO_LONG.into());
     }
-    let grows = length > value.len();
-    value.resize(length.max(value.len()), 0);
-    let has_changed = change(&mut value);
-    if has_changed || grows {
-        txn.put(key, value, expires_at)?;
-    }
-    Ok(())
+    txn.update(key, |value| {
+        let grows = length > value.len();
+        value.resize(length.max(value.len()), 0);
+        let has_changed = change(value);
+        has_changed || grows
+    })
 }
 
 /// Returns these bytes of a key's value, as far as it has them.
@@ -269,21 +264,15 @@ fn bitop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         "NOT" => (xor_into, 0xff),
         _ => return Err(SYNTAX.into()),
     };
+    txn.charge_items(args.len(), 0)?;
     let mut sources = Vec::new();
     for key in args.from(3) {
         sources.push((key, txn.get(key)?));
     }
     let length = sources.iter().filter_map(|(_, entry)| entry.as_ref().map(KeyEntry::len)).max().unwrap_or(0);
-    if length * sources.len() > BITOP_BYTES_MAX {
-        let count = sources.len();
-        return Err(format!(
-            "BITOP combines at most {BITOP_BYTES_MAX} bytes, not {count} keys of up to {length}; use several steps"
-        )
-        .into());
-    }
     let mut result = vec![initial_byte; length];
     for (key, entry) in sources {
-        txn.charge(if entry.is_some() { READ_WORK } else { 0 }, 0)?;
+        txn.meter()?.check_time()?;
         let source = match entry {
             Some(entry) => txn.value(key, &entry)?,
             None => Vec::new(),
@@ -370,7 +359,7 @@ fn perform(value: &mut [u8], field: Field, action: Action) -> Reply<'static> {
 fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> CommandResult<'a> {
     let actions = parse_actions(args)?;
     let mut replies = Vec::new();
-    let mut perform_all = |value: &mut [u8]| {
+    let perform_all = |value: &mut [u8]| {
         let mut has_changed = false;
         for (field, action) in &actions {
             let before = field.window(value);
@@ -386,8 +375,14 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
         Some(_) if !may_write => return Err("BITFIELD_RO only supports the GET subcommand".into()),
         Some(length) => update(txn, &args[1], length, perform_all)?,
         None => {
-            let mut value = read(txn, &args[1], 0..usize::MAX)?;
-            perform_all(&mut value);
+            let fields = || actions.iter().map(|(field, _)| *field);
+            let start = fields().map(|field| field.bytes().start).min().unwrap_or(0);
+            let end = fields().map(|field| field.bytes().end).max().unwrap_or(0);
+            let part = read(txn, &args[1], start..end)?;
+            for field in fields() {
+                let within_part = Field { offset: field.offset - 8 * start, ..field };
+                replies.push(Reply::Int(within_part.get(&part)));
+            }
         }
     }
     Ok(Reply::Array(replies))

@@ -114,7 +114,8 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     let run = |txn: &mut Txn<'_>| {
         let reply = command.call(txn, &inner)?;
-        txn.detach(reply)
+        // A receipt holds a copy of the item.
+        if receipt.is_empty() { Ok(reply.into_static()) } else { txn.detach(reply) }
     };
     if receipt.is_empty() {
         return run(txn);

@@ -6,6 +6,7 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
+use crate::service::limits::READ_KEYS_MAX;
 use crate::service::reply::Reply;
 use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Command as Metric;
@@ -15,7 +16,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 /// Replies with the log index of the state in which it read the keys.
 pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ | DIRECT, |txn, args| {
     let keys: Vec<&[u8]> = args.from(1).collect();
-    let (index, _) = txn.get_all(&keys)?;
+    // Only the index matters, so the other keys need not hold the lock.
+    for key in &keys {
+        txn.require(Need::Read(key))?;
+    }
+    let (index, _) = txn.get_all(&keys[..keys.len().min(READ_KEYS_MAX)])?;
     Ok(Reply::Version(index))
 });
 

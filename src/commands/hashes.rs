@@ -146,7 +146,11 @@ fn hstrlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn hgetall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    each_field(txn, args, |field, txn| Ok((field.name_reply(txn)?, field.payload_reply(txn)?))).map(Reply::Map)
+    let pairs = each_field(txn, args, |field, txn| {
+        txn.charge_items(0, size_of::<Reply<'_>>() + field.short_name().len())?;
+        Ok((field.name_reply(txn)?, field.payload_reply(txn)?))
+    })?;
+    Ok(Reply::Map(pairs))
 }
 
 fn hrandfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

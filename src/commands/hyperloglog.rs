@@ -245,7 +245,7 @@ fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
     for (key, entry) in keys.into_iter().zip(entries) {
         if let Some(entry) = entry {
             txn.charge(MERGE_WORK, 0)?;
-            let encoded = Encoded::load(txn, key, &entry.string()?)?;
+            let encoded = txn.briefly(|txn| Encoded::load(txn, key, &entry.string()?))?;
             union.merge(&encoded.decode()?);
         }
     }

@@ -5,11 +5,11 @@ use crate::commands::numbers::{database, integer};
 use crate::commands::receipts;
 use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::{Args, OptionReader};
-use crate::keyspace::cpu_budget::CpuBudget;
+use crate::keyspace::meter::Meter;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::glob::{Glob, literal_prefix};
-use crate::service::limits::{CPU_TIME_MAX, KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
+use crate::service::limits::{KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
@@ -21,6 +21,14 @@ const SAME_OBJECT: &str = "source and destination objects are the same";
 const FLUSH_KEYS: usize = 1_000;
 /// Bytes of removals in one entry of FLUSHDB. A longer record would not fit on a full disk.
 const FLUSH_BYTES: usize = 16 << 10;
+/// The memory of a listed name and its reply, besides its bytes.
+const NAME_OVERHEAD: usize = 128;
+/// A page of SCAN ends early once it takes this part of the memory that its run has left.
+const SCAN_MEMORY_PART: usize = 4;
+/// Without COUNT, SCAN in a transaction visits this many keys, since scripts for 0.2.0 may ignore the cursor. It ends
+/// early once it has found this many names, so that a script can still unpack the page.
+const NESTED_SCAN_KEYS: usize = 1_000_000;
+const NESTED_SCAN_NAMES: usize = 3_500;
 /// RANDOMKEY chooses among this many consecutive keys.
 const RANDOM_AMONG: usize = 1_000;
 
@@ -28,7 +36,7 @@ pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
     if args.len() == 2 {
         return txn.write(&[Operation::Delete { key: &args[1] }], one_or_zero);
     }
-    let operations: Vec<_> = distinct(args, 1)?.into_keys().map(|key| Operation::Remove { key }).collect();
+    let operations: Vec<_> = distinct(txn, args, 1)?.into_keys().map(|key| Operation::Remove { key }).collect();
     txn.write_bulk(&operations, true, |decided| match decided {
         WriteResult::Written { existed, .. } => Reply::count(existed),
         _ => Reply::count(0),
@@ -123,47 +131,99 @@ fn names_reply(names: impl IntoIterator<Item = Box<[u8]>>) -> Reply<'static> {
     Reply::Array(names.into_iter().map(|name| Reply::Bytes(name.into_vec().into())).collect())
 }
 
-fn all_matching(txn: &mut Txn<'_>, pattern: &[u8]) -> Result<Vec<Box<[u8]>>, Stop> {
-    let glob = Glob::new(pattern);
-    let budget = CpuBudget::new(CPU_TIME_MAX);
-    let names = txn.all_names(literal_prefix(pattern), |name| glob.matches(name), || budget.is_used_up())?;
-    let too_many =
-        || format!("the names have more than {} MiB, or take too long to compare; use SCAN", NAMES_BYTES_MAX >> 20);
-    Ok(names.ok_or_else(too_many)?)
+/// A pass over the keys in byte order, which collects those that match a pattern.
+struct Listing<'a> {
+    prefix: &'a [u8],
+    glob: Glob,
+    /// The last key that it has visited.
+    last: Box<[u8]>,
+    has_more: bool,
+    visited: usize,
+    names: Vec<Box<[u8]>>,
+    name_bytes: usize,
+}
+
+impl<'a> Listing<'a> {
+    fn new(pattern: &'a [u8], after: Box<[u8]>) -> Listing<'a> {
+        Listing {
+            prefix: literal_prefix(pattern),
+            glob: Glob::new(pattern),
+            last: after,
+            has_more: true,
+            visited: 0,
+            names: Vec::new(),
+            name_bytes: 0,
+        }
+    }
+
+    /// Visits some more keys, at most `count`.
+    fn advance(&mut self, txn: &mut Txn<'_>, count: usize) -> Result<(), Stop> {
+        let (page, has_more) = txn.names(self.prefix, &self.last, count.min(READ_KEYS_MAX))?;
+        self.has_more = has_more;
+        self.visited += page.len();
+        self.last = page.last().cloned().unwrap_or_default();
+        let before = self.memory();
+        for name in page {
+            if self.glob.matches(&name) {
+                self.name_bytes += name.len();
+                self.names.push(name);
+            }
+        }
+        txn.charge_items(0, self.memory() - before)
+    }
+
+    fn memory(&self) -> usize {
+        self.name_bytes + self.names.len() * NAME_OVERHEAD
+    }
 }
 
 pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    all_matching(txn, key_pattern(&args[1])?).map(names_reply)
+    let mut listing = Listing::new(key_pattern(&args[1])?, Box::default());
+    // It may run on its client's thread, which has no meter.
+    let mut clock = Meter::new(txn.shared);
+    while listing.has_more {
+        clock.check_time()?;
+        listing.advance(txn, usize::MAX)?;
+        if listing.name_bytes + listing.names.len() * size_of::<Box<[u8]>>() > NAMES_BYTES_MAX {
+            txn.require_executor()?;
+        }
+    }
+    Ok(names_reply(listing.names))
 }
 
 pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cursor: u64 = args.text(1).parse().map_err(|_| "invalid cursor")?;
     let mut pattern = &b"*"[..];
-    let mut count = 10;
+    let mut count = None;
     let mut wanted_type = None;
     let mut rest = OptionReader::new(args, 2);
     while let Some(option) = rest.option() {
         match &*option {
             "MATCH" => pattern = key_pattern(rest.value()?)?,
-            "COUNT" => count = scan_count(rest.value()?)?,
+            "COUNT" => count = Some(scan_count(rest.value()?)?),
             "TYPE" => wanted_type = Some(rest.value()?),
             _ => return Err(SYNTAX.into()),
         }
     }
-    // A transaction cannot follow a cursor, so it gets all names at once.
-    if txn.is_nested && cursor == 0 {
-        let names = all_matching(txn, pattern)?;
-        return scan_reply(txn, 0, names, wanted_type);
-    }
-    let after = if cursor == 0 { Box::default() } else { txn.shared.cursors.key(cursor).ok_or("invalid cursor")? };
-    let (mut names, has_more) = txn.names(literal_prefix(pattern), &after, count.min(READ_KEYS_MAX))?;
-    let next = match names.last() {
-        Some(last) if has_more => txn.shared.cursors.add(last),
-        _ => 0,
+    let (count, enough_names) = match count {
+        Some(count) => (count, count),
+        None if txn.is_nested => (NESTED_SCAN_KEYS, NESTED_SCAN_NAMES),
+        None => (10, 10),
     };
-    let glob = Glob::new(pattern);
-    names.retain(|name| glob.matches(name));
-    scan_reply(txn, next, names, wanted_type)
+    // An unknown cursor restarts the scan, which may repeat keys. An error would jam a client that stores its cursor.
+    let mut listing = Listing::new(pattern, txn.shared.cursors.key(cursor).unwrap_or_default());
+    listing.advance(txn, enough_names)?;
+    // A client's thread has no memory for more than that.
+    let memory_max = txn.meter().map_or(0, |meter| meter.memory_left() / SCAN_MEMORY_PART);
+    while listing.has_more
+        && listing.visited < count
+        && listing.names.len() < enough_names
+        && listing.memory() < memory_max
+    {
+        listing.advance(txn, enough_names.min(count - listing.visited))?;
+    }
+    let next = if listing.has_more { txn.shared.cursors.add(&listing.last) } else { 0 };
+    scan_reply(txn, next, listing.names, wanted_type)
 }
 
 /// Builds the reply of SCAN from the next cursor and those names that have the wanted type.

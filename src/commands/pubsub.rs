@@ -3,7 +3,7 @@
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::{CHANNEL_BYTES_MAX, NAMES_BYTES_MAX};
+use crate::service::limits::CHANNEL_BYTES_MAX;
 use crate::service::reply::Reply;
 use apexkv_client::user::Need;
 
@@ -29,12 +29,11 @@ pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     let channels = &txn.shared.channels;
     match (&*args.option(1), args.len()) {
         ("CHANNELS", 2..=3) => {
-            let too_many =
-                || format!("the names have more than {} MiB; use a pattern that matches fewer", NAMES_BYTES_MAX >> 20);
-            let names = channels.names(args.get(2).unwrap_or(b"*"), NAMES_BYTES_MAX).ok_or_else(too_many)?;
+            let names = channels.names(args.get(2).unwrap_or(b"*"), |bytes| txn.charge(1, bytes))?;
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }
         ("NUMSUB", _) => {
+            txn.charge(args.len(), 2 * args.len() * size_of::<Reply<'_>>())?;
             let name_and_count = |name: &'a [u8]| [Reply::Bytes(name.into()), Reply::count(channels.subscribers(name))];
             Ok(Reply::Array(args.from(2).flat_map(name_and_count).collect()))
         }

@@ -157,13 +157,18 @@ fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::Verbatim(format!("the list '{name}' of database {database} {reason}")))
 }
 
-/// Returns the keys of the first receipts of the current database.
+/// Returns the keys of the first receipts of the current database; in a transaction, of all.
 pub(super) fn keys(txn: &mut Txn<'_>) -> Result<Vec<Box<[u8]>>, Stop> {
     if !txn.has_feature(Feature::Receipts)? {
         return Ok(Vec::new());
     }
     let prefix = receipt_key(&[txn.database]);
-    let (keys, _) = txn.as_system().names(&prefix, &[], READ_KEYS_MAX)?;
+    let (mut keys, mut has_more) = txn.as_system().names(&prefix, &[], READ_KEYS_MAX)?;
+    while has_more && txn.is_nested {
+        let (page, more) = txn.as_system().names(&prefix, &keys[keys.len() - 1], READ_KEYS_MAX)?;
+        keys.extend(page);
+        has_more = more;
+    }
     Ok(keys)
 }
 

@@ -1,16 +1,17 @@
 //! EVAL, EVALSHA and SCRIPT, and what a script may call.
 
 use crate::commands::connection::time;
-use crate::commands::lua::{self, Invocation};
+use crate::commands::lua::{self, CallResult, Invocation, ScriptStop};
 use crate::commands::numbers::{database, integer};
 use crate::keyspace::args::Args;
-use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
+use crate::keyspace::command::{Call, Command, KeySpec, flags, has_arity, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::{CPU_TIME_MAX, SCRIPT_BYTES_MAX};
+use crate::service::limits::SCRIPT_BYTES_MAX;
 use crate::service::reply::Reply;
 use crate::service::script_cache::{Script, ScriptCache};
 use std::sync::Arc;
+use std::time::Instant;
 
 /// These codes tell a relaying node of release 0.1.0 that the leader executed nothing, so scripts must not be able to
 /// return them.
@@ -27,9 +28,12 @@ const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
     "EXISTS <sha1> [<sha1> ...]: whether the leader has these scripts in its cache.",
     "FLUSH [ASYNC|SYNC]: empties the cache.",
-    "KILL: does nothing, because every script is stopped at its time limit.",
+    "KILL: stops the script that is running, which then has no effect.",
     "LOAD <script>: puts a script into the cache without running it.",
 ];
+
+/// SCRIPT KILL has a row of its own, because it must wait neither for the executor nor for admission.
+static KILL: Command = Command::new("script", 2, KeySpec::None, flags::STALE | flags::NO_SCRIPT, kill);
 
 /// Looks up a command. Passed as an argument, because the command table imports this module.
 type Find = fn(&[u8]) -> Option<&'static Command>;
@@ -45,7 +49,11 @@ pub(crate) fn resolve(call: &mut Call<'_>, cache: &ScriptCache) -> Result<(), Fa
     let text = if call.command.name == "script" {
         match (&*call.args.option(1), call.args.len()) {
             ("LOAD", 3) => &call.args[2],
-            ("EXISTS", 3..) | ("FLUSH", _) | ("KILL" | "HELP", 2) => return Ok(()),
+            ("KILL", 2) => {
+                call.command = &KILL;
+                return Ok(());
+            }
+            ("EXISTS", 3..) | ("FLUSH", _) | ("HELP", 2) => return Ok(()),
             (known @ ("LOAD" | "EXISTS" | "KILL" | "HELP"), _) => {
                 return Err(wrong_arity(&format!("script|{}", known.to_lowercase())));
             }
@@ -104,16 +112,40 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     };
     let txn = &mut txn.nested();
     txn.is_in_script = true;
-    let command = &mut |parts: &[Vec<u8>]| match call(txn, Args::from_parts(parts), read_only, find) {
-        Err(Stop::Error(fault)) => Ok(fault.into()),
-        other => other,
+    let shared = txn.shared;
+    let budget = *txn.meter()?.budget();
+    let memory = txn.meter()?.memory_left();
+    let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
+    let command = &mut |parts: &[Vec<u8>], script_bytes| {
+        txn.meter()?.hold(script_bytes)?;
+        let reply = match txn.briefly(|txn| call(txn, Args::from_parts(parts), read_only, find)) {
+            Err(Stop::Error(fault)) => fault.into(),
+            other => other?,
+        };
+        txn.meter()?.release(script_bytes);
+        Ok(CallResult { reply, memory: txn.meter()?.memory_left() })
     };
-    Ok(match lua::run(script, Invocation { keys, arguments, limit: CPU_TIME_MAX, command })? {
-        Reply::Error(fault) if RESERVED_CODES.iter().any(|code| fault.text.starts_with(code)) => {
-            Fault::from(fault.text.into_owned()).into()
+    let result = lua::run(script, Invocation { keys, arguments, budget, memory, must_stop, command });
+    shared.running_script.end().map_err(Stop::Abort)?;
+    match result {
+        Ok(Reply::Error(fault)) if RESERVED_CODES.iter().any(|code| fault.text.starts_with(code)) => {
+            Ok(Fault::from(fault.text.into_owned()).into())
         }
-        reply => reply,
-    })
+        Ok(reply) => Ok(reply),
+        Err(ScriptStop::Command(stop)) => Err(stop),
+        Err(ScriptStop::Memory) => Err(txn.meter()?.out_of_memory()),
+        Err(ScriptStop::Time) => {
+            let ms = shared.limits.command_time.as_millis();
+            let text =
+                format!("script stopped after {ms} ms; nothing was written; raise --command-time, or work in steps");
+            Err(Stop::Abort(text.into()))
+        }
+    }
+}
+
+fn kill<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
+    txn.shared.running_script.kill(txn.permissions, Instant::now())?;
+    Ok(Reply::OK)
 }
 
 /// `redis.call`.
@@ -185,7 +217,6 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             Ok(Reply::OK)
         }
         "FLUSH" => Err("SCRIPT FLUSH only support SYNC|ASYNC option".into()),
-        "KILL" => Err(Fault::coded("NOTBUSY No scripts in execution right now.").into()),
         _ => Ok(Reply::help(&HELP)),
     }
 }

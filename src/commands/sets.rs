@@ -5,7 +5,7 @@ use crate::commands::arguments::{COUNTED_KEYS, NEGATIVE_LIMIT, NO_NUMKEYS};
 use crate::commands::errors::SYNTAX;
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
-use crate::commands::members::{Member, MemberKey, Members, smallest_first};
+use crate::commands::members::{Member, MemberKey, Members, is_long, smallest_first};
 use crate::commands::numbers::{at_least, parse_integer, pop_count};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
@@ -13,6 +13,7 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
+use std::collections::BTreeMap;
 
 /// Redis keeps a set of up to this many integers sorted, and applications have come to rely on that.
 const SORTED_INTEGERS_MAX: usize = 512;
@@ -66,7 +67,11 @@ fn replies(names: Vec<Vec<u8>>) -> Vec<Reply<'static>> {
 }
 
 fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
-    names(txn, members).map(replies).map(Reply::Set)
+    // Only short names can be integers.
+    if !members.iter().any(|member| is_long(member.short_name())) {
+        return names(txn, members).map(replies).map(Reply::Set);
+    }
+    members.iter().map(|member| member.clone().into_name_reply(txn, 0)).collect::<Result<_, _>>().map(Reply::Set)
 }
 
 /// Adds a member unless it exists, and returns whether it is new.
@@ -116,8 +121,18 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let set = open(txn, &args[1])?;
     let members = set.distinct_sample(txn, count.unwrap_or(1))?;
     let mut names = replies(names(txn, &members)?);
-    if members.len() > 1 && members.len() as u64 == set.len(txn)? {
+    let len = set.len(txn)?;
+    if members.len() > 1 && members.len() as u64 == len {
         set.collection.clear(txn)?;
+    } else if members.len() as u64 > len.div_ceil(2) {
+        // By rank, so that the others are copied if that is cheaper.
+        let mut ranges = Vec::with_capacity(members.len());
+        for member in members {
+            let rank = set.collection.rank(txn, member.key())?;
+            ranges.push(rank..rank + 1);
+        }
+        ranges.sort_unstable_by_key(|ranks| ranks.start);
+        set.collection.remove_ranges(txn, &ranges)?;
     } else {
         for member in &members {
             set.collection.remove(txn, member.key())?;
@@ -128,6 +143,7 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn smismember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let set = open(txn, &args[1])?;
+    txn.charge_items(0, args.len() * size_of::<Reply<'_>>())?;
     args.from(2).map(|name| contains(&set, txn, name)).collect::<Result<_, _>>().map(Reply::Array)
 }
 
@@ -141,20 +157,24 @@ fn sscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 type SetOperation = fn(&mut Txn<'_>, &[&Members<'_>]) -> Result<Vec<Member>, Stop>;
 
 fn union(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
-    let mut members = Vec::new();
+    let mut members = BTreeMap::new();
     for set in sets {
-        members.extend(set.all(txn)?);
+        set.visit(txn, |txn, member| {
+            if !members.contains_key(member.key()) {
+                member.keep(txn)?;
+                members.insert(member.key().to_vec(), member);
+            }
+            Ok(())
+        })?;
     }
-    // Large sets are sorted already, and this sort merges sorted runs.
-    members.sort_by(|one, other| one.key().cmp(other.key()));
-    members.dedup_by(|one, other| one.key() == other.key());
-    Ok(members)
+    Ok(members.into_values().collect())
 }
 
 fn intersection(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
     let sets = smallest_first(txn, sets.to_vec(), |set| set)?;
     let mut members = Vec::new();
-    Members::intersect(txn, &sets, |_, mut found| {
+    Members::intersect(txn, &sets, |txn, mut found| {
+        found[0].keep(txn)?;
         members.extend(found.pop());
         Ok(true)
     })?;

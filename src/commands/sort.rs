@@ -19,6 +19,11 @@ use std::ops::Range;
 const NO_PATTERNS: &str =
     "SORT supports neither GET nor a BY pattern with '*'; read the other keys with MGET, or in a script";
 
+/// Items are read this many at a time, so that a LIMIT bounds the memory.
+const PAGE: u64 = 1_024;
+/// The memory of an item that is being sorted, besides its bytes.
+const ITEM_OVERHEAD: usize = 56;
+
 pub(super) static TABLE: &[Command] = &[
     Command::new("sort", -2, KeySpec::Custom(visit_keys), WRITE, |txn, args| sort(txn, args, true)),
     Command::new("sort_ro", -2, KeySpec::First, READ, |txn, args| sort(txn, args, false)),
@@ -92,28 +97,9 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
             options.from = End::First;
         }
     }
-    let selected = |len: u64| options.from.slice(0..len, options.offsets.clone());
-    let needed = |len: u64| if options.keeps_order { selected(len) } else { 0..len };
-    let mut items: Vec<Vec<u8>> = match value_type {
-        Some(ValueType::Set) => {
-            let members = Members::open(txn, key, ValueType::Set)?.all(txn)?;
-            slice(sets::names(txn, &members)?, needed)
-        }
-        Some(ValueType::SortedSet) => {
-            let set = SortedSet::open(txn, key)?;
-            let set = set.ranked(txn)?;
-            set.range(txn, needed(set.len))?.into_iter().map(|member| member.name).collect()
-        }
-        _ => {
-            let List(list) = List::open(txn, key)?;
-            let ranks = needed(list.len(txn)?);
-            list.range(txn, ranks)?.iter().map(|item| item.value(txn)).collect::<Result<_, _>>()?
-        }
-    };
-    if !options.keeps_order {
-        items = slice(sorted(items, options.is_alphabetic)?, selected);
-    }
-    let items = options.from.order(items);
+    let source = Source::open(txn, key, value_type)?;
+    let items = if options.keeps_order { source.unsorted(txn, &options)? } else { source.sorted(txn, &options)? };
+    txn.charge_items(0, items.len() * size_of::<Reply<'_>>())?;
     match options.destination {
         Some(key) => {
             let list = List(txn.create(key, ValueType::List)?);
@@ -124,21 +110,89 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
     }
 }
 
-/// Returns the items with the ranks that `ranks` chooses for their number.
-fn slice(mut items: Vec<Vec<u8>>, ranks: impl Fn(u64) -> Range<u64>) -> Vec<Vec<u8>> {
-    let Range { start, end } = ranks(items.len() as u64);
-    items.drain(start as usize..end as usize).collect()
+enum Source<'a> {
+    Set(Members<'a>),
+    SortedSet(SortedSet<'a>),
+    List(List<'a>),
 }
 
-/// Sorts by bytes, or by numerical value and then by bytes.
-fn sorted(items: Vec<Vec<u8>>, is_alphabetic: bool) -> Result<Vec<Vec<u8>>, Stop> {
-    let mut numbered: Vec<(f64, Vec<u8>)> = Vec::with_capacity(items.len());
-    for item in items {
-        let number = if is_alphabetic || item.is_empty() { Some(0.0) } else { parse_double(item.trim_ascii_start()) };
-        let number = number.ok_or("One or more scores can't be converted into double")?;
-        // Adding 0 turns -0 into 0.
-        numbered.push((number + 0.0, item));
+impl<'a> Source<'a> {
+    fn open(txn: &mut Txn<'_>, key: &'a [u8], value_type: Option<ValueType>) -> Result<Source<'a>, Stop> {
+        match value_type {
+            Some(ValueType::Set) => Members::open(txn, key, ValueType::Set).map(Source::Set),
+            Some(ValueType::SortedSet) => SortedSet::open(txn, key).map(Source::SortedSet),
+            _ => List::open(txn, key).map(Source::List),
+        }
     }
-    numbered.sort_unstable_by(|one, other| one.0.total_cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
-    Ok(numbered.into_iter().map(|(_, item)| item).collect())
+
+    fn len(&self, txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        match self {
+            Source::Set(members) | Source::SortedSet(SortedSet(members)) => members.len(txn),
+            Source::List(List(list)) => list.len(txn),
+        }
+    }
+
+    fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Vec<u8>>, Stop> {
+        match self {
+            Source::Set(set) => set.range(txn, ranks)?.iter().map(|member| member.name(txn)).collect(),
+            Source::SortedSet(set) => {
+                Ok(set.ranked(txn)?.range(txn, ranks)?.into_iter().map(|member| member.name).collect())
+            }
+            Source::List(List(list)) => list.range(txn, ranks)?.iter().map(|item| item.value(txn)).collect(),
+        }
+    }
+
+    /// Returns the selected items in the order of the collection, or in reverse.
+    fn unsorted(&self, txn: &mut Txn<'_>, options: &Options<'_>) -> Result<Vec<Vec<u8>>, Stop> {
+        let len = self.len(txn)?;
+        let ranks = options.from.slice(0..len, options.offsets.clone());
+        let items = match self {
+            // SMEMBERS does not return a small set by rank.
+            Source::Set(set) if len <= PAGE => {
+                let members = set.all(txn)?;
+                sets::names(txn, &members)?.drain(ranks.start as usize..ranks.end as usize).collect()
+            }
+            _ => self.range(txn, ranks)?,
+        };
+        Ok(options.from.order(items))
+    }
+
+    /// Returns the selected items, sorted by bytes, or by numerical value and then by bytes.
+    fn sorted(&self, txn: &mut Txn<'_>, options: &Options<'_>) -> Result<Vec<Vec<u8>>, Stop> {
+        let len = self.len(txn)?;
+        let needed = options.offsets.end.min(len) as usize;
+        let compare = |one: &(f64, Vec<u8>), other: &(f64, Vec<u8>)| {
+            let order = one.0.total_cmp(&other.0).then_with(|| one.1.cmp(&other.1));
+            if options.from == End::First { order } else { order.reverse() }
+        };
+        let mut numbered = Vec::new();
+        let mut memory = 0;
+        let mut charged = 0;
+        for start in (0..len).step_by(PAGE as usize) {
+            for item in txn.briefly(|txn| self.range(txn, start..len.min(start + PAGE)))? {
+                memory += ITEM_OVERHEAD + item.len();
+                numbered.push((number(&item, options.is_alphabetic)?, item));
+            }
+            txn.charge_items(0, memory.saturating_sub(charged))?;
+            charged = charged.max(memory);
+            if numbered.len() > 2 * needed {
+                numbered.select_nth_unstable_by(needed, compare);
+                for (_, item) in numbered.drain(needed..) {
+                    memory -= ITEM_OVERHEAD + item.len();
+                }
+            }
+        }
+        numbered.sort_unstable_by(compare);
+        Ok(numbered.into_iter().take(needed).skip(options.offsets.start as usize).map(|(_, item)| item).collect())
+    }
+}
+
+/// Returns the number by which an item is sorted.
+fn number(item: &[u8], is_alphabetic: bool) -> Result<f64, Fault> {
+    if is_alphabetic || item.is_empty() {
+        return Ok(0.0);
+    }
+    let number = parse_double(item.trim_ascii_start()).ok_or("One or more scores can't be converted into double")?;
+    // Adding 0 turns -0 into 0.
+    Ok(number + 0.0)
 }

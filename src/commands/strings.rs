@@ -4,9 +4,8 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
 use crate::commands::numbers::{INFINITE, decimal, digits, integer};
 use crate::keyspace::args::{Args, OptionReader};
-use crate::keyspace::blind::too_many_operations;
-use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
-use crate::service::limits::{BULK_OPERATIONS_MAX, REPLY_BYTES_MAX};
+use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
+use crate::service::limits::OPERATIONS_MAX;
 use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
@@ -27,7 +26,7 @@ pub(super) fn one_or_zero(decided: WriteResult) -> Reply<'static> {
 }
 
 /// Returns a copy of a key's value, and its expiry time.
-pub(super) fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
+fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
     let Some(entry) = txn.get(key)? else { return Ok(None) };
     let value = txn.value(key, &entry)?;
     Ok(Some((value, entry.expires_at)))
@@ -46,18 +45,19 @@ pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
             *entry = None;
         }
     }
-    let bytes: usize = entries.iter().flatten().map(KeyEntry::len).sum();
-    if keys.len() > 1 && bytes > REPLY_BYTES_MAX {
-        return Err(format!(
-            "the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time"
-        )
-        .into());
-    }
+    // The reply copies the values that are in memory, as often as the command names them.
+    let copied = entries.iter().flatten().filter(|entry| matches!(entry.value, EntryValue::InMemory(_)));
+    txn.charge_items(0, copied.map(KeyEntry::len).sum())?;
     Ok(Reply::Array(keys.into_iter().zip(entries).map(|(key, entry)| value_or_nil(key, entry)).collect()))
 }
 
+/// Returns the length of a string, which is 0 if it does not exist.
+fn length(txn: &mut Txn<'_>, key: &[u8]) -> Result<usize, Stop> {
+    Ok(txn.get(key)?.map_or(0, |entry| entry.len()))
+}
+
 pub(super) fn strlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    Ok(Reply::count(txn.get(&args[1])?.map_or(0, |entry| entry.len())))
+    length(txn, &args[1]).map(Reply::count)
 }
 
 pub(super) fn getrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -137,24 +137,30 @@ pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> 
 
 /// Splits the arguments into groups of `step`, and maps the first of each group (the key) to the last. For duplicate
 /// keys the last one wins.
-pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&'a [u8], &'a [u8]>, Stop> {
+pub(super) fn distinct<'a>(
+    txn: &mut Txn<'_>,
+    args: &'a Args<'a>,
+    step: usize,
+) -> Result<BTreeMap<&'a [u8], &'a [u8]>, Stop> {
     let mut keys = BTreeMap::new();
     for at in (1..args.len()).step_by(step) {
         keys.insert(&args[at], &args[at + step - 1]);
-        if keys.len() > BULK_OPERATIONS_MAX {
-            return Err(too_many_operations());
+        if keys.len() > OPERATIONS_MAX {
+            txn.require_executor()?;
+            txn.charge(1, size_of::<[Operation<'_>; 2]>())?;
         }
     }
     Ok(keys)
 }
 
 pub(super) fn mset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let operations: Vec<_> = distinct(args, 2)?.into_iter().map(|(key, value)| Operation::Set { key, value }).collect();
+    let operations: Vec<_> =
+        distinct(txn, args, 2)?.into_iter().map(|(key, value)| Operation::Set { key, value }).collect();
     txn.write_bulk(&operations, false, ok_or_nil)
 }
 
 pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let operations: Vec<_> = distinct(args, 2)?
+    let operations: Vec<_> = distinct(txn, args, 2)?
         .into_iter()
         .map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value })
         .collect();
@@ -189,13 +195,14 @@ pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 }
 
 pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (mut value, expires_at) = value_and_expiry(txn, &args[1])?.unwrap_or_default();
-    let length = value.len() + args[2].len();
+    let length = length(txn, &args[1])? + args[2].len();
     if length > txn.value_bytes_max(&args[1]) {
         return Err(TOO_LONG.into());
     }
-    value.extend_from_slice(&args[2]);
-    txn.put(&args[1], value, expires_at)?;
+    txn.update(&args[1], |value| {
+        value.extend_from_slice(&args[2]);
+        true
+    })?;
     Ok(Reply::count(length))
 }
 
@@ -206,15 +213,17 @@ pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     if part.is_empty() {
         return strlen(txn, args);
     }
-    let (mut value, expires_at) = value_and_expiry(txn, key)?.unwrap_or_default();
+    let old_length = length(txn, key)?;
     let end = offset.saturating_add(part.len());
     if end > txn.value_bytes_max(key) {
         return Err(TOO_LONG.into());
     }
-    let length = end.max(value.len());
-    value.resize(length, 0);
-    value[offset..end].copy_from_slice(part);
-    txn.put(key, value, expires_at)?;
+    let length = end.max(old_length);
+    txn.update(key, |value| {
+        value.resize(length, 0);
+        value[offset..end].copy_from_slice(part);
+        true
+    })?;
     Ok(Reply::count(length))
 }
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::keyspace::args::Args;
-use crate::keyspace::meter::Meter;
+use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, NewValue, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// exists.
 struct OneString {
     entry: KeyEntry,
-    meter: Meter,
+    meter: DirectMeter,
 }
 
 impl KeyspaceView for OneString {
@@ -39,7 +39,7 @@ impl KeyspaceView for OneString {
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.meter.charge_direct(elements, bytes)
+        self.meter.charge(elements, bytes)
     }
 }
 
@@ -47,7 +47,7 @@ impl KeyspaceView for OneString {
 fn number_within_limits(value: &[u8], line: &str) -> Option<i64> {
     let NewValue { bytes, expires_at, kind, .. } = NewValue::string(value.to_vec(), 0);
     let entry = KeyEntry { version: 1, expires_at, kind, database: 0, value: EntryValue::InMemory(Arc::new(bytes)) };
-    let mut view = OneString { entry, meter: Meter::default() };
+    let mut view = OneString { entry, meter: DirectMeter::default() };
     let shared = SharedState::default();
     let args = Args::from_parts(&line.split(' ').collect::<Vec<_>>());
     match find(&args[0]).expect("a command").call(&mut Txn::new(&mut view, &Permissions::Root, &shared), &args) {

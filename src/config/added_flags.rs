@@ -1,17 +1,22 @@
 //! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public.
 //! These flags are read through `Settings` instead.
 
-use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_size, split_address};
+use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_duration, parse_size, split_address};
 use crate::error::{Error, Result};
 use crate::runtime::system;
 use crate::storage::index::history::HISTORY_BYTES;
 use apexkv_client::input;
 use clap::{Args, Command, CommandFactory, ValueEnum};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 /// A smaller value is more likely a size that lacks its unit.
 const HISTORY_BYTES_MIN: u64 = 1 << 10;
 /// By default, the history takes at most `1 / HISTORY_MEMORY_DIVISOR` of the memory.
 const HISTORY_MEMORY_DIVISOR: u64 = 16;
+const COMMAND_TIMES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3_600);
+/// With less, ordinary scripts fail.
+const COMMAND_MEMORY_MIN: u64 = 1 << 20;
 
 // No doc comment: clap would make it the description of the program.
 #[derive(Args, Clone, Debug)]
@@ -59,11 +64,36 @@ pub(crate) struct AddedFlags {
     /// cannot be combined with --listen-sentinel.
     #[arg(long, value_name = "ROLE", value_enum, default_value = "raft", env = "APEXKV_REDIS_ROLE", display_order = 7)]
     pub(super) redis_role: RedisRole,
+    /// Free disk space kept for deletes and queue workers; 0 for none [default: 4 segments, at most 1/16 of the disk]
+    ///
+    /// With less free space, new jobs and plain writes are refused, so that workers can still drain their queues. Below
+    /// feature level 3 the default is 0.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HEADROOM_BYTES", display_order = 26)]
+    pub(super) headroom_bytes: Option<u64>,
     /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory]
     ///
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
+    /// CPU time that one command, transaction or script may take [default: 10s]
+    ///
+    /// One that takes longer ends without effect. Plain reads and writes go on while it runs; all others wait.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_COMMAND_TIME", display_order = 29)]
+    pub(super) command_time: Option<Duration>,
+    /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]
+    ///
+    /// It holds the keys, changes, Lua values, messages and reply. One that needs more ends without effect.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_COMMAND_MEMORY", display_order = 29)]
+    pub(super) command_memory: Option<u64>,
+    /// Compares, and operations in each branch, that an etcd transaction may have [default: 128]
+    #[arg(
+        long,
+        value_name = "COUNT",
+        value_parser = clap::value_parser!(u32).range(1..=65_536),
+        env = "APEXKV_MAX_TXN_OPS",
+        display_order = 29
+    )]
+    pub(super) max_txn_ops: Option<u32>,
     /// Members that may change to a certificate without their node URI
     ///
     /// Once a member has shown its URI, a certificate without it is refused, because it may be that of another service
@@ -138,11 +168,18 @@ impl AddedFlags {
 
     /// Checks these flags against the others.
     pub(super) fn check(&self, flags: &Flags) -> Result<()> {
-        if let Some(bytes) = self.history_bytes.filter(|bytes| *bytes < HISTORY_BYTES_MIN) {
-            let remedy = "sizes may have a unit, for instance 64MiB";
-            return Err(Error::Config(format!(
-                "--history-bytes {bytes} is too small; use at least {HISTORY_BYTES_MIN}; {remedy}"
-            )));
+        if self.command_time.is_some_and(|time| !COMMAND_TIMES.contains(&time)) {
+            return Err(Error::Config("--command-time must be between 1ms and 1h".to_owned()));
+        }
+        let sizes = [
+            ("--history-bytes", self.history_bytes, HISTORY_BYTES_MIN),
+            ("--command-memory", self.command_memory, COMMAND_MEMORY_MIN),
+        ];
+        for (flag, bytes, minimum) in sizes {
+            if let Some(bytes) = bytes.filter(|bytes| *bytes < minimum) {
+                let remedy = "sizes may have a unit, for instance 64MiB";
+                return Err(Error::Config(format!("{flag} {bytes} is too small; use at least {minimum}; {remedy}")));
+            }
         }
         let addresses = [
             ("--listen-etcd", &self.listen_etcd),

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use toml::de::{DeTable, DeValue};
 
 /// The column at which [`Settings::list`] prints each setting's source.
@@ -147,9 +148,29 @@ impl Settings {
         self.added_flags().tls_allow_without_uri
     }
 
+    /// Returns `--headroom-bytes`, if it is set.
+    pub(crate) fn headroom_bytes(&self) -> Option<u64> {
+        self.added_flags().headroom_bytes
+    }
+
     /// Returns the memory limit of the history.
     pub(crate) fn history_bytes(&self) -> u64 {
         self.added_flags().history_bytes()
+    }
+
+    /// Returns `--command-time`, if it is given.
+    pub(crate) fn command_time(&self) -> Option<Duration> {
+        self.added_flags().command_time
+    }
+
+    /// Returns `--command-memory`, if it is given.
+    pub(crate) fn command_memory(&self) -> Option<u64> {
+        self.added_flags().command_memory
+    }
+
+    /// Returns `--max-txn-ops`, if it is given.
+    pub(crate) fn max_txn_ops(&self) -> Option<usize> {
+        self.added_flags().max_txn_ops.map(|count| count as usize)
     }
 
     /// Returns the addresses of the etcd port, if the node has one.

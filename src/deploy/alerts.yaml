@@ -76,7 +76,7 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "The certificate of {{ $labels.instance }} expires within 14 days: renew it with apexkv certs nodes" }
       - alert: ApexKVNoRoom
-        expr: apexkv_storage_short_of_room == 1
+        expr: apexkv_storage_short_of_room == 1 or ignoring (cause) max_over_time(apexkv_problem{cause="disk"}[30s]) == 3
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "The disk of {{ $labels.instance }} is full: delete keys or enlarge it. If a majority is full, writes are refused" }

@@ -19,7 +19,8 @@ use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::{OriginReplies, RequestId};
-use crate::storage::files::record::{Operation, bind_index, bind_term, encode_operations};
+use crate::storage::files::record::{Op, Operation, bind_index, bind_term, encode_ops_if_valid};
+use crate::storage::files::summary;
 use apexkv_client::protocol::Status;
 use apexkv_client::user::{Need, User};
 use std::time::{Duration, Instant};
@@ -175,10 +176,12 @@ impl<'a> Blocking<'a> {
         self.commit_record(self.encode(operations), now, rights)
     }
 
-    /// Returns the record of operations on one key.
+    /// Returns the record of operations, the first of which is on the request's own key.
     fn encode(&self, operations: &[Operation<'_>]) -> Vec<u8> {
         let mut record = Vec::new();
-        encode_operations(&mut record, operations);
+        let ops: Vec<Op<'_>> = operations.iter().copied().map(Op::from).collect();
+        let is_valid = encode_ops_if_valid(&mut record, &ops, usize::MAX);
+        assert!(is_valid, "the server chooses operations that fit");
         if let Some(id) = self.id {
             let mut origin = OriginReplies::new(id);
             origin.push(id, RECORDED_REPLY_BYTES_MAX, |out| {
@@ -186,11 +189,12 @@ impl<'a> Blocking<'a> {
                 Status::Ok as u8
             });
             let fits = origin.append_to(&mut record, 0);
-            assert!(fits, "the record of a system key is small");
+            assert!(fits, "the operations leave room for an origin");
         }
         if let Some(term) = self.term {
             bind_term(&mut record, term);
         }
+        summary::write(&mut record);
         record
     }
 

@@ -2,11 +2,13 @@
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
-use crate::service::format::{Encoded, ReplyFormat, Streamed};
+use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::Wait;
+use crate::service::streamed::{Streamed, is_read_slowly};
 use crate::service::values::Values;
+use std::time::Instant;
 
 /// Replies are passed to the queue once they reach this size. Larger replies are passed in chunks of this size.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -64,24 +66,23 @@ impl<'a> Emitter<'a> {
     }
 
     fn stream(&mut self, slot: SlotId, mut streamed: Streamed) -> Result<(), Closed> {
-        let mut memory = self.pipeline.node.outlet.memory.output.reservation();
+        let node = &self.pipeline.node;
+        let streamer = node.shared.streamer(self.values, &node.outlet.memory.output);
+        let mut memory = node.outlet.memory.output.reservation();
         memory.resize(streamed.memory());
-        loop {
+        let length = streamed.remaining();
+        let began = Instant::now();
+        while streamed.remaining() > 0 {
             self.flush(slot)?;
-            match streamed.next_chunk(&mut self.current.bytes, CHUNK_BYTES) {
-                Ok(true) => {}
-                Ok(false) => return Ok(()),
-                Err(error) => {
-                    let client = &self.pipeline.replies;
-                    log::error!(
-                        target: "client_cut",
-                        "{client:?}: closed, a stored value changed while it was being sent: {error}"
-                    );
-                    (self.values.on_damage)(&error);
-                    client.close();
-                    return Err(Closed);
-                }
+            if is_read_slowly(length, length - streamed.remaining(), began) && (streamer.is_short)() {
+                self.pipeline.replies.evict_slow_reader();
+                return Err(Closed);
+            }
+            if !streamer.copy(&mut streamed, &mut self.current.bytes, CHUNK_BYTES) {
+                self.pipeline.replies.close();
+                return Err(Closed);
             }
         }
+        Ok(())
     }
 }

@@ -145,7 +145,8 @@ pub(super) fn run(
         // The process is stopping.
         let slots =
             jobs.iter().filter_map(|job| if let ExecutorJob::Client(job) = job { Some(job.slot) } else { None });
-        pipeline.replies.executed(slots.map(|slot| (slot, Fault::NO_LEADER.into(), None)));
+        let streamer = pipeline.node.shared.streamer(&attached.values, &pipeline.node.outlet.memory.output);
+        pipeline.replies.executed(slots.map(|slot| (slot, Fault::NO_LEADER.into(), None)), &streamer);
     }
     Ok(count)
 }

@@ -2,19 +2,22 @@
 //!
 //! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner. It exists,
 //! even if it is due, until an entry removes it. The leader then deletes its keys in a second entry
-//! (`replica/handlers/time.rs`).
+//! (`replica/handlers/time.rs`). If they are too many for that, a revocation deletes them together with the lease.
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::outcome::Cause;
 use crate::replica::permissions::Permissions;
+use crate::replica::time::EXPIRY_GROUP_MAX;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::service::memory::Reservation;
 use crate::service::users::identity::DEFAULT;
-use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_key, lease_of_key};
+use crate::storage::files::feature::Feature;
+use crate::storage::files::record::{MAX_VALUE, Operation};
+use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_in, lease_key, lease_of_key};
 use crate::storage::index::store::Store;
 use apexkv_client::user::Need;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -25,6 +28,10 @@ const POLL_MAX: Duration = Duration::from_millis(20);
 const PAGE_KEYS: usize = 256;
 /// Approximate memory use of an item of a list, without the bytes of its key.
 const ITEM_BYTES: usize = 48;
+/// The same for a key that a revocation deletes.
+const DELETION_BYTES: usize = 192;
+/// How often a revocation tries to delete all keys at once. That fails if one of them is overwritten meanwhile.
+const ATOMIC_ATTEMPTS: usize = 2;
 
 const MALFORMED: &str = "the record of this lease is malformed; let it expire";
 const NO_MEMORY: &str = "the list does not fit into the memory that this node has free for replies; try again later";
@@ -132,6 +139,23 @@ pub(crate) fn wait_for_keys(store: &Store, id: u64, time_left: impl Fn() -> Opti
 }
 
 fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
+    for _ in 0..ATOMIC_ATTEMPTS {
+        let mut memory = request.node.outlet.memory.output.reservation();
+        // Only its owner may have the keys listed. It may renew the lease meanwhile.
+        request.check(|request, permissions| find(request, id, permissions))?;
+        let Some(keys) = keys_to_delete(request, id, &mut memory) else { break };
+        let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
+        let key = lease_key(id);
+        let mut operations = vec![Operation::End { key: &key, version: lease.version }];
+        operations.extend(keys.iter().map(|(key, &version)| Operation::End { key, version }));
+        match request.commit(&operations, None, permissions) {
+            Ok(Some(_)) => return Ok(()),
+            Ok(None) => {}
+            // A short entry may still be admitted.
+            Err(Failure::Fault(Fault { kind: FaultKind::Busy(_), .. })) => break,
+            Err(failure) => return Err(failure),
+        }
+    }
     loop {
         let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
         let end = Operation::End { key: &lease_key(id), version: lease.version };
@@ -140,6 +164,32 @@ fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
             return Ok(());
         }
     }
+}
+
+/// Returns the keys of a lease with their versions, if the leader would need several entries for them, and one large
+/// entry can take them.
+fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> Option<BTreeMap<Vec<u8>, u64>> {
+    let store = &request.attached.values.store;
+    if !Feature::LargeEntries.is_available_at(request.node.level()) || request.node.shared.lacks_space.load(Relaxed) {
+        return None;
+    }
+    let mut keys = BTreeMap::new();
+    let mut entry_bytes = 0;
+    let mut cursor = Some(0);
+    while let Some(from) = cursor {
+        let mut page = Vec::new();
+        cursor = store.page_of_leased_keys(id, from, PAGE_KEYS, &mut page);
+        for key in page {
+            let Some(found) = store.lookup(&key).filter(|found| lease_in(found.life) == Some(id)) else { continue };
+            entry_bytes += Operation::End { key: &key, version: found.version }.bytes();
+            if entry_bytes > MAX_VALUE || !memory.try_grow(DELETION_BYTES + 2 * key.len()) {
+                return None;
+            }
+            keys.insert(key, found.version);
+        }
+    }
+    let (group_keys, group_bytes) = EXPIRY_GROUP_MAX;
+    (keys.len() >= group_keys || entry_bytes > group_bytes).then_some(keys)
 }
 
 /// Looks up a lease that the client may renew or revoke.

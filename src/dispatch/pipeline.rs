@@ -3,6 +3,7 @@
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::Request;
+use crate::executor::contested::Contested;
 use crate::executor::inbox::ReplyTo;
 use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::replica::admission::Blocked;
@@ -10,6 +11,7 @@ use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
+use crate::service::long_work::LONG_WORK;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::{Closed, ReplyQueue};
 use crate::service::slots::{ReplySlot, Wait};
@@ -166,10 +168,32 @@ impl Pipeline {
         self.since
     }
 
-    /// Returns what is left of a timeout.
+    /// Returns what is left of a timeout. Time spent behind long work does not count.
     pub(crate) fn time_left(&self, timeout_ms: u32) -> Duration {
         let used = self.since.map_or(Duration::ZERO, |since| since.elapsed());
-        Duration::from_millis(timeout_ms.into()).saturating_sub(used)
+        let grace =
+            if used < LONG_WORK { Duration::ZERO } else { self.node.shared.long_work.grace(Instant::now()).timeouts };
+        Duration::from_millis(timeout_ms.into()).saturating_sub(used.saturating_sub(grace))
+    }
+
+    /// See [`Contested::wait`]. `left_ms` is what is left of `timeout_ms`, which long work may extend.
+    pub(super) fn wait_for_contests(
+        &self,
+        contested: &Contested,
+        records: &[u8],
+        mut left_ms: u32,
+        timeout_ms: u32,
+    ) -> Option<u32> {
+        loop {
+            let result = contested.wait(records, left_ms);
+            if result.is_some() || self.since.is_none() {
+                return result;
+            }
+            left_ms = self.time_left(timeout_ms).as_millis() as u32;
+            if left_ms == 0 {
+                return None;
+            }
+        }
     }
 
     /// Returns the cost of the requests that were in flight after the last batch.

@@ -28,7 +28,6 @@ use crate::replica::reads::EarlyRead;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::clock::machine_time;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::limits::REPLY_BYTES_MAX;
 use crate::service::reply::Reply;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault};
 use crate::service::values::Values;
@@ -90,13 +89,11 @@ impl ReadContext<'_> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
             let answer = call.run(&mut Txn::new(&mut view, &self.sender.permissions, &self.node.shared));
-            if !view.has_opened_collections() {
+            if !view.has_opened_collections() && !matches!(answer, Err(Stop::NeedsExecutor)) {
                 return Some(answer);
             }
             match answer {
                 Err(Stop::NeedsExecutor) => break,
-                // The executor refuses such a reply, unless it is a single value.
-                Ok(reply) if reply.stored_bytes() > REPLY_BYTES_MAX => break,
                 Err(Stop::KeyBusy(_)) => {}
                 answer if view.is_consistent() => return Some(answer),
                 _ => {}

@@ -181,7 +181,9 @@ impl<'a> WriteBatch<'a> {
             Ok(ticket) => ticket,
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
         };
-        let Some(deadline_ms) = attached.contested.wait(&records, ticket.timeout_ms) else {
+        let left_ms =
+            pipeline.wait_for_contests(&attached.contested, &records, ticket.timeout_ms, requests[0].timeout_ms);
+        let Some(deadline_ms) = left_ms else {
             admission.release(cost);
             return Ok(pipeline.answer(requests, Fault::overload(LATE)));
         };

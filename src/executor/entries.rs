@@ -1,16 +1,17 @@
 //! Turns the groups of a batch into records.
 
+use crate::keyspace::blind::operations_max;
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::overlay::{OwnedMessage, message_op};
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::{
-    MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, append_op, bind_index, encode_ops_if_valid,
-};
+use crate::storage::files::record::{self, MAX_OPERATIONS, Op, Operation, append_op, bind_index, encode_ops_if_valid};
 use crate::storage::files::reserved::{LISTED, NEVER};
+use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,10 @@ impl Footprint<'_> {
         self.cells.iter().any(|cell| cell.state.is_watched_absent)
     }
 
+    fn is_bound(&self) -> bool {
+        self.watches_absent_key() || !self.listed.is_empty()
+    }
+
     pub(super) fn keys(&self) -> Vec<Key> {
         self.cells.iter().filter(|cell| !cell.key.is_empty()).map(|cell| cell.key.clone()).collect()
     }
@@ -92,7 +97,11 @@ impl Footprint<'_> {
     /// Returns the versions that a group without writes has read.
     pub(super) fn versions(&self) -> Vec<(&[u8], u64)> {
         let read = self.cells.iter().filter(|cell| cell.state.is_read).map(|cell| (&*cell.key, cell.version));
-        self.users.iter().map(|(key, version)| (&**key, *version)).chain(read).collect()
+        self.user_versions().chain(read).collect()
+    }
+
+    pub(super) fn user_versions(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        self.users.iter().map(|(key, version)| (&**key, *version))
     }
 
     /// Appends the group's record. Returns false if the record format cannot hold it.
@@ -100,26 +109,35 @@ impl Footprint<'_> {
     /// `applied` is an index at which its reads were valid. An absent key that is set and removed again is back at
     /// version 0, so if such a key is watched, the replica also checks for removals after that index. For
     /// listed prefixes, it checks for any change.
-    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
+    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
         let start = records.len();
-        let mut fits = self.encode_changes(records, applied, has_bulk_records);
+        let mut fits = self.encode_changes(records, applied, level);
         for message in &self.messages {
             fits = fits && append_op(records, start, &message_op(message));
         }
         for origin in &self.origins {
             fits = fits && origin.append_to(records, start);
         }
-        if !fits {
+        if fits {
+            summary::write(&mut records[start..]);
+        } else {
             records.truncate(start);
+        }
+        if fits && self.solo.is_none() {
+            let space_use = self.cells.iter().map(|cell| cell.state.space_use).max().unwrap_or_default();
+            space_use.note_in(&mut records[start..]);
         }
         fits
     }
 
-    fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
-        if let Some(solo) = self.solo {
+    fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
+        if let Some(solo) = self.solo
+            && self.listed.is_empty()
+        {
             records.extend_from_slice(&solo.record);
             return true;
         }
+        let has_bulk_records = Feature::BulkRecords.is_available_at(level);
         let states = || self.cells.iter().map(|cell| &cell.state);
         let shrinks =
             has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
@@ -136,15 +154,15 @@ impl Footprint<'_> {
             && has_several_parts
             && ops.iter().map(Op::bytes).sum::<usize>() + appended_bytes > PLAIN_RECORD_BYTES_MAX
         {
+            drop(ops);
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
         if ops.is_empty() {
             ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let operations_max = if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS };
-        let is_valid = encode_ops_if_valid(records, &ops, operations_max - self.origins.len());
-        if is_valid && (self.watches_absent_key() || !self.listed.is_empty()) {
+        let is_valid = encode_ops_if_valid(records, &ops, operations_max(level) - self.origins.len());
+        if is_valid && self.is_bound() {
             bind_index(&mut records[start..], applied);
         }
         is_valid
@@ -153,8 +171,23 @@ impl Footprint<'_> {
     fn ops(&self, encoding: Encoding) -> Vec<Op<'_>> {
         let listed = self.listed.iter().map(|key| Op::from(Operation::Check { key, version: 0 }));
         let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
-        let mut ops: Vec<Op<'_>> =
-            listed.chain(users).chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
+        let mut ops: Vec<Op<'_>> = listed.chain(users).collect();
+        if let Some(solo) = self.solo {
+            ops.push(Operation::Check { key: NEVER, version: 0 }.into());
+            ops.extend(record::ops(record::view(&solo.record).0.payload).flatten());
+            return ops;
+        }
+        // The Raft thread validates only the operations before a check of `NEVER`.
+        let has_separator = (self.cells.len() > MAX_OPERATIONS || !self.deltas.is_empty()) && self.is_bound();
+        let ops_of_cells = |are_first: bool| {
+            let is_first = move |cell: &Cell| has_separator && cell.state.is_watched_absent;
+            self.cells.iter().filter(move |cell| is_first(cell) == are_first).flat_map(move |cell| cell.ops(encoding))
+        };
+        if has_separator {
+            ops.extend(ops_of_cells(true));
+            ops.push(Operation::Check { key: NEVER, version: 0 }.into());
+        }
+        ops.extend(ops_of_cells(false));
         if self.deltas.is_empty() {
             return ops;
         }

@@ -24,6 +24,8 @@ pub(crate) struct Node {
     pub(crate) values: Values,
     /// The feature level.
     pub(crate) level: u32,
+    /// See [`BatchStart::expired_at`].
+    pub(crate) expired_at: u64,
     shared: SharedState,
     pub(crate) scheduler: Scheduler<ExecutorJob>,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
@@ -37,6 +39,7 @@ impl Node {
             values: Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}"))),
             storage,
             level: 2,
+            expired_at: 0,
             shared: SharedState::default(),
             scheduler: Scheduler::new(),
             in_flight: VecDeque::new(),
@@ -58,8 +61,15 @@ impl Node {
 
     /// Runs one batch, which never runs out of time. Returns whether any job ran.
     pub(crate) fn batch(&mut self) -> bool {
-        let start = BatchStart { term: TERM, applied: self.applied(), level: self.level, ..BatchStart::default() };
-        let mut source = StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600) };
+        let start = BatchStart {
+            term: TERM,
+            applied: self.applied(),
+            level: self.level,
+            expired_at: self.expired_at,
+            ..BatchStart::default()
+        };
+        let mut source =
+            StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600), long_after: None };
         let mut finished = Vec::new();
         let entries = self.scheduler.run(&mut source, start, &self.shared, &mut finished);
         self.finish(finished);

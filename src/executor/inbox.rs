@@ -11,6 +11,7 @@ use crate::replica::outcome::{self, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
+use crate::service::chunks::REPLY_CHUNK_BYTES;
 use crate::service::clock::machine_time;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
@@ -62,7 +63,7 @@ impl Job for ClientJob {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
         match &self.work {
-            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.detach(reply)),
+            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.keep(reply)),
             ClientWork::Multi(multi) => multi.run(txn),
         }
     }
@@ -84,11 +85,19 @@ impl Job for ClientJob {
     }
 
     fn memory(reply: &Reply<'static>) -> usize {
-        reply.memory()
+        reply.memory() + if ClientJob::is_streamed(reply) { REPLY_CHUNK_BYTES } else { 0 }
+    }
+
+    fn is_streamed(reply: &Reply<'static>) -> bool {
+        reply.stored_bytes() > 0
     }
 
     fn may_run(&self) -> bool {
         self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.origin.replies.with(|slots| slots.is_closed()) || self.origin.replies.has_hung_up()
     }
 
     fn is_patient(&self) -> bool {
@@ -160,8 +169,16 @@ impl Job for ExecutorJob {
         ClientJob::memory(reply)
     }
 
+    fn is_streamed(reply: &Reply<'static>) -> bool {
+        ClientJob::is_streamed(reply)
+    }
+
     fn may_run(&self) -> bool {
         if let ExecutorJob::Client(job) = self { job.may_run() } else { true }
+    }
+
+    fn is_abandoned(&self) -> bool {
+        matches!(self, ExecutorJob::Client(job) if job.is_abandoned())
     }
 
     fn is_patient(&self) -> bool {

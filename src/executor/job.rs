@@ -23,9 +23,19 @@ pub(crate) trait Job {
     /// Returns the approximate memory usage of a result.
     fn memory(output: &Self::Output) -> usize;
 
+    /// Whether a result leaves its values in the store. No entry records such a reply.
+    fn is_streamed(_output: &Self::Output) -> bool {
+        false
+    }
+
     /// Returns false while its client has too many unsent replies.
     fn may_run(&self) -> bool {
         true
+    }
+
+    /// Whether its client has closed the connection, and may have sent it again.
+    fn is_abandoned(&self) -> bool {
+        false
     }
 
     /// Whether it waits for the fate of its entry when this node is deposed, instead of ending as UNKNOWN.
@@ -59,16 +69,40 @@ pub(crate) struct ScheduledJob<J> {
     /// Whether part of it has taken effect. Only for jobs that need several entries.
     pub(crate) has_begun: bool,
     pub(super) retry: Retry,
+    /// Whether a long run of it has been aborted.
+    pub(super) has_aborted: bool,
+    /// Set if it must not run again, even if its group conflicts.
+    pub(super) final_abort: Option<Box<FinalAbort>>,
+}
+
+/// The result of all further runs of a job in one term.
+#[derive(Debug)]
+pub(super) struct FinalAbort {
+    pub(super) term: u64,
+    pub(super) fault: Fault,
 }
 
 impl<J> ScheduledJob<J> {
     pub(crate) fn new(job: J, deadline: u64, timeout: u64) -> ScheduledJob<J> {
-        ScheduledJob { job, deadline, timeout, has_begun: false, retry: Retry::Together }
+        ScheduledJob {
+            job,
+            deadline,
+            timeout,
+            has_begun: false,
+            retry: Retry::Together,
+            has_aborted: false,
+            final_abort: None,
+        }
     }
 
     /// Returns its deadline, given that its client last got a reply at `progress`.
     pub(super) fn deadline_after(&self, progress: u64) -> u64 {
         if self.timeout == 0 { self.deadline } else { self.deadline.max(progress + self.timeout) }
+    }
+
+    /// Returns that deadline with the grace for long work. A job without a `timeout` keeps its caller's deadline.
+    pub(super) fn deadline_with_grace(&self, progress: u64, grace: u64) -> u64 {
+        if self.timeout == 0 { self.deadline } else { self.deadline_after(progress).saturating_add(grace) }
     }
 }
 

@@ -16,7 +16,9 @@
 //! | `numbered` | which replies to forwarded requests the entries record |
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
 //! | `inbox`, `thread` | the executor thread and its messages |
-//! | `contested` | holds back direct writes to keys on which a group has conflicted twice, and to the ranges that it has read |
+//! | `pace` | reports long work, and lets its replies out before the next batch |
+//! | `past_state` | validates a long run without writes against the state that it has read |
+//! | `contested` | holds back direct writes to keys on which a group keeps conflicting, and to the ranges that it has read |
 
 pub(crate) mod contested;
 pub(crate) mod entries;
@@ -26,6 +28,8 @@ pub(crate) mod fixture;
 pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod numbered;
+mod pace;
+mod past_state;
 mod ran;
 pub(crate) mod scheduler;
 pub(crate) mod solo;

@@ -1,6 +1,6 @@
 //! One run of a job: its result, what its entry records of it, and how the outcome of its group ends it.
 
-use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::{Overlay, RunEffects};
 use crate::keyspace::txn::{Stop, Txn};
@@ -9,12 +9,13 @@ use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
 /// Runs a job once. A numbered one is returned to its node if it must not run, or must have no effect.
 pub(super) fn run_job<J: Job>(
-    job: &J,
+    ScheduledJob { job, final_abort, .. }: &ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
     permissions: &Permissions,
     shared: &SharedState,
@@ -23,11 +24,29 @@ pub(super) fn run_job<J: Job>(
     if job.numbered().is_some_and(|request| !request.may_run(shared)) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
+    if let Some(abort) = final_abort.as_ref().filter(|abort| abort.term == term) {
+        return Err(Stop::Abort(abort.fault.clone()));
+    }
+    if shared.space.is_short.load(Relaxed) {
+        overlay.open_balance();
+    }
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
+    if matches!(result, Ok(_) | Err(Stop::Error(_))) {
+        overlay.close_balance()?;
+    }
     result
+}
+
+/// Notes that a run was aborted. A killed script does not run again in this term. Another long run may have reached its
+/// limit only because it has read several states, and so gets one more attempt if its reads are not valid.
+pub(super) fn note_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, is_long: bool, is_killed: bool, term: u64) {
+    if is_killed || (is_long && task.has_aborted) {
+        task.final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone() }));
+    }
+    task.has_aborted |= is_long || is_killed;
 }
 
 /// A job that has run. Its result is valid if its group commits.
@@ -137,7 +156,11 @@ pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> V
             origins.push(OriginReplies::new(id));
         }
         let origin = origins.last_mut().expect("one takes the reply");
-        origin.push(id, bytes_max, |out| job.record(result, out));
+        if result.is_ok_and(J::is_streamed) {
+            origin.omit(id);
+        } else {
+            origin.push(id, bytes_max, |out| job.record(result, out));
+        }
     }
     origins
 }

@@ -5,7 +5,8 @@ use crate::executor::contested::{ContestedRanges, ReadRanges};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
-use crate::executor::ran::{PARTLY, RanCommand, origins, run_job};
+use crate::executor::past_state::has_read_one_state;
+use crate::executor::ran::{PARTLY, RanCommand, note_abort, origins, run_job};
 use crate::keyspace::cells::{Cells, Key};
 use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
@@ -36,6 +37,8 @@ const LISTING_WAITS_MAX: u32 = 1;
 /// After more conflicts than this, such a transaction contests all keys. It may list other prefixes in each run, or
 /// writes elsewhere may push the start of its run out of the history.
 const LISTING_CONFLICTS_MAX: u32 = 4;
+/// The same for a long run, which may use other keys each time.
+const LONG_CONFLICTS_MAX: u32 = 1;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
@@ -45,6 +48,11 @@ const UNKNOWN: &str = "the timeout expired after the result had entered the log;
 pub(crate) trait BatchSource: KeySource {
     /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
+
+    /// Returns for how many milliseconds the batch has run, if that is long.
+    fn long_run_ms(&self) -> Option<u64> {
+        None
+    }
 
     /// Checks, against one state, that these keys have these versions, that no absent key was removed after
     /// `absent_since`, and, if `is_open`, that no user exists.
@@ -85,8 +93,38 @@ struct CommandGroup<J: Job> {
     has_entry: bool,
     /// Whether it has the only command of its batch.
     is_alone: bool,
+    repetition: Repetition,
     term: u64,
     bytes: usize,
+}
+
+/// What it takes to run a group again after a conflict.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repetition {
+    Cheap,
+    /// The next run must succeed, so direct writes and expiry wait for it.
+    Long,
+    /// A long run was aborted, and probably will be again. Nothing waits for that.
+    Futile,
+}
+
+impl Repetition {
+    fn after_long_run<J: Job>(
+        commands: &[RanCommand<J>],
+        footprint: &Footprint<'_>,
+        node: &dyn BatchSource,
+    ) -> Repetition {
+        let has_aborted = |command: &RanCommand<J>| {
+            command.result.is_err() && command.task.as_ref().is_some_and(|task| task.has_aborted)
+        };
+        if commands.iter().any(has_aborted) {
+            Repetition::Futile
+        } else if node.store().is_some_and(|store| footprint.awaits_expiry(store)) {
+            Repetition::Cheap
+        } else {
+            Repetition::Long
+        }
+    }
 }
 
 /// The commands of one client.
@@ -147,6 +185,9 @@ pub(crate) struct Scheduler<J: Job> {
     contests: BTreeMap<u64, Arc<[Key]>>,
     contested: BTreeSet<Box<[u8]>>,
     contested_ranges: ContestedRanges,
+    /// The clients among `contests` that repeat a long run.
+    long_contests: BTreeSet<u64>,
+    needs_barrier: bool,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
     abandoned: usize,
     /// The messages of those that have committed since.
@@ -156,6 +197,8 @@ pub(crate) struct Scheduler<J: Job> {
     /// The term of the last batch, until [`Scheduler::note_serving`] has seen it end.
     term: u64,
     now: u64,
+    /// The milliseconds by which long work has put timeouts off.
+    grace: u64,
 }
 
 impl<J: Job> Scheduler<J> {
@@ -170,12 +213,15 @@ impl<J: Job> Scheduler<J> {
             contests: BTreeMap::new(),
             contested: BTreeSet::new(),
             contested_ranges: ContestedRanges::new(),
+            long_contests: BTreeSet::new(),
+            needs_barrier: false,
             abandoned: 0,
             late_messages: Vec::new(),
             bytes: 0,
             last_slot: 0,
             term: 0,
             now: 0,
+            grace: 0,
         }
     }
 
@@ -205,6 +251,22 @@ impl<J: Job> Scheduler<J> {
         &self.contested_ranges
     }
 
+    /// Whether a long run has conflicted, so that no key should expire.
+    pub(super) fn repeats_long_run(&self) -> bool {
+        !self.long_contests.is_empty()
+    }
+
+    /// Returns, once, whether the next batch should wait for the direct writes that were on their way when a contest
+    /// began. They would make a long run fail again.
+    pub(super) fn take_needs_barrier(&mut self) -> bool {
+        std::mem::take(&mut self.needs_barrier)
+    }
+
+    /// Whether a batch might find a command to run.
+    pub(super) fn has_turns(&self) -> bool {
+        !self.turns.is_empty() || self.starved.is_some()
+    }
+
     /// Whether a timed-out command may still commit, and would then have to publish messages.
     pub(crate) fn owes_messages(&self) -> bool {
         self.abandoned > 0
@@ -217,6 +279,10 @@ impl<J: Job> Scheduler<J> {
 
     pub(crate) fn set_now(&mut self, now: u64) {
         self.now = now;
+    }
+
+    pub(super) fn set_grace(&mut self, grace: u64) {
+        self.grace = grace;
     }
 
     /// Adds a command. The commands of a client take effect in the order in which they are added.
@@ -297,14 +363,21 @@ impl<J: Job> Scheduler<J> {
             let runs = busy_key.is_none();
             let is_first = !batch.has_run;
             let mut has_listed = false;
+            let mut abort = None;
             let ran = match busy_key {
                 Some(key) => Err(key),
                 None => {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
                     let mut base =
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
-                    let mut overlay = Overlay::new(&mut batch.cells, &mut base, group);
-                    let mut result = run_job(&task.job, &mut overlay, &permissions, shared, start.term);
+                    let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
+                    let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
+                    if let Err(Stop::Abort(fault)) = &result {
+                        let is_killed = shared.running_script.take_killed();
+                        if is_killed || !fault.lacks_leader() {
+                            abort = Some((fault.clone(), is_killed));
+                        }
+                    }
                     batch.has_run = true;
                     has_listed = overlay.has_listed();
                     if let Some(key) = overlay.listed_among(self.busy.keys()) {
@@ -313,6 +386,9 @@ impl<J: Job> Scheduler<J> {
                     overlay.finish(result)
                 }
             };
+            if let Some((fault, is_killed)) = abort {
+                note_abort(task, &fault, node.long_run_ms().is_some(), is_killed, start.term);
+            }
             if has_listed {
                 task.retry = task.retry.max(Retry::Alone);
             }
@@ -386,6 +462,10 @@ impl<J: Job> Scheduler<J> {
     ) -> BatchEntries {
         let BatchState { cells, ran, blocked, .. } = batch;
         let is_alone = ran.len() == 1;
+        let long_run_ms = node.long_run_ms();
+        if let Some(ms) = long_run_ms {
+            self.restart_timeouts(&ran, ms);
+        }
         let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
         let groups = into_groups(ran, &cells);
         let mut failed = Vec::new();
@@ -398,17 +478,20 @@ impl<J: Job> Scheduler<J> {
             let valid_at = if needs_entry && cells.listed.is_empty() {
                 Some(start.applied)
             } else {
-                validate(&footprint, &cells.listed, node, start)
+                validate(&footprint, &cells.listed, node, start).or_else(|| {
+                    let store = node.store().filter(|_| long_run_ms.is_some() && !needs_entry)?;
+                    has_read_one_state(&footprint, &cells, store, start.applied).then_some(start.applied)
+                })
             };
             let has_entry = needs_entry && valid_at.is_some();
             let before = entries.records.len();
             if has_entry && let Some(applied) = valid_at {
                 footprint.origins = origins(&commands, reply_bytes_max(shared));
-                let mut fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
+                let mut fits = footprint.encode(&mut entries.records, applied, cells.level);
                 if !fits && !footprint.origins.is_empty() {
                     // Replies must not count against the limits of a command.
                     footprint.origins = origins(&commands, 0);
-                    fits = footprint.encode(&mut entries.records, applied, cells.has_bulk_records());
+                    fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if fits {
                     entries.requests.push(Request::Write { slot });
@@ -444,8 +527,14 @@ impl<J: Job> Scheduler<J> {
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
             let ranges = ranges_to_contest(&footprint, &cells.listed, node);
-            self.open
-                .insert(slot, CommandGroup { commands, keys, ranges, has_entry, is_alone, term: start.term, bytes });
+            let repetition = match long_run_ms {
+                Some(_) => Repetition::after_long_run(&commands, &footprint, node),
+                None => Repetition::Cheap,
+            };
+            self.open.insert(
+                slot,
+                CommandGroup { commands, keys, ranges, has_entry, is_alone, repetition, term: start.term, bytes },
+            );
         }
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
@@ -459,13 +548,26 @@ impl<J: Job> Scheduler<J> {
         entries
     }
 
+    /// Gives the commands of a long batch their whole timeout for the commit, however long they have waited for their
+    /// turn. Only those that keep conflicting run out of time.
+    fn restart_timeouts(&mut self, ran: &[(RanCommand<J>, Permissions)], run_ms: u64) {
+        self.now += run_ms;
+        for (command, _) in ran {
+            let queue = self.queues.get_mut(&command.client).expect("its command has just run");
+            if queue.conflicts <= LONG_CONFLICTS_MAX + 1 {
+                queue.progress = self.now;
+            }
+        }
+    }
+
     /// Returns the time until the last deadline of these commands.
     fn timeout_ms(&self, ran: &[(RanCommand<J>, Permissions)]) -> u32 {
         let mut deadline = 0;
         for (command, _) in ran {
             if let Some(task) = &command.task {
                 let progress = self.queues[&command.client].progress;
-                deadline = task.deadline_after(progress).max(deadline);
+                let extended = task.deadline_with_grace(progress, self.grace).min(self.now + task.timeout);
+                deadline = task.deadline_after(progress).max(extended).max(deadline);
             }
             if command.owes_messages() {
                 // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait
@@ -499,6 +601,7 @@ impl<J: Job> Scheduler<J> {
         self.contests.clear();
         self.contested.clear();
         self.contested_ranges.clear();
+        self.long_contests.clear();
         let mut impatient = Vec::new();
         for group in self.open.values_mut().filter(|group| group.has_entry && group.term == ended) {
             impatient.push(CommandGroup {
@@ -576,9 +679,13 @@ impl<J: Job> Scheduler<J> {
             }
             // A listing may take long, and under steady writes its second run would fail like the first.
             let has_listed = matches!(group.ranges, Some(ReadRanges::Listed(_)));
-            let conflicts_to_contest = if has_listed { 1 } else { 2 };
-            let contests_all = has_listed && queue.conflicts > LISTING_CONFLICTS_MAX;
-            let is_contested = queue.conflicts >= conflicts_to_contest && !queue.waiting.is_empty();
+            let is_long = group.repetition == Repetition::Long;
+            let conflicts_to_contest = if has_listed || is_long { 1 } else { 2 };
+            let contests_all = (has_listed && queue.conflicts > LISTING_CONFLICTS_MAX)
+                || (is_long && queue.conflicts > LONG_CONFLICTS_MAX);
+            let is_contested = queue.conflicts >= conflicts_to_contest
+                && !queue.waiting.is_empty()
+                && group.repetition != Repetition::Futile;
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             } else if is_conflict {
@@ -587,19 +694,29 @@ impl<J: Job> Scheduler<J> {
                 self.turns.push_back(client);
             }
             self.set_contest(client, is_contested.then_some(&group.keys));
-            // A new key in a range is not busy, so other commands could add one before each attempt.
-            if is_contested && let Some(ranges) = &group.ranges {
-                let ranges = if contests_all { ReadRanges::Listed(Prefixes::all_databases()) } else { ranges.clone() };
+            if !is_contested {
+                continue;
+            }
+            let ranges =
+                if contests_all { Some(ReadRanges::Listed(Prefixes::all_databases())) } else { group.ranges.clone() };
+            // A new key in a range is not busy, so other commands could add one before each attempt. And the direct
+            // writes that wait for a long run must not wait for other runs, too.
+            if (ranges.is_some() || is_long) && self.starved.is_none() {
+                self.starved = Some(client);
+            }
+            if let Some(ranges) = ranges {
                 self.contested_ranges.insert(client, ranges);
-                if self.starved.is_none() {
-                    self.starved = Some(client);
-                }
+            }
+            if is_long {
+                self.long_contests.insert(client);
+                self.needs_barrier = true;
             }
         }
     }
 
     fn set_contest(&mut self, client: u64, keys: Option<&Arc<[Key]>>) {
         self.contested_ranges.remove(&client);
+        self.long_contests.remove(&client);
         let before = match keys {
             Some(keys) => self.contests.insert(client, Arc::clone(keys)),
             None => self.contests.remove(&client),
@@ -620,7 +737,10 @@ impl<J: Job> Scheduler<J> {
         let mut ended = Vec::new();
         for (client, queue) in &mut self.queues {
             let progress = queue.progress;
-            let is_late = |task: &ScheduledJob<J>| task.deadline_after(progress) <= now;
+            // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run.
+            let is_abandoned = |task: &ScheduledJob<J>| task.deadline_after(progress) <= now && task.job.is_abandoned();
+            let grace = if queue.waiting.front().is_some_and(is_abandoned) { 0 } else { self.grace };
+            let is_late = |task: &ScheduledJob<J>| task.deadline_with_grace(progress, grace) <= now;
             if !queue.waiting.iter().any(is_late) {
                 continue;
             }
@@ -640,7 +760,9 @@ impl<J: Job> Scheduler<J> {
         }
         for command in self.open.values_mut().flat_map(|group| &mut group.commands) {
             let progress = self.queues[&command.client].progress;
-            let Some(task) = command.task.take_if(|task| task.deadline_after(progress) <= now) else { continue };
+            let Some(task) = command.task.take_if(|task| task.deadline_with_grace(progress, self.grace) <= now) else {
+                continue;
+            };
             if command.owes_messages() {
                 self.abandoned += 1;
             }

@@ -5,23 +5,31 @@ use crate::executor::contested::{Contested, postponed_expiry};
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
+use crate::executor::pace::{BARRIER, BARRIER_TIME, BatchReport, NextStep, Pace};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
+use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::{KeySource, OwnedMessage};
 use crate::keyspace::snapshot::load;
 use crate::keyspace::txn::{KeyEntry, Stop};
-use crate::replica::event::ClientBatch;
+use crate::replica::event::{ClientBatch, Request};
+use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::gather::{Gatherer, Turn};
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
+use crate::service::chunks::Streamer;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::timeout_ms;
+use crate::service::long_work::LONG_WORK;
 use crate::service::pubsub;
 use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Outlet;
 use crate::service::session::SharedState;
 use crate::service::slots::fault;
 use crate::service::values::Values;
-use crate::storage::files::record::bind_term;
+use crate::storage::files::record::{Operation, bind_term, encode_operation};
+use crate::storage::files::reserved::NEVER;
+use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,7 +66,10 @@ impl Executor {
         let mut has_more = false;
         let mut owes_messages = false;
         let mut gatherer = Gatherer::default();
+        let streamer = self.shared.streamer(&self.values, &self.outlet.memory.output);
         let mut gather = None;
+        let mut pace = Pace::default();
+        let mut postpones_all = false;
         loop {
             let wait = if has_more {
                 Duration::ZERO
@@ -74,10 +85,12 @@ impl Executor {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let now = clock(Instant::now());
+            let woken = Instant::now();
+            let now = clock(woken);
             let mut finished = Vec::new();
             let mut taken = 0;
             scheduler.set_now(now);
+            scheduler.set_grace(self.shared.long_work.grace(woken).timeouts_ms());
             for message in messages.into_iter().flatten() {
                 match message {
                     Message::Commands(Commands { jobs, deadline, timeout_ms }) => {
@@ -88,21 +101,35 @@ impl Executor {
                     }
                     Message::Answered(answers) => {
                         for (slot, outcome) in answers {
-                            scheduler.answered(slot, &outcome, &mut finished);
+                            if slot == BARRIER {
+                                pace.end_barrier();
+                            } else {
+                                scheduler.answered(slot, &outcome, &mut finished);
+                            }
                         }
                     }
                     Message::Stop => return,
                 }
             }
-            scheduler.note_serving(self.raft.read_index.serving(), &mut finished);
+            let term = self.raft.read_index.serving();
+            scheduler.note_serving(term, &mut finished);
             if now >= next_check {
                 scheduler.expire(&mut finished);
                 next_check = now + CHECK_EVERY.as_millis() as u64;
             }
             scheduler.unpark();
-            self.publish_contested(&scheduler);
-            has_more = self.run_batch(&mut scheduler, &mut finished);
-            self.publish_contested(&scheduler);
+            self.publish_contested(&scheduler, &mut postpones_all);
+            if scheduler.take_needs_barrier() {
+                self.propose_barrier();
+                pace.begin_barrier(woken);
+            }
+            let (_, answered) = scheduler.progress();
+            has_more = match pace.next_step(&self.shared, answered, term > 0, woken) {
+                NextStep::Run => self.run_batch(&mut scheduler, &mut pace, &mut finished),
+                NextStep::ReplyFirst => true,
+                NextStep::Wait => false,
+            };
+            self.publish_contested(&scheduler, &mut postpones_all);
             self.publish(&finished, &scheduler.take_late_messages());
             // A drain must not complete while messages are still to be published.
             if scheduler.owes_messages() != owes_messages {
@@ -116,22 +143,44 @@ impl Executor {
             let (submitted, answered) = scheduler.progress();
             gather =
                 gatherer.after(Turn { taken, queued: self.inbox.second_len(), submitted, answered }, Instant::now());
-            self.answer(finished);
+            self.answer(finished, &streamer);
         }
     }
 
     /// Holds back the direct writes and the expiry that would make commands conflict again, and releases the others.
-    fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>) {
+    fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>, postpones_all: &mut bool) {
         let has_changed = self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
-        if has_changed {
-            *self.values.store.postponed_expiry.lock() = postponed_expiry(scheduler.contested_ranges());
+        if has_changed || *postpones_all != scheduler.repeats_long_run() {
+            *postpones_all = scheduler.repeats_long_run();
+            let postponed =
+                if *postpones_all { Prefixes::all_databases() } else { postponed_expiry(scheduler.contested_ranges()) };
+            *self.values.store.postponed_expiry.lock() = postponed;
         }
+    }
+
+    fn propose_barrier(&self) {
+        let mut records = Vec::new();
+        encode_operation(&mut records, &Operation::Check { key: NEVER, version: 0 });
+        self.raft.submit(ClientBatch {
+            client: ReplyTo::Evaluator(self.answers.clone()),
+            requests: vec![Request::Write { slot: BARRIER }],
+            records,
+            barrier: None,
+            deadline_ms: timeout_ms(BARRIER_TIME),
+            timed: 0,
+            rights: Permissions::Root,
+        });
     }
 
     /// Runs one batch, and returns whether any command ran. Runs nothing while the output share is exhausted, since any
     /// reply may be large.
-    fn run_batch(&self, scheduler: &mut Scheduler<ExecutorJob>, finished: &mut Finished<ExecutorJob>) -> bool {
-        if self.outlet.memory.output.is_exhausted() {
+    fn run_batch(
+        &self,
+        scheduler: &mut Scheduler<ExecutorJob>,
+        pace: &mut Pace,
+        finished: &mut Finished<ExecutorJob>,
+    ) -> bool {
+        if !scheduler.has_turns() || self.outlet.memory.output.is_exhausted() {
             return false;
         }
         // Read the term first: all lookups must come after it.
@@ -144,8 +193,15 @@ impl Executor {
         };
         let start =
             BatchStart { term, applied, time, expired_at: time.time.max(overdue), level: self.raft.read_index.level() };
-        let mut node = StoreSource { values: &self.values, began: Instant::now() };
-        let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
+        let began = Instant::now();
+        let mut node = StoreSource { values: &self.values, began, long_after: Some(CpuBudget::new(LONG_WORK)) };
+        pace.begin_batch(&self.shared, began);
+        let entries = scheduler.run(&mut node, start, &self.shared, finished);
+        let (last_slot, _) = scheduler.progress();
+        let record_bytes = entries.as_ref().map_or(0, |entries| entries.records.len());
+        let report = BatchReport { began, is_long: node.long_run_ms().is_some(), last_slot, record_bytes };
+        pace.end_batch(&self.shared, &report, Instant::now());
+        let Some(entries) = entries else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } =
             entries;
         let client = || ReplyTo::Evaluator(self.answers.clone());
@@ -186,7 +242,7 @@ impl Executor {
     }
 
     /// Gives each client all its replies at once.
-    fn answer(&self, all: Finished<ExecutorJob>) {
+    fn answer(&self, all: Finished<ExecutorJob>, streamer: &Streamer) {
         let mut finished = Vec::new();
         for (job, verdict) in all {
             match job {
@@ -203,7 +259,7 @@ impl Executor {
         while let Some((first, _)) = finished.peek() {
             let queue = Arc::clone(&first.origin.replies);
             let own = std::iter::from_fn(|| finished.next_if(|(job, _)| Arc::ptr_eq(&job.origin.replies, &queue)));
-            queue.executed(own.map(|(job, verdict)| match verdict {
+            let replies = own.map(|(job, verdict)| match verdict {
                 JobOutcome::Done { mut output, version, .. } => {
                     output.resolve_version(version);
                     (job.slot, output, (version > 0).then_some(version))
@@ -215,7 +271,8 @@ impl Executor {
                 JobOutcome::Failed(outcome) => {
                     (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None)
                 }
-            }));
+            });
+            queue.executed(replies, streamer);
         }
     }
 }
@@ -224,6 +281,8 @@ impl Executor {
 pub(crate) struct StoreSource<'a> {
     pub(crate) values: &'a Values,
     pub(crate) began: Instant,
+    /// The batch is long once this is used up. A pause on a busy machine does not make it so.
+    pub(crate) long_after: Option<CpuBudget>,
 }
 
 impl KeySource for StoreSource<'_> {
@@ -259,6 +318,10 @@ impl KeySource for StoreSource<'_> {
 impl BatchSource for StoreSource<'_> {
     fn is_late(&self) -> bool {
         self.began.elapsed() > BATCH_TIME
+    }
+
+    fn long_run_ms(&self) -> Option<u64> {
+        self.long_after?.is_used_up().then(|| self.began.elapsed().as_millis() as u64)
     }
 
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool {

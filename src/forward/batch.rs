@@ -149,6 +149,20 @@ impl ForwardedBatch {
         self.replies.requests.len()
     }
 
+    /// Returns how long to wait for the leader, which has sent no reply since `since`. The timeout restarts while it
+    /// reports long work, unless the client has hung up and may have sent its requests again.
+    fn time_left_at_leader(&self, pipeline: &mut Pipeline, since: Instant) -> Duration {
+        let waited = since.elapsed();
+        let progress = if waited > POLL_INTERVAL { *self.link.progress.lock() } else { None };
+        if let Some(progress) = progress.filter(|progress| *progress > since) {
+            if waited.as_millis() >= self.timeout_ms.into() && pipeline.replies.has_hung_up() {
+                return Duration::ZERO;
+            }
+            pipeline.note_progress(progress);
+        }
+        pipeline.time_left(self.timeout_ms)
+    }
+
     /// Waits until the batch has ended. Returns the requests that had no effect and got no reply, for the next attempt.
     pub(crate) fn finish(
         self,
@@ -200,7 +214,11 @@ impl ForwardedBatch {
             };
             let is_abandoned = deposed_since
                 .is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
-            let left = pipeline.time_left(self.timeout_ms);
+            let left = if state.end.is_none() {
+                self.time_left_at_leader(pipeline, state.progress.unwrap_or(self.sent))
+            } else {
+                pipeline.time_left(self.timeout_ms)
+            };
             if left.is_zero() || is_abandoned && !state.is_streaming && !awaits_log {
                 state.end =
                     Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });

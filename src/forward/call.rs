@@ -2,6 +2,7 @@
 //!
 //! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the
 //! bytes that it announces. The client's node collects them, and renews the credit once it has memory for all of them.
+//! It passes a long reply on in chunks instead, and renews the credit as its client takes them.
 //! A write is numbered if the feature level allows it, so that the log shows its fate if that reply does not come.
 
 use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
@@ -11,6 +12,7 @@ use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, l
 use crate::forward::outcomes::{Fate, Knowledge};
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
+use crate::service::chunks::{NextChunk, ReplyChunks};
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
 use crate::service::memory::Reservation;
 use crate::service::reply_queue::ReplyQueue;
@@ -52,12 +54,14 @@ pub(crate) struct ReturnPath {
 
 impl ReturnPath {
     /// Sends the reply, as fast as the other node grants credit. Never blocks.
-    pub(crate) fn reply(&self, summary: ReplySummary, mut bytes: Vec<u8>) {
+    pub(crate) fn reply(&self, summary: ReplySummary, mut bytes: Vec<u8>, rest: Option<Box<dyn ReplyChunks>>) {
+        let length = bytes.len() + rest.as_ref().map_or(0, |rest| rest.remaining());
         let mut envelope = [0; ReplyEnvelope::BYTES];
-        ReplyEnvelope { summary, length: bytes.len() }.write(&mut envelope);
+        ReplyEnvelope { summary, length }.write(&mut envelope);
         bytes.reserve_exact(envelope.len());
         bytes.splice(..0, envelope);
-        self.replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
+        let large = Vec::from_iter(rest.map(|rest| (bytes.len(), rest)));
+        self.replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, large, ..Encoded::default() }))], |_| ());
     }
 }
 
@@ -70,6 +74,8 @@ impl Drop for ReturnPath {
 /// How a forwarded call has ended.
 pub(crate) enum CallEnd {
     Replied(ReplySummary, Vec<u8>, Reservation),
+    /// Its reply has begun, and is too long to collect. The call has become its [`ReplyChunks`].
+    Streaming(ReplySummary),
     /// It had no effect.
     NotExecuted,
     /// It had no effect, because the leader had no memory for it.
@@ -85,6 +91,8 @@ pub(crate) struct CallRequest<'a> {
     pub(crate) bytes: &'a [u8],
     /// Whether it must not run twice.
     pub(crate) writes: bool,
+    /// A longer reply ends the call as [`CallEnd::Streaming`].
+    pub(crate) collected_max: usize,
 }
 
 /// A call in flight, at the client's node. Dropping it tells the leader to send no more of the reply.
@@ -104,7 +112,7 @@ impl ForwardedCall {
     pub(crate) fn send(
         link: Arc<Outbound>,
         term: u64,
-        CallRequest { context, bytes, writes }: CallRequest<'_>,
+        CallRequest { context, bytes, writes, collected_max }: CallRequest<'_>,
         principal: &Principal,
         time_left: Duration,
         memory: Reservation,
@@ -124,7 +132,7 @@ impl ForwardedCall {
         };
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
-        let reply = Arc::new(CallReply::new(term, memory, wake));
+        let reply = Arc::new(CallReply::new(term, collected_max, memory, wake));
         let id = link.send(&[&head, bytes], Arc::clone(&reply) as Arc<dyn Recipient>)?;
         Some(ForwardedCall { id, link, reply, inquiry, deposed_since: None })
     }
@@ -134,7 +142,7 @@ impl ForwardedCall {
     }
 
     /// Returns how the call has ended, once. While a large reply waits for memory, only polling resumes it.
-    pub(crate) fn poll(&self) -> Option<CallEnd> {
+    pub(crate) fn poll_end(&self) -> Option<CallEnd> {
         let (end, credit) = self.reply.poll();
         self.link.grant(self.id, credit);
         end
@@ -178,6 +186,23 @@ impl ForwardedCall {
     }
 }
 
+impl ReplyChunks for ForwardedCall {
+    fn remaining(&self) -> usize {
+        self.reply.state.lock().remaining()
+    }
+
+    fn memory(&self) -> usize {
+        2 * CREDIT_BYTES
+    }
+
+    /// It wakes the thread that has sent the call.
+    fn poll(&mut self, _: &Waker) -> NextChunk {
+        let (chunk, credit) = self.reply.take_chunk();
+        self.link.grant(self.id, credit);
+        chunk
+    }
+}
+
 impl Drop for ForwardedCall {
     fn drop(&mut self) {
         if !self.reply.state.lock().is_complete {
@@ -189,6 +214,7 @@ impl Drop for ForwardedCall {
 /// Collects a reply on the link's reader thread.
 struct CallReply {
     term: u64,
+    collected_max: usize,
     wake: Waker,
     state: Mutex<Collected>,
 }
@@ -198,6 +224,9 @@ struct Collected {
     envelope: Option<ReplyEnvelope>,
     /// The start of the envelope until that is complete, then the start of the reply.
     bytes: Vec<u8>,
+    is_streaming: bool,
+    /// How many bytes have been taken as chunks.
+    passed_on: usize,
     /// `None` once the reply has been taken.
     memory: Option<Reservation>,
     /// Bytes received since the leader was last granted credit.
@@ -208,11 +237,15 @@ struct Collected {
 }
 
 impl Collected {
+    fn remaining(&self) -> usize {
+        self.envelope.map_or(0, |envelope| envelope.length) - self.passed_on
+    }
+
     /// Returns the credit to grant. **There is none until the whole reply is reserved**: replies that each had a part
     /// of their memory would wait for each other.
     fn credit(&mut self) -> usize {
         let (Some(envelope), Some(memory)) = (self.envelope, &mut self.memory) else { return 0 };
-        if self.is_complete || self.consumed < CREDIT_BYTES / 2 {
+        if self.is_complete || self.is_streaming || self.consumed < CREDIT_BYTES / 2 {
             return 0;
         }
         let is_reserved = memory.bytes() > 0 || memory.grow_unless_exhausted(envelope.length);
@@ -225,9 +258,9 @@ impl Collected {
 }
 
 impl CallReply {
-    fn new(term: u64, memory: Reservation, wake: &Waker) -> CallReply {
+    fn new(term: u64, collected_max: usize, memory: Reservation, wake: &Waker) -> CallReply {
         let state = Mutex::new(Collected { memory: Some(memory), ..Collected::default() });
-        CallReply { term, wake: Arc::clone(wake), state }
+        CallReply { term, collected_max, wake: Arc::clone(wake), state }
     }
 
     /// Returns the end if it has come, and the credit to grant.
@@ -244,8 +277,19 @@ impl CallReply {
             Some(BatchEnd::NotExecuted) => (Some(CallEnd::NotExecuted), 0),
             Some(BatchEnd::Congested) => (Some(CallEnd::Congested), 0),
             Some(BatchEnd::Broken | BatchEnd::Evicted) => (Some(CallEnd::Lost), 0),
+            None if state.is_streaming => (state.envelope.map(|envelope| CallEnd::Streaming(envelope.summary)), 0),
             None => (None, state.credit()),
         }
+    }
+
+    /// Returns what has arrived of a long reply, and the credit to grant.
+    fn take_chunk(&self) -> (NextChunk, usize) {
+        let state = &mut *self.state.lock();
+        if state.bytes.is_empty() {
+            return (if state.end.is_some() { NextChunk::Failed } else { NextChunk::Pending }, 0);
+        }
+        state.passed_on += state.bytes.len();
+        (NextChunk::Ready(std::mem::take(&mut state.bytes)), std::mem::take(&mut state.consumed))
     }
 }
 
@@ -261,9 +305,10 @@ impl Recipient for CallReply {
             let Some(envelope) = state.bytes.first_chunk().map(ReplyEnvelope::read) else { return Ok((false, 0)) };
             state.bytes.clear();
             state.envelope = Some(envelope);
+            state.is_streaming = envelope.length > self.collected_max;
             bytes = rest;
         }
-        let missing = state.envelope.map_or(0, |envelope| envelope.length) - state.bytes.len();
+        let missing = state.remaining() - state.bytes.len();
         if bytes.len() > missing {
             return Err(Malformed("a reply is longer than its envelope says".to_owned()));
         }
@@ -271,8 +316,9 @@ impl Recipient for CallReply {
         let is_complete = bytes.len() == missing;
         state.is_complete = is_complete;
         let credit = state.credit();
+        let must_wake = is_complete || state.is_streaming;
         drop(state);
-        if is_complete {
+        if must_wake {
             (self.wake)();
         }
         Ok((is_complete, credit))

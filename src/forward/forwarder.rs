@@ -107,6 +107,11 @@ impl Forwarder {
         let _ = spawn("handover", move || channels.end_term(Leader::this_node(term)));
     }
 
+    /// Tells the other nodes that their batches may be waiting for long work. Never blocks.
+    pub(crate) fn announce_progress(&self) {
+        self.server.announce_progress();
+    }
+
     /// Waits up to `timeout` until all replies to other nodes have been sent. Called at shutdown.
     pub(crate) fn flush(&self, timeout: Duration) {
         let began = Instant::now();

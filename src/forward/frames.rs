@@ -28,6 +28,8 @@ const FRAME_BYTES_MAX: usize = 256 << 20;
 /// Bytes of replies that the leader may send for a batch before it gets more credit.
 pub(super) const CREDIT_BYTES: usize = 256 << 10;
 pub(super) const SUBSCRIPTIONS_LANE: u64 = 0;
+/// A ping in this lane says that the leader has put its timeouts off for long work. Release 0.2.0 ignores it.
+pub(super) const PROGRESS_LANE: u64 = u64::MAX;
 
 /// The kind of a frame, with its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,9 @@ use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::executor::numbered::NumberedBatch;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
-use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE, read_request_id};
+use crate::forward::frames::{
+    BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, PROGRESS_LANE, SUBSCRIPTIONS_LANE, read_request_id,
+};
 use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
@@ -30,9 +32,6 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
-/// Messages are dropped while a link has this many bytes of them unsent, or any at all while memory is scarce. The
-/// other node then closes its subscribers.
-const MESSAGES_BACKLOG_MAX: usize = 32 << 20;
 /// The number of identities whose permissions a link caches.
 const PRINCIPALS_MAX: usize = 256;
 
@@ -63,11 +62,7 @@ struct Inbound {
 
 impl RemoteNode for Inbound {
     fn send(&self, term: u64, ChannelMessage { channel, payload }: ChannelMessage<'_>) {
-        let backlog = self.outbox.backlog(SUBSCRIPTIONS_LANE);
-        if backlog > MESSAGES_BACKLOG_MAX || backlog > 0 && self.node.outlet.memory.output.is_above(2) {
-            self.outbox.send(FrameKind::Lost, SUBSCRIPTIONS_LANE, &[]);
-            return;
-        }
+        self.node.outlet.memory.make_room_for_message();
         let term = term.to_le_bytes();
         let users = self.node.users.last_change().to_le_bytes();
         let length = (channel.len() as u32).to_le_bytes();
@@ -83,7 +78,7 @@ impl ForwardServer {
 
     /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn serve(&self, id: u64, peer: NodeId, stream: &Arc<Stream>) -> io::Error {
-        let outbox = Arc::new(Outbox::counted_in(self.node.outlet.memory.output.clone()));
+        let outbox = Outbox::counted_in(&self.node.outlet.memory);
         outbox.send(
             FrameKind::EtcdUrl,
             SUBSCRIPTIONS_LANE,
@@ -119,6 +114,12 @@ impl ForwardServer {
                 SUBSCRIPTIONS_LANE,
                 &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()],
             );
+        }
+    }
+
+    pub(super) fn announce_progress(&self) {
+        for link in self.links.lock().values() {
+            link.outbox.send(FrameKind::Ping, PROGRESS_LANE, &[]);
         }
     }
 

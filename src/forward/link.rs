@@ -1,7 +1,7 @@
 //! The two threads of a forwarding link: the calling thread reads, and a second thread writes. A link times out only if
 //! it makes no progress.
 
-use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES};
+use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES, PROGRESS_LANE};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
 use crate::runtime::threads::{join_thread, spawn};
@@ -175,7 +175,7 @@ fn assemble<'a>(
         partials.remove(&lane);
     }
     if chunk.len() == frame_bytes {
-        if kind == FrameKind::Ping {
+        if kind == FrameKind::Ping && lane != PROGRESS_LANE {
             return Ok(None);
         }
         return Ok(Some(Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));

@@ -9,7 +9,7 @@
 //! * The leader marks the requests that it did **not execute**, and these are resent until they time out.
 //! * From feature level 3 on, a batch with writes is **numbered**, and this node's own log shows what became of it if
 //!   its replies are lost. Otherwise such a write gets UNKNOWN, and only the reads after the last one are resent.
-//! * A **call** is a batch of one request that is not ordered with any other, and whose reply is handed over whole.
+//! * A **call** is a batch of one request that is not ordered with any other.
 //! * Flow control is per batch, so a client that does not read its replies blocks no other client.
 //!
 //! | file | contents |

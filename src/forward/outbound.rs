@@ -90,6 +90,8 @@ pub(crate) struct Outbound {
     /// The requests of earlier links to this voter have lower numbers, and those of this link do not.
     fence: RequestId,
     fence_asked: Mutex<Option<Instant>>,
+    /// When the voter last said that long work advances.
+    pub(super) progress: Mutex<Option<Instant>>,
 }
 
 impl Voter for Outbound {
@@ -117,6 +119,7 @@ impl Outbound {
             outcomes,
             fence,
             fence_asked: Mutex::default(),
+            progress: Mutex::default(),
         }
     }
 
@@ -298,6 +301,7 @@ impl FrameHandler for OutboundReader<'_> {
                 synced.demands_login = Some(demands_login);
                 link.acknowledged.notify_all();
             }
+            FrameKind::Ping => *link.progress.lock() = Some(Instant::now()),
             FrameKind::Message => self.message(fields)?,
             FrameKind::EtcdUrl => link.node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Lost => channels.interrupt(link.peer),

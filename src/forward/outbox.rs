@@ -2,10 +2,12 @@
 //! many clients share a system call. Large frames, and all frames while the link is congested, are sent round-robin by
 //! lane.
 
-use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind};
-use crate::service::memory::Share;
+use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, SUBSCRIPTIONS_LANE};
+use crate::service::memory::ClientMemory;
+use crate::service::message_holders::MessageHolder;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The writer takes about this many bytes at a time.
@@ -14,11 +16,13 @@ const WRITE_BYTES: usize = 256 << 10;
 const BUSY_WRITES: u32 = 4;
 /// How often the writer of a busy link yields before a write.
 const YIELDS_MAX: u32 = 3;
+/// The memory of a queued message besides its bytes.
+const FRAME_OVERHEAD: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Outbox {
-    /// The share to which the frames in the lanes are charged.
-    share: Option<Share>,
+    /// The lane of the subscriptions is charged to the message share, and the others to the output share.
+    memory: Option<ClientMemory>,
     state: Mutex<OutboxState>,
     changed: Condvar,
 }
@@ -31,6 +35,9 @@ struct OutboxState {
     turns: VecDeque<u64>,
     /// The bytes in all lanes.
     bytes: usize,
+    /// What the two shares are charged with.
+    charged_output: usize,
+    charged_messages: usize,
     /// How many frames are in `ready`.
     frames: usize,
     /// For how many more writes the link counts as busy.
@@ -45,6 +52,28 @@ struct Lane {
     /// How much of the first frame has been taken.
     taken: usize,
     bytes: usize,
+}
+
+impl Lane {
+    /// Replaces each run of messages by [`FrameKind::Lost`], and returns their bytes. The very first message stays: it
+    /// may be partly sent, or be the one from which the other node learns of this leader.
+    fn drop_messages(&mut self) -> usize {
+        let mut dropped = 0;
+        let mut has_kept_one = false;
+        for (kind, frame) in std::mem::take(&mut self.frames) {
+            if kind != FrameKind::Message || !has_kept_one {
+                has_kept_one |= kind == FrameKind::Message;
+                self.frames.push_back((kind, frame));
+                continue;
+            }
+            dropped += frame.len();
+            if self.frames.back().is_some_and(|(last, _)| *last != FrameKind::Lost) {
+                self.frames.push_back((FrameKind::Lost, Vec::new()));
+            }
+        }
+        self.bytes -= dropped;
+        dropped
+    }
 }
 
 impl OutboxState {
@@ -95,14 +124,22 @@ impl OutboxState {
 }
 
 impl Outbox {
-    pub(super) fn counted_in(share: Share) -> Outbox {
-        Outbox { share: Some(share), ..Outbox::default() }
+    pub(super) fn counted_in(memory: &ClientMemory) -> Arc<Outbox> {
+        let outbox = Arc::new(Outbox { memory: Some(memory.clone()), ..Outbox::default() });
+        memory.message_holders.add(&outbox);
+        outbox
     }
 
-    fn count(&self, before: usize, now: usize) {
-        if let Some(share) = &self.share {
-            share.replace(before, now);
-        }
+    /// Updates the shares after a change of the lanes.
+    fn charge(&self, state: &mut OutboxState) {
+        let Some(memory) = &self.memory else { return };
+        let lane = state.lanes.get(&SUBSCRIPTIONS_LANE);
+        let output = state.bytes - lane.map_or(0, |lane| lane.bytes);
+        let messages = lane.map_or(0, |lane| lane.bytes + lane.frames.len() * FRAME_OVERHEAD);
+        memory.output.replace(state.charged_output, output);
+        memory.message.replace(state.charged_messages, messages);
+        state.charged_output = output;
+        state.charged_messages = messages;
     }
 
     /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly
@@ -133,7 +170,7 @@ impl Outbox {
             }
             queue.bytes += frame_bytes;
             state.bytes += frame_bytes;
-            self.count(0, frame_bytes);
+            self.charge(&mut state);
         }
         drop(state);
         if must_wake {
@@ -154,7 +191,7 @@ impl Outbox {
         state.lanes.remove(&lane);
         state.turns.retain(|id| *id != lane);
         state.bytes -= bytes;
-        self.count(bytes, 0);
+        self.charge(&mut state);
         true
     }
 
@@ -178,9 +215,8 @@ impl Outbox {
         OutboxState::gather(&mut state);
         out.clear();
         std::mem::swap(out, &mut state.ready);
-        let before = state.bytes;
         state.take_turns(out);
-        self.count(before, state.bytes);
+        self.charge(&mut state);
         !state.is_closed
     }
 
@@ -191,14 +227,29 @@ impl Outbox {
     }
 
     pub(super) fn close(&self) {
-        let before =
-            std::mem::replace(&mut *self.state.lock(), OutboxState { is_closed: true, ..OutboxState::default() });
-        self.count(before.bytes, 0);
+        let mut state = self.state.lock();
+        state.lanes.clear();
+        state.bytes = 0;
+        self.charge(&mut state);
+        *state = OutboxState { is_closed: true, ..OutboxState::default() };
         self.changed.notify_all();
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.state.lock().is_closed
+    }
+}
+
+impl MessageHolder for Outbox {
+    fn message_bytes(self: Arc<Self>) -> usize {
+        self.state.lock().charged_messages
+    }
+
+    fn drop_messages(self: Arc<Self>) {
+        let mut state = self.state.lock();
+        let dropped = state.lanes.get_mut(&SUBSCRIPTIONS_LANE).map_or(0, Lane::drop_messages);
+        state.bytes -= dropped;
+        self.charge(&mut state);
     }
 }
 

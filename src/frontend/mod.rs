@@ -280,6 +280,7 @@ impl Frontend {
         }
         self.member_threads = None;
         node.outlet.flusher.stop();
+        node.shared.running_script.close();
         if let Some(attached) = node.attached.get() {
             // Ignore errors: the executor has stopped already.
             let _ = attached.executor.send(Message::Stop);

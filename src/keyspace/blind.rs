@@ -8,10 +8,12 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
-use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
+use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, ENTRY_BYTES_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
 use crate::service::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
+use crate::storage::files::record::{
+    Change, MAX_BODY, MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Operation, encode_operations,
+};
 
 /// A write that was just encoded.
 #[derive(Debug)]
@@ -144,8 +146,27 @@ impl WriteSize {
         if is_too_long { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
     }
 
+    /// Checks a write of the executor.
+    pub(crate) fn check_at_level(&self, level: u32) -> Result<(), Stop> {
+        if Feature::LargeEntries.is_available_at(level) {
+            // The longest key and value leave less room than that.
+            let fits = self.record_bytes <= ENTRY_BYTES_MAX || self.check_bulk().is_ok();
+            if fits { Ok(()) } else { Err(entry_too_large()) }
+        } else if Feature::BulkRecords.is_available_at(level) {
+            self.check_bulk()
+        } else {
+            self.check_in_group()
+        }
+    }
+
+    /// Checks a part of such a write, so that a run ends as soon as no entry can hold it.
+    pub(crate) fn check_so_far(&self, level: u32) -> Result<(), Stop> {
+        let is_small = self.operations <= BULK_OPERATIONS_MAX && self.record_bytes <= MAX_BODY;
+        if is_small { Ok(()) } else { self.check_at_level(level) }
+    }
+
     /// Checks a write that may share its entry with others. The size of its conditions is then limited too.
-    pub(crate) fn check_in_group(&self) -> Result<(), Stop> {
+    fn check_in_group(&self) -> Result<(), Stop> {
         self.check()?;
         if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX {
             Err(too_many_bytes(WRITE_BYTES_MAX))
@@ -155,7 +176,7 @@ impl WriteSize {
     }
 
     /// Checks a write of the executor at feature level 2.
-    pub(crate) fn check_bulk(&self) -> Result<(), Stop> {
+    fn check_bulk(&self) -> Result<(), Stop> {
         if self.operations > BULK_OPERATIONS_MAX {
             return Err(too_many_operations());
         }
@@ -164,10 +185,29 @@ impl WriteSize {
     }
 }
 
-pub(crate) fn too_many_operations() -> Stop {
+/// Returns how many operations a record may have at a feature level.
+pub(crate) fn operations_max(level: u32) -> usize {
+    if Feature::LargeEntries.is_available_at(level) {
+        usize::MAX
+    } else if Feature::BulkRecords.is_available_at(level) {
+        MAX_OPERATIONS_LEVEL_2
+    } else {
+        MAX_OPERATIONS
+    }
+}
+
+pub(crate) fn entry_too_large() -> Stop {
+    let limit = MAX_BODY >> 20;
+    Stop::beyond_limit(format_args!(
+        "too many bytes for one transaction: its changes may take {limit} MiB in the log; work in steps of at most \
+         250,000 keys or elements, or 40 MB"
+    ))
+}
+
+fn too_many_operations() -> Stop {
     Stop::beyond_limit(format_args!(
         "too many keys for one transaction: it may use {BULK_OPERATIONS_MAX} keys and elements, where a key that it \
-         reads and then sets counts twice; split it"
+         reads and then sets counts twice; split it, or raise the feature level with `apexkv-client upgrade`"
     ))
 }
 

@@ -7,6 +7,7 @@ use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
+use crate::storage::files::space_use::SpaceUse;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use smallvec::SmallVec;
@@ -53,6 +54,8 @@ pub(crate) struct CellState {
     /// Whether a change has added data, and whether one has removed some; see [`Growth`](crate::keyspace::txn::Growth).
     pub(crate) has_grown: bool,
     pub(crate) has_shrunk: bool,
+    /// The greatest among the commands that have changed it while space was short.
+    pub(crate) space_use: SpaceUse,
     /// The key of the lease that the written value belongs to. It gets no cell, so renewals neither wait for the entry
     /// nor fail it.
     pub(crate) lease: Option<IdKey>,
@@ -150,6 +153,10 @@ pub(crate) struct Cells {
     pub(crate) solo_entries: Vec<(usize, SoloEntry)>,
     /// What a transaction has listed or counted. It is then the only command of the batch.
     pub(crate) listed: Prefixes,
+    /// The applied index before its first listing.
+    pub(crate) listed_from: u64,
+    /// The applied index after the last read that has no cell, such as a listing.
+    pub(crate) seen_until: u64,
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,

@@ -160,7 +160,8 @@ impl Command {
         }
         txn.database = args.database;
         txn.counts_lookups = self.has(flags::READ) && !self.has(flags::DIRECT) && !txn.is_probe;
-        (self.run)(txn, args)
+        // Of the memory that a command works with, only its reply remains, which the caller counts.
+        if txn.is_nested { txn.briefly(|txn| (self.run)(txn, args)) } else { (self.run)(txn, args) }
     }
 }
 

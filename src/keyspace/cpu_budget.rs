@@ -3,6 +3,9 @@
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
 
+/// A budget ends after this many times its length on the wall clock.
+pub(crate) const WALL_CLOCK_FACTOR: u32 = 10;
+
 /// A budget of CPU time for the current thread. It measures CPU time because a wall-clock limit would abort harmless
 /// work on a busy machine. A wall-clock limit of ten times the budget stops work that mostly waits for the disk.
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +20,11 @@ impl CpuBudget {
     /// Starts a budget of `limit`.
     pub fn new(limit: Duration) -> CpuBudget {
         let now = Instant::now();
-        CpuBudget { earliest: now + limit, cpu_deadline: thread_cpu_time() + limit, latest: now + 10 * limit }
+        CpuBudget {
+            earliest: now + limit,
+            cpu_deadline: thread_cpu_time() + limit,
+            latest: now + WALL_CLOCK_FACTOR * limit,
+        }
     }
 
     /// Whether the work must stop.

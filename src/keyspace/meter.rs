@@ -1,58 +1,121 @@
-//! Bounds the work that one command, transaction or script spends on the elements of collections.
+//! Holds one run of a command, transaction or script to `--command-time` and `--command-memory`.
 
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::keyspace::txn::Stop;
-use crate::service::limits::{
-    CPU_TIME_MAX, DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX, ELEMENT_ACCESSES_MAX, WORKING_BYTES_MAX,
-};
+use crate::keyspace::stop::Stop;
+use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
+use crate::service::session::SharedState;
+use std::time::Duration;
 
-/// The clock is read once for this many elements.
-const ELEMENTS_PER_CHECK: usize = 1_024;
+/// The clock is read once for this many steps. A step is a visit of a key or an element, or a copy of some bytes.
+const STEPS_PER_CHECK: usize = 1_024;
+const BYTES_PER_STEP: usize = 1 << 10;
 
+const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SSCAN and ZSCAN";
+
+/// Counts the work of a read on a client's thread. Large reads move to the executor, which runs one at a time and so
+/// bounds their memory.
 #[derive(Debug, Default)]
-pub(crate) struct Meter {
+pub(crate) struct DirectMeter {
     elements: usize,
     bytes: usize,
-    /// Starts at the first check, so that short commands read no clock.
+}
+
+impl DirectMeter {
+    pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
+        self.elements = self.elements.saturating_add(elements);
+        self.bytes = self.bytes.saturating_add(bytes);
+        let is_large = self.elements > DIRECT_READ_ELEMENTS_MAX || self.bytes > DIRECT_READ_BYTES_MAX;
+        if is_large { Err(Stop::NeedsExecutor) } else { Ok(()) }
+    }
+}
+
+/// Counts the time and the memory of a run in the executor.
+#[derive(Debug)]
+pub(crate) struct Meter {
+    time_limit: Duration,
+    /// Starts when it is first needed, so that short commands read no clock.
     budget: Option<CpuBudget>,
+    /// Steps since the clock was read.
+    steps: usize,
+    memory_limit: usize,
+    /// Bytes that outlast a command: keys, changes, messages, the replies of a MULTI, and the heap of a script.
+    held: usize,
+    /// Bytes that the current command works with.
+    working: usize,
 }
 
 impl Meter {
-    fn add(&mut self, elements: usize, bytes: usize) {
-        self.elements = self.elements.saturating_add(elements);
-        self.bytes = self.bytes.saturating_add(bytes);
-    }
-
-    /// Counts work on a client's thread. Large reads move to the executor, which runs one at a time and so bounds their
-    /// memory.
-    pub(crate) fn charge_direct(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.add(elements, bytes);
-        if self.elements > DIRECT_READ_ELEMENTS_MAX || self.bytes > DIRECT_READ_BYTES_MAX {
-            Err(Stop::NeedsExecutor)
-        } else {
-            Ok(())
+    pub(crate) fn new(shared: &SharedState) -> Meter {
+        Meter {
+            time_limit: shared.limits.command_time,
+            budget: None,
+            steps: 0,
+            memory_limit: shared.limits.command_memory,
+            held: 0,
+            working: 0,
         }
     }
 
-    /// Counts work in the executor.
-    pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        let checks = self.elements / ELEMENTS_PER_CHECK;
-        self.add(elements, bytes);
-        let is_due = self.elements / ELEMENTS_PER_CHECK > checks;
-        let exceeded = if self.elements > ELEMENT_ACCESSES_MAX {
-            format!("visits more than {ELEMENT_ACCESSES_MAX} elements")
-        } else if self.bytes > WORKING_BYTES_MAX {
-            format!("reads more than {} MiB", WORKING_BYTES_MAX >> 20)
-        } else if is_due && self.budget().is_used_up() {
-            format!("takes more than {} ms", CPU_TIME_MAX.as_millis())
-        } else {
-            return Ok(());
-        };
-        Err(Stop::beyond_limit(format_args!("the command {exceeded}; use smaller ranges, or HSCAN, SSCAN and ZSCAN")))
+    /// Forgets the time and the memory of a run that has been undone.
+    pub(crate) fn restart(&mut self) {
+        *self = Meter { budget: None, steps: 0, held: 0, working: 0, ..*self };
     }
 
-    /// Returns the CPU budget, which starts at the first call.
-    fn budget(&mut self) -> &CpuBudget {
-        self.budget.get_or_insert_with(|| CpuBudget::new(CPU_TIME_MAX))
+    /// Counts visits, and bytes that are in use until the current command ends.
+    pub(crate) fn charge(&mut self, visits: usize, bytes: usize) -> Result<(), Stop> {
+        self.check_room(bytes)?;
+        self.working += bytes;
+        self.steps = self.steps.saturating_add(visits).saturating_add(bytes / BYTES_PER_STEP);
+        if self.steps >= STEPS_PER_CHECK { self.check_time() } else { Ok(()) }
+    }
+
+    /// Returns the bytes that have been charged, for [`Meter::rewind`].
+    pub(crate) fn working(&self) -> usize {
+        self.working
+    }
+
+    /// Notes that all has been freed that was charged since [`Meter::working`] returned this number.
+    pub(crate) fn rewind(&mut self, working: usize) {
+        self.working = working;
+    }
+
+    /// Counts bytes that are in use until they are released, or the run ends. If it fails, they are not counted.
+    pub(crate) fn hold(&mut self, bytes: usize) -> Result<(), Stop> {
+        self.check_room(bytes)?;
+        self.held += bytes;
+        Ok(())
+    }
+
+    pub(crate) fn release(&mut self, bytes: usize) {
+        self.held = self.held.saturating_sub(bytes);
+    }
+
+    pub(crate) fn memory_left(&self) -> usize {
+        self.memory_limit.saturating_sub(self.held + self.working)
+    }
+
+    fn check_room(&self, bytes: usize) -> Result<(), Stop> {
+        if bytes > self.memory_left() { Err(self.out_of_memory()) } else { Ok(()) }
+    }
+
+    /// Returns the error that ends a run that needs more than [`Meter::memory_left`].
+    pub(crate) fn out_of_memory(&self) -> Stop {
+        let limit = self.memory_limit >> 20;
+        Stop::beyond_limit(format_args!("the command needs more than {limit} MiB; raise --command-memory, {IN_STEPS}"))
+    }
+
+    /// Returns the CPU budget of the whole run, which starts at the first call.
+    pub(crate) fn budget(&mut self) -> &CpuBudget {
+        self.budget.get_or_insert_with(|| CpuBudget::new(self.time_limit))
+    }
+
+    /// Reads the clock, and fails if the time is used up.
+    pub(crate) fn check_time(&mut self) -> Result<(), Stop> {
+        self.steps = 0;
+        if !self.budget().is_used_up() {
+            return Ok(());
+        }
+        let limit = self.time_limit;
+        Err(Stop::beyond_limit(format_args!("the command takes more than {limit:?}; raise --command-time, {IN_STEPS}")))
     }
 }

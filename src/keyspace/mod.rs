@@ -8,24 +8,29 @@
 //! | `overlay` | all else, and everything in MULTI or a script | the executor | its group's entry; ReadIndex if the group wrote nothing |
 //!
 //! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction.
-//! `cells` holds the keys of an execution batch, and `cpu_budget` limits how long a transaction or script may run.
-//! `session` and `guards` add the conditions of sessions and leases to a write. `collection` is what hashes, lists,
-//! sets, sorted sets and streams are made of, `meter` bounds the work on them, and `database` maps the Redis databases
-//! to stored keys. `solo_entry` is the entry of a job that shares it with no other.
+//! `cells` holds the keys of an execution batch; `element_changes` and `presence` track one run in it, and `meter` and
+//! `cpu_budget` limit its time and memory. `session` and `guards` add the conditions of sessions and leases to a write.
+//! `collection` is what hashes, lists, sets, sorted sets and streams are made of, and `database` maps the Redis
+//! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other. `replies` copies or pins
+//! the values of a reply, and `balance` counts what a run adds and frees.
 
 pub(crate) mod args;
+mod balance;
 pub(crate) mod blind;
 pub(crate) mod cells;
 pub(crate) mod collection;
 pub(crate) mod command;
 pub(crate) mod cpu_budget;
 pub(crate) mod database;
+mod element_changes;
 pub(crate) mod elements;
 mod entry;
 pub(crate) mod guards;
 pub(crate) mod meter;
 pub(crate) mod multi;
 pub(crate) mod overlay;
+mod presence;
+mod replies;
 pub(crate) mod session;
 pub(crate) mod snapshot;
 pub(crate) mod solo_entry;

@@ -2,10 +2,8 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
-use crate::keyspace::cpu_budget::CpuBudget;
-use crate::keyspace::txn::{CommandResult, Stop, Txn, reply_too_large};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::{CPU_TIME_MAX, REPLY_BYTES_MAX};
 use crate::service::memory::Reservation;
 use crate::service::reply::Reply;
 
@@ -75,29 +73,20 @@ impl Multi {
             }
         }
         let mut replies = Vec::with_capacity(self.commands.len());
-        let mut bytes = 0;
-        let budget = CpuBudget::new(CPU_TIME_MAX);
         let txn = &mut txn.nested();
         for command in &self.commands {
-            if budget.is_used_up() {
-                return Err(Stop::Abort(Fault::overload(
-                    "the transaction takes too long; nothing was done, try again",
-                )));
-            }
+            txn.meter()?.check_time()?;
             let reply = match command {
                 QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),
                 QueuedCommand::Call(call) => match call.run(txn) {
-                    Ok(reply) => txn.detach(reply)?,
+                    Ok(reply) => reply,
                     Err(Stop::Error(fault)) => fault.into(),
                     Err(stop) => return Err(stop),
                 },
             };
-            bytes += reply.memory();
-            if bytes > REPLY_BYTES_MAX {
-                return Err(reply_too_large());
-            }
+            txn.meter()?.hold(reply.memory())?;
             replies.push(reply);
         }
-        Ok(Reply::Array(replies))
+        txn.keep(Reply::Array(replies))
     }
 }

@@ -2,12 +2,15 @@
 //! optimistic concurrency: a group's entry takes effect only if every key that was read from the store still has the
 //! same version, and no key has changed under a prefix that a transaction has listed.
 
-use crate::keyspace::blind::{WriteSize, too_many_keys, too_many_operations};
-use crate::keyspace::cells::{Cell, CellState, Cells, ElementsSize, Key, OpenCollection};
+use crate::keyspace::balance::{Balance, UsedKey};
+use crate::keyspace::blind::WriteSize;
+use crate::keyspace::cells::{Cell, CellState, Cells, Key, OpenCollection};
 use crate::keyspace::database::key_count;
-use crate::keyspace::elements::delta::{Delta, ElementChange};
+use crate::keyspace::element_changes::ElementChanges;
+use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
+use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
 use crate::keyspace::txn::{
@@ -15,10 +18,7 @@ use crate::keyspace::txn::{
 };
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
-use crate::service::limits::{
-    BULK_OPERATIONS_MAX, DELIVERIES_MAX, KEYS_BYTES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX,
-    OPERATIONS_MAX, READ_KEYS_MAX, WORKING_BYTES_MAX, WRITE_BYTES_MAX,
-};
+use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX};
 use crate::service::pubsub::{ChannelMessage, MessagePath};
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::session::{CollectionIds, SharedState};
@@ -31,9 +31,13 @@ use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A page of names is longer by this many, for those that the batch has removed, so that a small limit does not make
-/// skipping them slow.
-const SKIPPED_NAMES_PER_PAGE: usize = 1_024;
+/// The memory of a key that a run uses, besides its bytes: its cell, its state before the run, and its operations.
+const KEY_OVERHEAD: usize = 448;
+/// The memory of a message besides its bytes, and of its place in the queue of one subscriber.
+const MESSAGE_OVERHEAD: usize = 112;
+const DELIVERY_OVERHEAD: usize = 16;
+/// Stored strings are cached in at most this part of the memory that a run has left.
+const CACHE_PART: usize = 8;
 /// How many overdue keys, and bytes of them, a transaction looks at before it lists. It may list the others.
 const OVERDUE_KEYS_MAX: (usize, usize) = (1_000, 256 << 10);
 
@@ -112,43 +116,69 @@ pub(crate) struct Overlay<'a, 'b> {
     earlier: Option<usize>,
     /// The cells that this run has used, with their states before it.
     touched: Vec<(usize, CellState)>,
-    /// Its changes of elements in order: the id of the collection, the stored key, and the change that the key had
-    /// before.
-    replaced: Vec<(u64, Key, Option<ElementChange>)>,
-    elements: ElementsSize,
-    longest_element: usize,
+    elements: ElementChanges,
+    /// `None` until the run lists or counts keys.
+    presence: Option<Presence>,
     meter: Meter,
     anchor: Option<usize>,
-    /// Bytes of the values that it has written and not overwritten.
-    value_bytes: usize,
-    /// Bytes of the keys in `touched`.
-    key_bytes: usize,
-    message_bytes: usize,
-    deliveries: usize,
+    /// Bytes of the messages for its entry.
+    logged_bytes: usize,
+    /// Bytes of the stored strings that it keeps in memory.
+    cached_bytes: usize,
     has_listed: bool,
+    /// Whether the run reads the applied state itself, where an overdue key still exists.
+    is_solo: bool,
     effects: RunEffects,
+    /// Only while space is short.
+    balance: Option<Balance>,
 }
 
 impl<'a, 'b> Overlay<'a, 'b> {
-    pub(crate) fn new(cells: &'a mut Cells, base: &'a mut Base<'b>, earlier: Option<usize>) -> Overlay<'a, 'b> {
+    pub(crate) fn new(
+        cells: &'a mut Cells,
+        base: &'a mut Base<'b>,
+        earlier: Option<usize>,
+        shared: &SharedState,
+    ) -> Overlay<'a, 'b> {
         cells.runs += 1;
         Overlay {
             cells,
             base,
             earlier,
             touched: Vec::new(),
-            replaced: Vec::new(),
-            elements: ElementsSize::default(),
-            longest_element: 0,
-            meter: Meter::default(),
+            elements: ElementChanges::default(),
+            presence: None,
+            meter: Meter::new(shared),
             anchor: None,
-            value_bytes: 0,
-            key_bytes: 0,
-            message_bytes: 0,
-            deliveries: 0,
+            logged_bytes: 0,
+            cached_bytes: 0,
             has_listed: false,
+            is_solo: false,
             effects: RunEffects::default(),
+            balance: None,
         }
+    }
+
+    /// Has the run count what it adds and frees.
+    pub(crate) fn open_balance(&mut self) {
+        self.balance = Some(Balance::default());
+    }
+
+    /// Notes in the changed cells what the run needs space for.
+    pub(crate) fn close_balance(&mut self) -> Result<(), Stop> {
+        let Some(mut balance) = self.balance.take().filter(|_| self.effects.changes) else { return Ok(()) };
+        let keys = self.touched.iter().map(|(number, before)| {
+            let cell = &self.cells.all[*number];
+            UsedKey { key: &cell.key, before: before.entry.as_ref(), after: cell.state.entry.as_ref() }
+        });
+        balance.count_keys(keys, |id| self.elements(id))?;
+        for (number, before) in &self.touched {
+            let state = &mut self.cells.all[*number].state;
+            if state.is_changed {
+                balance.note_in(state, before);
+            }
+        }
+        Ok(())
     }
 
     /// The effects of the run so far.
@@ -169,6 +199,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
     /// the key to wait for if the command must run again later.
     pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
+        self.elements.drop_headless(self.cells);
         let has_reply = matches!(result, Ok(_) | Err(Stop::Error(_)));
         if has_reply && let Err(too_large) = self.check_size() {
             let runs_again = self.remove_expired_first();
@@ -194,12 +225,11 @@ impl<'a, 'b> Overlay<'a, 'b> {
                 }
             }
         }
-        // Messages count for the size of the group, but have their own limits.
-        let logged_bytes: usize = self.effects.logged_messages.iter().map(|message| message_op(message).bytes()).sum();
-        self.elements.bytes += logged_bytes as isize;
+        let mut size = self.elements.size;
+        size.bytes += self.logged_bytes as isize;
         self.effects.cell = self.touched.first().map(|(cell, _)| *cell);
         if self.effects.cell.is_some()
-            && let Err(shared) = self.cells.join(&self.touched, self.elements, self.earlier)
+            && let Err(shared) = self.cells.join(&self.touched, size, self.earlier)
         {
             self.undo();
             return Err(Arc::clone(&self.cells.all[shared].key));
@@ -279,25 +309,24 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         self.cells.listed = Prefixes::default();
         self.anchor = None;
-        self.key_bytes = 0;
+        self.meter.restart();
         self.undo_effects();
     }
 
     /// Undoes all that the run has done outside its cells.
     fn undo_effects(&mut self) {
-        while let Some((id, key, before)) = self.replaced.pop() {
-            self.delta(id).replace(&key, before);
-        }
-        self.elements = ElementsSize::default();
+        self.elements.undo(self.cells);
+        self.presence = None;
+        self.logged_bytes = 0;
         self.effects = RunEffects::default();
-    }
-
-    fn delta(&mut self, id: u64) -> &mut Delta {
-        &mut self.cells.collections.get_mut(&id).expect("the id came from a head of this batch").delta
     }
 
     fn applied(&self) -> &Store {
         self.base.source.store().expect("a source for feature level 2 has a store")
+    }
+
+    fn note_read_without_cell(&mut self) {
+        self.cells.seen_until = self.base.source.store().map_or(0, Store::newest_seen);
     }
 
     /// Whether the messages of this batch go into its entries.
@@ -307,21 +336,22 @@ impl<'a, 'b> Overlay<'a, 'b> {
         *self.cells.logs_messages.get_or_insert_with(look_up)
     }
 
-    /// Counts the bytes of a value that has replaced another one in memory.
-    fn hold(&mut self, replaced: usize, added: usize) -> Result<(), Stop> {
-        self.value_bytes = self.value_bytes.saturating_sub(replaced) + added;
-        if self.value_bytes > WORKING_BYTES_MAX {
-            return Err(Stop::beyond_limit("too many bytes for one transaction; split it"));
-        }
-        Ok(())
+    /// Returns the size of the changes of elements, and of the messages.
+    fn size_without_keys(&self) -> WriteSize {
+        let operations = self.elements.size.operations.max(0) as usize;
+        let bytes = self.elements.size.bytes.max(0) as usize;
+        let mut size = WriteSize::default();
+        size.add(operations, bytes, (bytes > 0).then_some(self.elements.longest.min(bytes)));
+        size.add(self.effects.logged_messages.len(), self.logged_bytes, None);
+        size
     }
 
     fn check_size(&self) -> Result<(), Stop> {
         let cells = || self.touched.iter().map(|(cell, _)| &self.cells.all[*cell]);
-        if self.base.can_confirm && !cells().any(Cell::writes) {
+        if self.base.can_confirm && self.logged_bytes == 0 && !cells().any(Cell::writes) {
             return Ok(());
         }
-        let mut size = WriteSize::default();
+        let mut size = self.size_without_keys();
         let encoding = self.cells.encoding();
         for cell in cells() {
             // A session does not make a write one of several keys, which has a lower limit.
@@ -329,10 +359,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             let changed = is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
             size.add(cell.ops(encoding).len(), cell.bytes_in(&cell.state, encoding), changed);
         }
-        let operations = self.elements.operations.max(0) as usize;
-        let bytes = self.elements.bytes.max(0) as usize;
-        size.add(operations, bytes, (bytes > 0).then_some(self.longest_element.min(bytes)));
-        if self.cells.has_bulk_records() { size.check_bulk() } else { size.check_in_group() }
+        size.check_at_level(self.cells.level)
     }
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -341,14 +368,31 @@ impl<'a, 'b> Overlay<'a, 'b> {
             Some(number) => number,
             None => self.add_cell(key)?,
         };
-        let cell = &mut self.cells.all[number];
-        if cell.run != self.cells.runs {
-            cell.run = self.cells.runs;
-            self.touched.push((number, cell.state.clone()));
-            self.key_bytes += key.len();
+        if self.cells.all[number].run != self.cells.runs {
+            self.touch_first(number)?;
         }
-        self.check_touched()?;
         Ok(&mut self.cells.all[number])
+    }
+
+    /// Adds a cell to those that this run has used.
+    fn touch_first(&mut self, number: usize) -> Result<(), Stop> {
+        let cell = &mut self.cells.all[number];
+        cell.run = self.cells.runs;
+        self.touched.push((number, cell.state.clone()));
+        if cell.is_used {
+            // It may bring the other keys of its group along.
+            self.presence = None;
+        } else if let Some(presence) = &mut self.presence {
+            presence.note(cell);
+        }
+        self.meter.hold(KEY_OVERHEAD + cell.key.len())?;
+        if self.touched.len() > READ_KEYS_MAX && !self.cells.has_bulk_records() {
+            return Err(Stop::beyond_limit(format_args!(
+                "too many keys for one transaction: at feature level 1 it may read {READ_KEYS_MAX}, or use \
+                 {OPERATIONS_MAX} if it writes; split it"
+            )));
+        }
+        self.meter.charge(1, 0)
     }
 
     /// Looks up a key that the batch has not met yet, and returns the index of its new cell.
@@ -363,22 +407,6 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         let is_expired = stored.as_ref().is_some_and(|entry| (1..=self.base.expired_at).contains(&entry.expires_at));
         Ok(self.cells.add(key, stored, is_expired))
-    }
-
-    /// Checks the number and the bytes of the keys that this run has used.
-    fn check_touched(&self) -> Result<(), Stop> {
-        if self.cells.has_bulk_records() {
-            if self.touched.len() > BULK_OPERATIONS_MAX {
-                return Err(too_many_operations());
-            }
-        } else if self.touched.len() > READ_KEYS_MAX {
-            return Err(too_many_keys());
-        }
-        if self.key_bytes > KEYS_BYTES_MAX {
-            let limit = KEYS_BYTES_MAX >> 20;
-            return Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {limit} MiB; split it")));
-        }
-        Ok(())
     }
 
     fn read(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -402,17 +430,21 @@ impl<'a, 'b> Overlay<'a, 'b> {
         &mut self.cells.all[cell].state
     }
 
-    /// Returns the cells of a database in the groups that this run has joined so far, and whether each key exists now.
+    /// Returns the keys of a database in the groups that this run has joined so far, and the store that they correct.
     /// Changes by other groups are ignored, because their entries may still fail.
-    fn presence(&self, database: u8) -> impl Iterator<Item = (&Cell, bool)> {
-        let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
-        let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
-        let is_own = move |number: usize, cell: &Cell| {
-            let is_joined = !cell.key.is_empty() && groups.contains(&self.cells.group(number));
-            is_joined && split_database(&cell.key).is_some_and(|(found, _)| found == database)
-        };
-        let own = self.cells.all.iter().enumerate().filter(move |(number, cell)| is_own(*number, cell));
-        own.map(|(_, cell)| (cell, cell.state.entry.is_some()))
+    fn presence(&mut self, database: u8) -> (&mut DatabasePresence, &mut dyn KeySource) {
+        let presence = self.presence.get_or_insert_with(|| {
+            let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
+            let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
+            let mut presence = Presence::default();
+            for (number, cell) in self.cells.all.iter().enumerate() {
+                if groups.contains(&self.cells.group(number)) {
+                    presence.note(cell);
+                }
+            }
+            presence
+        });
+        (presence.of(database), &mut *self.base.source)
     }
 }
 
@@ -432,7 +464,11 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn peek(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         match self.cells.find(key).map(|number| &self.cells.all[number]).filter(|cell| cell.state.is_changed) {
             Some(cell) => Ok(cell.state.entry.clone()),
-            None => self.base.source.lookup(key),
+            None => {
+                let found = self.base.source.lookup(key);
+                self.note_read_without_cell();
+                found
+            }
         }
     }
 
@@ -441,7 +477,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         if let Some(entry @ KeyEntry { value: EntryValue::Stored(_), .. }) = &mut head {
             load_inline(key, entry, |stored| self.base.source.load(stored))?;
             if let EntryValue::InMemory(bytes) = &entry.value {
-                self.meter.charge(1, bytes.len())?;
+                self.meter.hold(bytes.len())?;
                 self.touch(key)?.state.entry = Some(entry.clone());
             }
         }
@@ -462,38 +498,34 @@ impl KeyspaceView for Overlay<'_, '_> {
         while !is_unused(id) {
             id = ids.next();
         }
+        self.meter.hold(KEY_OVERHEAD)?;
         let cell = self.cells.find(key).expect("the command has read the head");
         self.cells.collections.insert(id, OpenCollection { cell, is_stored: false, delta: Delta::default() });
         Ok(id)
     }
 
     fn put_element(&mut self, id: u64, key: &[u8], value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
-        let (change, length_before) = self.elements(id)?.prepare(key, value)?;
+        let (change, length_before) = self.elements(id)?.prepare(key, value, self.cells.runs)?;
+        if let Some(balance) = &mut self.balance {
+            balance.count_element(id, key, length_before, change.value.as_ref().map(|value| value.len()));
+        }
         if change.value.is_none() && length_before.is_none() {
             return Ok(None);
         }
-        let key = Arc::clone(&change.stored_key);
-        // An element that is added and removed again needs no operation.
-        let needs_operation = change.is_stored || change.value.is_some();
-        let after = needs_operation.then_some(change);
-        let bytes = |change: &Option<ElementChange>| change.as_ref().map_or(0, |change| change.op(false).bytes());
-        let added = bytes(&after);
-        let before = self.delta(id).replace(&key, after);
-        let replaced = bytes(&before);
-        self.replaced.push((id, key, before));
-        self.elements.operations += isize::from(added > 0) - isize::from(replaced > 0);
-        self.elements.bytes += added as isize - replaced as isize;
-        self.longest_element = self.longest_element.max(added);
-        if self.elements.operations > BULK_OPERATIONS_MAX as isize {
-            return Err(too_many_operations());
-        }
-        // A replaced value stays in memory, for a rollback.
-        self.hold(0, added)?;
+        self.meter.release(self.elements.memory());
+        self.elements.drop_headless(self.cells);
+        self.elements.apply(self.cells, id, change);
+        self.size_without_keys().check_so_far(self.cells.level)?;
+        self.meter.hold(self.elements.memory())?;
         Ok(length_before)
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.meter.charge(elements, bytes)
+    }
+
+    fn meter(&mut self) -> Result<&mut Meter, Stop> {
+        Ok(&mut self.meter)
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
@@ -511,9 +543,11 @@ impl KeyspaceView for Overlay<'_, '_> {
             return Ok(());
         }
         let replaced = match &state.entry {
-            Some(entry) if state.is_changed => entry.value.len(),
+            Some(KeyEntry { value: EntryValue::InMemory(bytes), .. }) => bytes.len(),
             _ => 0,
         };
+        let old_id = state.entry.as_ref().map_or(0, |entry| entry.kind.collection);
+        let new_id = value.as_ref().map_or(0, |value| value.kind.collection);
         let added = value.as_ref().map_or(0, |value| value.bytes.len());
         let growth = value.as_ref().map_or(Growth::Shrinks, |value| value.growth);
         state.is_changed = true;
@@ -530,7 +564,38 @@ impl KeyspaceView for Overlay<'_, '_> {
             value: EntryValue::InMemory(Arc::new(bytes)),
         });
         self.effects.changes = true;
-        self.hold(replaced, added)
+        self.elements.note_head(old_id, new_id);
+        if let Some(presence) = &mut self.presence {
+            presence.note(&self.cells.all[self.cells.find(key).expect("it has been touched")]);
+        }
+        self.meter.release(replaced);
+        self.meter.hold(added)
+    }
+
+    fn cache(&mut self, key: &[u8]) -> Result<(), Stop> {
+        let Some(mut entry) = self.get(key)? else { return Ok(()) };
+        let EntryValue::Stored(located) = entry.value else { return Ok(()) };
+        let bytes = located.value_bytes as usize;
+        if self.cached_bytes + bytes > self.meter.memory_left() / CACHE_PART {
+            return Ok(());
+        }
+        self.cached_bytes += bytes;
+        self.meter.hold(bytes)?;
+        let value = self.load(&StoredValue { key: key.into(), range: 0..located.value_bytes, located })?;
+        entry.value = EntryValue::InMemory(Arc::new(value));
+        self.touch(key)?.state.entry = Some(entry);
+        Ok(())
+    }
+
+    fn take_written(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
+        let state = &mut self.touch(key)?.state;
+        // The value of an earlier run is shared with the state for a rollback.
+        let taken = match &mut state.entry {
+            Some(KeyEntry { value: EntryValue::InMemory(bytes), .. }) => Arc::get_mut(bytes).map(std::mem::take),
+            _ => None,
+        };
+        self.meter.release(taken.as_ref().map_or(0, Vec::len));
+        Ok(taken)
     }
 
     fn write(
@@ -550,7 +615,10 @@ impl KeyspaceView for Overlay<'_, '_> {
             let current = self.read(operation.key())?.state.entry.as_ref().map_or(0, |entry| entry.version);
             let must_exist = matches!(operation, Operation::Delete { .. } | Operation::Present { .. });
             if expected.is_some_and(|expected| expected != current) || (must_exist && current == 0) {
-                return Ok(reply(WriteResult::Refused { operation: number as u16, current }));
+                return Ok(reply(WriteResult::Refused {
+                    operation: u16::try_from(number).unwrap_or(u16::MAX),
+                    current,
+                }));
             }
             if current > 0 {
                 existed += 1;
@@ -578,7 +646,13 @@ impl KeyspaceView for Overlay<'_, '_> {
         if self.cells.listed.covers(prefix) {
             return Ok(());
         }
+        if self.cells.listed.is_empty() {
+            self.cells.listed_from = store.applied();
+        }
         self.cells.listed.add(prefix);
+        if self.is_solo {
+            return Ok(());
+        }
         let overdue = store.ended(self.base.expired_at, OVERDUE_KEYS_MAX);
         self.anchor();
         // Reading removes them. Otherwise the transaction would list keys that it then finds absent.
@@ -600,33 +674,20 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.anchor().is_timed = true;
         let database = split_database(prefix).map_or(0, |(database, _)| database);
-        let mut names = BTreeSet::<Box<[u8]>>::new();
-        let mut last = Box::from(after);
-        let mut more = true;
-        let absent: BTreeSet<Key> =
-            self.presence(database).filter(|(_, exists)| !exists).map(|(cell, _)| Arc::clone(&cell.key)).collect();
-        let page_size = limit.saturating_add(1 + absent.len().min(SKIPPED_NAMES_PER_PAGE));
-        while more && names.len() <= limit && names.iter().map(|name| name.len()).sum::<usize>() < NAMES_BYTES_MAX {
-            let page = self.base.source.names(prefix, &last, page_size);
-            more = !page.is_empty();
-            last = page.last().cloned().unwrap_or(last);
-            names.extend(page.into_iter().filter(|name| !absent.contains(&**name)));
-        }
-        let is_next = |key: &[u8]| key.starts_with(prefix) && *key > *after && (!more || *key <= *last);
-        for (cell, exists) in self.presence(database) {
-            if exists && is_next(&cell.key) {
-                names.insert(Box::from(&*cell.key));
-            }
-        }
-        let more = more || names.len() > limit;
-        Ok((names.into_iter().take(limit).collect(), more))
+        let (presence, source) = self.presence(database);
+        let stored = |after: &[u8], limit| source.names(prefix, after, limit);
+        let (names, more) = presence.names(prefix, after, limit, NAMES_BYTES_MAX, stored);
+        self.note_read_without_cell();
+        self.meter.charge(names.len(), 0)?;
+        Ok((names, more))
     }
 
     fn count(&mut self, database: u8) -> Result<u64, Stop> {
         self.anchor().is_timed = true;
         let stored = if database == 0 { self.base.source.count() } else { key_count(self.applied(), database) };
-        let added = self.presence(database).map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum();
-        Ok(stored.saturating_add_signed(added))
+        self.note_read_without_cell();
+        let (presence, _) = self.presence(database);
+        Ok(stored.saturating_add_signed(presence.added))
     }
 
     fn publish(
@@ -636,19 +697,15 @@ impl KeyspaceView for Overlay<'_, '_> {
     ) -> Result<usize, Stop> {
         self.anchor();
         let receivers = shared.channels.receivers(channel);
-        self.deliveries += receivers;
-        self.message_bytes += channel.len() + payload.len();
-        let is_logged = self.logs_messages();
-        self.effects.changes |= is_logged;
-        let messages = if is_logged { &mut self.effects.logged_messages } else { &mut self.effects.messages };
-        messages.push((channel.to_vec(), payload.to_vec()));
-        let count = messages.len();
-        // One message may be as large as a value.
-        let is_too_much = self.message_bytes > MESSAGES_BYTES_MAX || self.deliveries > DELIVERIES_MAX;
-        if count > MESSAGES_MAX || (count > 1 && is_too_much) {
-            return Err(Stop::beyond_limit(
-                "too many messages or subscribers for one transaction; publish them outside it",
-            ));
+        self.meter.hold(MESSAGE_OVERHEAD + channel.len() + payload.len() + receivers * DELIVERY_OVERHEAD)?;
+        let message = (channel.to_vec(), payload.to_vec());
+        if self.logs_messages() {
+            self.logged_bytes += message_op(&message).bytes();
+            self.effects.changes = true;
+            self.effects.logged_messages.push(message);
+            self.size_without_keys().check_so_far(self.cells.level)?;
+        } else {
+            self.effects.messages.push(message);
         }
         Ok(receivers)
     }
@@ -662,12 +719,23 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(cell.version > 0 || !self.base.source.removed_after(key, since))
     }
 
+    fn note_delivery(&mut self) {
+        if let Some(balance) = &mut self.balance {
+            balance.takes = true;
+        }
+    }
+
     fn run_again(&mut self) -> Result<(), Stop> {
         self.effects.runs_again = true;
         Ok(())
     }
 
+    fn values(&self) -> Option<&Values> {
+        self.base.source.values()
+    }
+
     fn applied_state(&mut self) -> Result<&Values, Stop> {
+        self.is_solo = true;
         self.anchor();
         Ok(self.base.source.values().expect("a source for solo jobs has values"))
     }
@@ -677,7 +745,8 @@ impl KeyspaceView for Overlay<'_, '_> {
         if let Some(key) = claimed_keys(ops).find_map(in_use) {
             return Err(Stop::KeyBusy(key));
         }
-        let entry = SoloEntry::new(ops)?;
+        let entry = SoloEntry::new(ops, self.cells.level)?;
+        self.meter.hold(entry.record.len() + claimed_keys(ops).count() * KEY_OVERHEAD)?;
         self.anchor();
         for key in claimed_keys(ops) {
             if self.cells.find(key).is_none() {

@@ -5,14 +5,14 @@ use crate::keyspace::cells::Key;
 use crate::keyspace::database::{key_count, stored_keys};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
-use crate::keyspace::meter::Meter;
+use crate::keyspace::meter::DirectMeter;
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::format::unreadable;
-use crate::service::limits::NAMES_BYTES_MAX;
+use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
@@ -41,7 +41,7 @@ struct Opened {
     heads: BTreeMap<Key, Option<KeyEntry>>,
     /// For each id: the key and version of its head, and an empty delta.
     large: BTreeMap<u64, (Key, u64, Delta)>,
-    meter: Meter,
+    meter: DirectMeter,
 }
 
 impl<'a> SnapshotView<'a> {
@@ -102,7 +102,7 @@ impl KeyspaceView for SnapshotView<'_> {
             }
         }
         let head_bytes = head.as_ref().filter(|head| head.kind.is_head()).map_or(0, |head| head.value.len());
-        opened.meter.charge_direct(1, head_bytes)?;
+        opened.meter.charge(1, head_bytes)?;
         opened.heads.insert(key, head.clone());
         Ok(head)
     }
@@ -114,7 +114,7 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.opened.get_or_insert_default().meter.charge_direct(elements, bytes)
+        self.opened.get_or_insert_default().meter.charge(elements, bytes)
     }
 
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
@@ -134,6 +134,10 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
+        if keys.len() > READ_KEYS_MAX {
+            // The executor takes the index lock for one key at a time.
+            return Err(Stop::NeedsExecutor);
+        }
         self.look_up_once()?;
         let (index, found) = self.values.store.lookup_all(keys);
         Ok((index, found.into_iter().map(|located| located.map(KeyEntry::from)).collect()))

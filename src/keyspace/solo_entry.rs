@@ -1,9 +1,9 @@
 //! The entry of a *solo job*: a job that reads the applied state itself, chooses its conditions, and shares its entry
 //! with no other. So each of its runs that takes effect has a revision of its own.
 
-use crate::keyspace::blind::WriteSize;
+use crate::keyspace::blind::{WriteSize, operations_max};
 use crate::keyspace::txn::Stop;
-use crate::storage::files::record::{Change, MAX_OPERATIONS_LEVEL_2, Op, encode_ops_if_valid};
+use crate::storage::files::record::{Change, Op, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 
@@ -17,7 +17,7 @@ pub(crate) struct SoloEntry {
 
 impl SoloEntry {
     /// Encodes the operations. Fails if they exceed the limits of an entry.
-    pub(super) fn new(ops: &[Op<'_>]) -> Result<SoloEntry, Stop> {
+    pub(super) fn new(ops: &[Op<'_>], level: u32) -> Result<SoloEntry, Stop> {
         let mut size = WriteSize::default();
         let mut entry = SoloEntry { record: Vec::new(), ranges: Vec::new() };
         for op in ops {
@@ -27,8 +27,8 @@ impl SoloEntry {
                 entry.ranges.push(KeyRange::Span { start: start.into(), end: (!end.is_empty()).then(|| end.into()) });
             }
         }
-        size.check_bulk()?;
-        let is_valid = encode_ops_if_valid(&mut entry.record, ops, MAX_OPERATIONS_LEVEL_2);
+        size.check_at_level(level)?;
+        let is_valid = encode_ops_if_valid(&mut entry.record, ops, operations_max(level));
         if !is_valid {
             return Err(Stop::beyond_limit("a key is too long for the log; use a shorter one"));
         }

@@ -4,13 +4,13 @@
 use crate::keyspace::database::with_key;
 use crate::keyspace::elements::Elements;
 use crate::keyspace::guards::guards_of;
+use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
-use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, REPLY_BYTES_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
@@ -32,6 +32,13 @@ pub(crate) const RESERVED: &str =
 /// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of
 /// its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
+
+/// The memory of an element or a name that a command collects, and of its place in the reply.
+const ITEM_OVERHEAD: usize = 192;
+
+/// Reading a part of a string verifies all of it. A transaction that skips more than this keeps the string in memory,
+/// since it may test thousands of its bits.
+const UNUSED_BYTES_MAX: usize = 16 << 10;
 
 /// What a command returns.
 pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
@@ -73,6 +80,14 @@ pub(crate) trait KeyspaceView {
     fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
+    /// Brings a stored string into memory for the rest of the run, if there is plenty.
+    fn cache(&mut self, _key: &[u8]) -> Result<(), Stop> {
+        Ok(())
+    }
+    /// Takes the value out of a string that this run has written. The caller must put one back.
+    fn take_written(&mut self, _key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
     /// Like `get`, but all calls see one state, and the value of an inline collection is in memory.
     fn head(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
@@ -91,6 +106,9 @@ pub(crate) trait KeyspaceView {
         Err(Stop::NeedsExecutor)
     }
     fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    fn meter(&mut self) -> Result<&mut Meter, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn write(&mut self, _write: AtomicWrite<'_>) -> CommandResult<'static> {
@@ -124,11 +142,16 @@ pub(crate) trait KeyspaceView {
     fn is_unchanged(&mut self, _key: &[u8], _since: u64) -> Result<bool, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    fn note_delivery(&mut self) {}
     fn run_again(&mut self) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn store(&self) -> Result<&Values, Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    /// Returns the store, if replies may pin its values.
+    fn values(&self) -> Option<&Values> {
+        None
     }
     fn applied_state(&mut self) -> Result<&Values, Stop> {
         Err(Stop::NeedsExecutor)
@@ -236,6 +259,33 @@ impl<'t> Txn<'t> {
         self.view.charge(elements, bytes)
     }
 
+    /// Counts the memory of items that the command collects, with `bytes` in all. Outside the executor, the number of
+    /// visits bounds it already.
+    pub(crate) fn charge_items(&mut self, count: usize, bytes: usize) -> Result<(), Stop> {
+        let Ok(meter) = self.meter() else { return Ok(()) };
+        meter.charge(0, count.saturating_mul(ITEM_OVERHEAD).saturating_add(bytes))
+    }
+
+    /// Moves the command to the executor, which bounds its memory, unless it runs there.
+    pub(crate) fn require_executor(&mut self) -> Result<(), Stop> {
+        self.meter().map(drop)
+    }
+
+    /// Returns the account of the run's time and memory. Only the executor has one.
+    pub(crate) fn meter(&mut self) -> Result<&mut Meter, Stop> {
+        self.view.meter()
+    }
+
+    /// Runs `work`, which frees all the memory that it is charged for.
+    pub(crate) fn briefly<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let Ok(before) = self.meter().map(|meter| meter.working()) else { return work(self) };
+        let result = work(self);
+        if let Ok(meter) = self.meter() {
+            meter.rewind(before);
+        }
+        result
+    }
+
     /// Checks that the command may change a key.
     pub(super) fn require_write(&self, key: &[u8]) -> Result<(), Stop> {
         self.require(Need::Write(key))?;
@@ -286,11 +336,7 @@ impl<'t> Txn<'t> {
     /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of
     /// [`Txn::get`] could see half of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
-        if keys.len() > READ_KEYS_MAX {
-            return Err(
-                format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into()
-            );
-        }
+        self.charge_items(keys.len(), 0)?;
         for key in keys {
             self.require(Need::Read(key))?;
         }
@@ -365,6 +411,9 @@ impl<'t> Txn<'t> {
         match &entry.value {
             EntryValue::Stored(located) => {
                 let key = database_key(entry.database, key);
+                if self.is_nested && entry.len() - (end - start) > UNUSED_BYTES_MAX {
+                    self.view.cache(&key)?;
+                }
                 self.view.load(&StoredValue { key, located: located.clone(), range: start as u32..end as u32 })
             }
             EntryValue::InMemory(bytes) => Ok(bytes[start..end].to_vec()),
@@ -381,16 +430,6 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
-    pub(crate) fn detach(&self, reply: Reply<'_>) -> CommandResult<'static> {
-        let mut bytes = 0;
-        reply.into_owned(&mut |stored| {
-            let is_first = bytes == 0;
-            bytes += stored.range.len();
-            if bytes > REPLY_BYTES_MAX && !is_first { Err(reply_too_large()) } else { self.view.load(&stored) }
-        })
-    }
-
     /// Returns the maximum length of a value for `key`.
     pub(crate) fn value_bytes_max(&self, key: &[u8]) -> usize {
         (self.shared.limits.value_bytes_max as usize).min(MAX_BODY.saturating_sub(2 * key.len() + RECORD_OVERHEAD))
@@ -399,6 +438,24 @@ impl<'t> Txn<'t> {
     /// Sets a key. `expires_at` is its expiry field; see [`KeyEntry::expires_at`].
     pub(crate) fn put(&mut self, key: &[u8], value: Vec<u8>, expires_at: u64) -> Result<(), Stop> {
         self.put_value(key, NewValue::string(value, expires_at))
+    }
+
+    /// Changes a string, which is empty if it does not exist, and keeps its TTL. `change` returns whether it has
+    /// changed anything. A run copies the value only once, however often it changes it.
+    pub(crate) fn update(&mut self, key: &[u8], change: impl FnOnce(&mut Vec<u8>) -> bool) -> Result<(), Stop> {
+        let entry = self.get(key)?;
+        let expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
+        let is_written = entry.is_some_and(|entry| entry.version == PENDING_VERSION);
+        if is_written && let Some(mut value) = self.view.take_written(&self.stored_key(key)?)? {
+            change(&mut value);
+            return self.put(key, value, expires_at);
+        }
+        let mut value = match self.get(key)? {
+            Some(entry) => self.load(key, &entry)?,
+            None => Vec::new(),
+        };
+        let has_changed = change(&mut value);
+        if has_changed { self.put(key, value, expires_at) } else { Ok(()) }
     }
 
     pub(super) fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
@@ -529,34 +586,6 @@ impl<'t> Txn<'t> {
         if self.is_nested && !self.is_system { self.view.depend_on_prefix(stored_prefix) } else { Ok(()) }
     }
 
-    /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply,
-    /// or once `is_late`.
-    pub(crate) fn all_names(
-        &mut self,
-        prefix: &[u8],
-        filter: impl Fn(&[u8]) -> bool,
-        is_late: impl Fn() -> bool,
-    ) -> Result<Option<Vec<Box<[u8]>>>, Stop> {
-        let mut all = Vec::new();
-        let mut bytes = 0;
-        let mut after = Box::default();
-        loop {
-            let (page, more) = self.names(prefix, &after, READ_KEYS_MAX)?;
-            after = page.last().cloned().unwrap_or_default();
-            for name in page.into_iter().filter(|name| filter(name)) {
-                // The 7 bytes estimate the length prefix and line end of a name in the reply.
-                bytes += name.len() + 7;
-                all.push(name);
-            }
-            if bytes > NAMES_BYTES_MAX || (more && is_late()) {
-                return Ok(None);
-            }
-            if !more {
-                return Ok(Some(all));
-            }
-        }
-    }
-
     /// Returns the number of keys. It is validated like [`Txn::names`].
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
@@ -579,6 +608,11 @@ impl<'t> Txn<'t> {
         self.view.is_unchanged(&self.stored_key(key)?, since)
     }
 
+    /// Marks the command as that of a queue's consumer, although it may remove nothing.
+    pub(crate) fn note_delivery(&mut self) {
+        self.view.note_delivery();
+    }
+
     /// Has the command run again after its changes have taken effect. Only the reply of the last run is sent.
     pub(crate) fn run_again(&mut self) -> Result<(), Stop> {
         self.view.run_again()
@@ -596,6 +630,11 @@ impl<'t> Txn<'t> {
         self.view.applied_state()
     }
 
+    /// For a solo job that is about to write: voids its entry if any key with this prefix changes first.
+    pub(crate) fn depend_on_prefix(&mut self, prefix: &[u8]) -> Result<(), Stop> {
+        self.view.depend_on_prefix(prefix)
+    }
+
     /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for
     /// all that it has read. If one fails, the job runs again.
     pub(crate) fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
@@ -603,8 +642,4 @@ impl<'t> Txn<'t> {
         let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });
         self.view.write_alone(&[&[user_is_unchanged], ops].concat())
     }
-}
-
-pub(crate) fn reply_too_large() -> Stop {
-    Stop::beyond_limit(format_args!("the replies have more than {} MiB", REPLY_BYTES_MAX >> 20))
 }

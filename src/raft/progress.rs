@@ -1,6 +1,7 @@
 //! Replication progress and flow control for one follower: its match index, the appends in flight, and when it was last
 //! heard from. Decides what may be sent, but sends nothing.
 
+use crate::raft::settings::allowance_ticks;
 use std::collections::VecDeque;
 
 /// Maximum bytes of entries in a probe, unless its first entry is larger. Probes are small because the follower may be
@@ -56,6 +57,9 @@ pub(super) struct FollowerProgress {
     /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, u64)>,
     inflight_bytes: u64,
+    /// The extra time for the largest append that is not acknowledged, and the last index of those that get any.
+    pub(super) allowance_ticks: u32,
+    allowance_until: u64,
 }
 
 impl FollowerProgress {
@@ -77,6 +81,8 @@ impl FollowerProgress {
             batching_ticks: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
+            allowance_ticks: 0,
+            allowance_until: 0,
         }
     }
 
@@ -105,6 +111,11 @@ impl FollowerProgress {
     /// Records that an append with `count` entries of about `bytes` was sent. After a probe, the next one waits `pause`
     /// ticks.
     pub(super) fn sent(&mut self, count: u64, bytes: u64, pause: u32) {
+        let allowance = allowance_ticks(bytes);
+        if allowance > 0 {
+            self.allowance_ticks = self.allowance_ticks.max(allowance);
+            self.allowance_until = self.allowance_until.max(self.next + count - 1);
+        }
         match self.mode {
             ProgressMode::Replicate => {
                 self.next += count;
@@ -112,7 +123,7 @@ impl FollowerProgress {
                 self.inflight_bytes += bytes;
                 self.batching_ticks = BATCHING_TICKS;
             }
-            ProgressMode::Probe | ProgressMode::Snapshot => self.pause = pause,
+            ProgressMode::Probe | ProgressMode::Snapshot => self.pause = pause.saturating_add(allowance),
         }
     }
 
@@ -126,6 +137,9 @@ impl FollowerProgress {
         self.matched = self.matched.max(matched);
         while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= self.matched) {
             self.inflight_bytes -= bytes;
+        }
+        if self.matched >= self.allowance_until {
+            self.allowance_ticks = 0;
         }
         self.next = self.next.max(self.matched + 1);
         let settled = self.mode == ProgressMode::Probe && matched + 1 >= self.next && self.next > last;
@@ -163,7 +177,7 @@ impl FollowerProgress {
         self.arriving_ticks > 0
     }
 
-    /// Records that the follower had no space for the probe's entries. The next probe is sent within `pause` ticks.
+    /// Records that the probe was dropped, or its entries found no space. The next probe is sent within `pause` ticks.
     pub(super) fn note_refused(&mut self, pause: u32) {
         self.pause = self.pause.min(pause);
         self.arriving_ticks = 0;
@@ -217,7 +231,7 @@ impl FollowerProgress {
             && self.verified + 1 < self.next
             && !receiving;
         self.unacknowledged_ticks = if waiting { self.unacknowledged_ticks.saturating_add(ticks) } else { 0 };
-        if self.unacknowledged_ticks >= resend {
+        if self.unacknowledged_ticks >= resend.saturating_add(self.allowance_ticks) {
             self.probe(self.matched + 1, 0);
         }
     }

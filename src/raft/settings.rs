@@ -17,6 +17,17 @@ pub fn highest_term(at_start: u64, seconds: u64) -> u64 {
     at_start.saturating_add(TERM_LEAP_MAX).saturating_add(TERMS_PER_SECOND.saturating_mul(seconds))
 }
 
+/// The usual timeouts cover an append or a write of this size.
+const USUAL_BYTES_MAX: u64 = 4 << 20;
+/// A link or a disk that takes fewer bytes per tick counts as stalled.
+const SLOWEST_BYTES_PER_TICK: u64 = 10_000;
+
+/// Returns how much longer than usual it may take to send, check or sync `bytes` in one piece. Nothing shows the
+/// progress of that work, and a resend or a new leader would only begin it again.
+pub(crate) fn allowance_ticks(bytes: u64) -> u32 {
+    u32::try_from(bytes.saturating_sub(USUAL_BYTES_MAX) / SLOWEST_BYTES_PER_TICK).unwrap_or(u32::MAX)
+}
+
 /// Timeouts and windows. The host decides how long a tick is; the server uses one millisecond.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {

@@ -4,9 +4,14 @@
 
 use crate::replica::event::ClientBatch;
 use crate::replica::outcome::{Outcome, Reply};
-use crate::storage::files::record::{self, Change, Operation};
+use crate::storage::files::record::{self, Change, MAX_OPERATIONS, Operation};
+use crate::storage::files::reserved::NEVER;
 use crate::storage::index::applier::Applier;
 use ahash::{HashMap, HashMapExt};
+
+pub(crate) fn has_bound_record(records: &[u8]) -> bool {
+    record::split(records).any(|record| record::bound_index(record).is_some())
+}
 
 /// Refuses each bound write that expects an absent key which may have been deleted after the bound index, and removes
 /// it from the batch.
@@ -22,7 +27,7 @@ pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Appli
 /// Returns the first failing operation of each record. The result is empty if no bound record expects an absent key.
 fn failed_operations(records: &[u8], applier: &Applier) -> Vec<Option<u16>> {
     let bound = record::split(records).filter(|record| record::bound_index(record).is_some());
-    let mut absent = bound.flat_map(operations).filter(expects_absent).peekable();
+    let mut absent = bound.flat_map(watched).filter(expects_absent).peekable();
     if absent.peek().is_none() {
         return Vec::new();
     }
@@ -38,18 +43,35 @@ fn failed_operations(records: &[u8], applier: &Applier) -> Vec<Option<u16>> {
     for record in record::split(records) {
         let first = record::bound_index(record).and_then(|index| {
             let is_stale = |key| removed_at[key] > index || applier.removed_after(key, index);
-            operations(record).position(|operation| expects_absent(&operation) && is_stale(operation.key()))
+            watched(record).position(|operation| expects_absent(&operation) && is_stale(operation.key()))
         });
         if first.is_none() {
-            for removal in operations(record).filter(|operation| operation.change() == Some(Change::Removed)) {
-                if let Some(at) = removed_at.get_mut(removal.key()) {
-                    *at = u64::MAX;
-                }
-            }
+            note_removals(record, &mut removed_at);
         }
-        failed.push(first.map(|operation| operation as u16));
+        failed.push(first.map(|operation| u16::try_from(operation).unwrap_or(u16::MAX)));
     }
     failed
+}
+
+/// Marks the keys that a record of the batch removes. A large one counts as removing all: the transactions after it
+/// then run again, and wait until it is applied.
+fn note_removals(record: &[u8], removed_at: &mut HashMap<&[u8], u64>) {
+    if operations(record).nth(MAX_OPERATIONS).is_some() {
+        for at in removed_at.values_mut() {
+            *at = u64::MAX;
+        }
+        return;
+    }
+    for removal in operations(record).filter(|operation| operation.change() == Some(Change::Removed)) {
+        if let Some(at) = removed_at.get_mut(removal.key()) {
+            *at = u64::MAX;
+        }
+    }
+}
+
+/// The operations that may concern a watched key; see [`record::bind_index`].
+fn watched(record: &[u8]) -> impl Iterator<Item = Operation<'_>> {
+    operations(record).take_while(|operation| operation.key() != NEVER)
 }
 
 fn operations(record: &[u8]) -> impl Iterator<Item = Operation<'_>> {

@@ -4,8 +4,9 @@
 
 use crate::replica::event::ClientBatch;
 use crate::replica::outcome::{Outcome, Reply};
-use crate::storage::files::origin::{RequestId, origins_of};
+use crate::storage::files::origin::RequestId;
 use crate::storage::files::record;
+use crate::storage::files::summary::origins_of;
 use std::collections::BTreeMap;
 
 /// For each source that has set a fence, the lowest request number that may still run.

@@ -23,7 +23,8 @@ pub(crate) struct WriteRefusal {
 /// The kind of refusal, which determines whether waiting helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RefusalReason {
-    /// Too many bytes wait for the disk or for a majority, or too many voters are stalled or silent.
+    /// Too many bytes wait for the disk, a majority or apply, too many voters are stalled or silent, or space is being
+    /// freed.
     Backlog,
     /// The next segment is being prepared.
     NoSegment,

@@ -51,8 +51,8 @@ pub(crate) struct Maintenance {
     pub(super) hint: MaintenanceTask,
     pub(super) merge: MaintenanceTask,
     pub(super) retiring: bool,
-    /// The disk is full, and keys are being deleted. Only the tail of the log is kept, so that merges can free the
-    /// rest.
+    /// The disk is in its headroom, or it is full and keys are being deleted. Only the tail of the log is kept, so that
+    /// merges can free the rest.
     pub(super) reclaiming_space: bool,
     pub(super) check_at: u64,
     /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone
@@ -65,8 +65,8 @@ pub(crate) struct Maintenance {
     pub(crate) live_bytes: u64,
     /// The latest result of [`crate::storage::log::Log::disk_bytes`], which visits thousands of files.
     pub(crate) disk_bytes: u64,
-    /// The free space of the file system, if the host reports it.
-    pub(crate) free_bytes: Option<u64>,
+    /// When a step towards free space was last made, or the disks became full.
+    pub(super) progress_at: u64,
     /// One for each merge whose inputs the history may still pin, oldest first.
     pub(super) history_releases: VecDeque<HistoryRelease>,
     pub(super) clearing_floor: bool,

@@ -185,6 +185,16 @@ impl SegmentRequests {
         }
     }
 
+    /// Ends the pause after a regular segment has failed, because space has been freed.
+    pub(crate) fn retry_now(&mut self) {
+        self.regular.retry_at = 0;
+    }
+
+    /// Whether a spare segment is on its way, when `spares` are ready.
+    pub(crate) fn expects_spare(&self, spares: usize) -> bool {
+        self.is_disk_full() && spares < SPARES_READY && self.spare.shortage.is_none()
+    }
+
     /// Whether there is no space for a regular segment, so that the log can grow only to the end of its last segment.
     pub(crate) fn is_disk_full(&self) -> bool {
         self.regular.shortage.is_some()

@@ -19,6 +19,9 @@
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::CLOCK;
 
+/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous
+/// one, so with smaller groups clients could write keys faster than they expire.
+pub(crate) const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
 /// The maximum that one tick adds, in milliseconds.
 const TICK_MAX: u64 = 1_000;
 /// A new clock record is written when the latest one is this far behind the leader time.

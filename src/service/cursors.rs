@@ -5,8 +5,8 @@ use crate::service::limits::{CURSORS_BYTES_MAX, CURSORS_MAX};
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 
-/// Upper bound for cursors: JavaScript cannot represent larger integers exactly.
-const LIMIT: u64 = 1 << 53;
+/// Upper bound for cursors: Lua prints 14 digits of a number.
+const LIMIT: u64 = 10_u64.pow(14);
 
 /// The open cursors of a node. When the table is full, cursors that were already used are evicted first: their scans
 /// have moved on, and only a client that missed a reply needs them again. A fast scan therefore does not evict the

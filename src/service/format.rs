@@ -1,16 +1,19 @@
 //! Reply encoding. A protocol supplies one encoding function in a [`ReplyFormat`]. This module adds what all protocols
-//! share: reading stored values, streaming large replies in chunks, and counting statuses. It does no network I/O.
+//! share: reading stored values, leaving them out of large replies, and counting statuses. It does no network I/O.
 
 use crate::error::Error;
 use crate::runtime::metrics::Metrics;
+use crate::service::chunks::{ReplyChunks, Streamer};
 use crate::service::fault::Fault;
+use crate::service::fields::{PinnedFields, split_fields};
+use crate::service::limits::REPLY_LENGTH_MAX;
 use crate::service::reply::{Reply, StoredValue};
+use crate::service::streamed::{Gap, PINNED_BYTES_MIN, Streamed, Translate};
 use crate::service::values::Values;
 use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;
 use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
-use std::collections::VecDeque;
 
 /// Stored values are copied into a reply up to this size. Further values are streamed as the client reads, so a client
 /// that requests much and reads nothing costs little memory.
@@ -93,38 +96,75 @@ pub(crate) struct ReplyWriter<'a> {
     pub(crate) bytes: &'a mut Vec<u8>,
     start: usize,
     values: Option<&'a Values>,
-    /// The values to stream, each with its offset in `bytes`.
-    streamed: Vec<(usize, Checked)>,
-    error: Option<Error>,
+    streamed: Vec<Gap>,
+    error: Option<Fault>,
 }
 
-impl ReplyWriter<'_> {
+/// How a protocol encodes the fields of a stored value.
+#[derive(Clone, Copy)]
+pub(crate) struct FieldsFormat {
+    pub(crate) translate: Translate,
+    /// Returns how many bytes that appends.
+    pub(crate) length: fn(&PinnedFields) -> usize,
+}
+
+impl<'a> ReplyWriter<'a> {
     /// Appends a stored value. If it cannot be read, an error replaces the whole reply.
     pub(crate) fn stored(&mut self, stored: &StoredValue<'_>) {
         if let Err(error) = self.copy_or_stream(stored) {
-            self.error.get_or_insert(error);
+            self.error.get_or_insert_with(|| unreadable(&error));
         }
     }
 
     fn copy_or_stream(&mut self, stored: &StoredValue<'_>) -> Result<(), Error> {
-        let values = self.values.expect("only the thread of a request encodes stored values");
+        let values = self.values();
         let StoredValue { key, located, range } = stored;
-        if self.bytes.len() - self.start + range.len() <= INLINE_BYTES_MAX + 64 {
+        if self.copies(range.len()) {
             return values.read(key, located, range.clone(), self.bytes);
         }
-        let checked = values.check(key, located, range.clone())?;
-        self.streamed.push((self.bytes.len(), checked));
+        self.pinned(values.check(key, located, range.clone())?);
         Ok(())
+    }
+
+    /// Like [`ReplyWriter::stored`], for a value with fields.
+    pub(crate) fn stored_fields(&mut self, stored: &StoredValue<'_>, format: FieldsFormat) {
+        match pin_fields(self.values(), stored) {
+            Ok((_, bytes)) if self.copies(bytes.len()) => (format.translate)(&bytes, self.bytes),
+            Ok((fields, _)) => self.pinned_fields(fields, format),
+            Err(fault) => self.error = Some(fault),
+        }
+    }
+
+    pub(crate) fn pinned(&mut self, value: Checked) {
+        self.streamed.push(Gap::plain(self.bytes.len(), value));
+    }
+
+    pub(crate) fn pinned_fields(&mut self, fields: PinnedFields, format: FieldsFormat) {
+        let length = (format.length)(&fields);
+        self.streamed.push(Gap {
+            at: self.bytes.len(),
+            length,
+            value: fields.value,
+            translate: Some(format.translate),
+        });
+    }
+
+    fn values(&self) -> &'a Values {
+        self.values.expect("only the thread of a request encodes stored values")
+    }
+
+    fn copies(&self, length: usize) -> bool {
+        length < PINNED_BYTES_MIN || self.bytes.len() - self.start + length <= INLINE_BYTES_MAX + 64
     }
 
     /// Returns the length of the reply from `position` on, including streamed values.
     pub(crate) fn length_from(&self, position: usize) -> usize {
-        self.bytes.len() - position + self.streamed.iter().map(|(_, value)| value.bytes as usize).sum::<usize>()
+        self.bytes.len() - position + self.streamed.iter().map(|gap| gap.length).sum::<usize>()
     }
 
-    /// Feeds the reply from `position` on into `crc`, including streamed values.
+    /// Feeds the reply from `position` on into `crc`, including streamed values, which must not have fields.
     pub(crate) fn hash_from(&self, mut position: usize, crc: &mut Hasher) {
-        for (at, value) in &self.streamed {
+        for Gap { at, value, .. } in &self.streamed {
             crc.update(&self.bytes[position..*at]);
             crc.combine(&Hasher::new_with_initial_len(value.crc, u64::from(value.bytes)));
             position = *at;
@@ -159,6 +199,8 @@ impl StatusCounts {
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
     pub(crate) bytes: Vec<u8>,
+    /// The large replies among them, each with its offset in `bytes`.
+    pub(crate) large: Vec<(usize, Box<dyn ReplyChunks>)>,
     pub(crate) counts: StatusCounts,
     /// The summary of the last reply.
     pub(crate) last: ReplySummary,
@@ -172,7 +214,21 @@ impl Encoded {
 
     /// Appends a reply that may contain stored values. A large reply is only counted, and is returned for streaming.
     pub(crate) fn push_stored(&mut self, format: ReplyFormat, reply: &Reply<'_>, values: &Values) -> Option<Streamed> {
+        if reply.stored_bytes() > REPLY_LENGTH_MAX {
+            return self.encode(format, &reply_too_long().into(), None);
+        }
         self.encode(format, reply, Some(values))
+    }
+
+    /// Appends a reply of the executor, which may contain pinned values.
+    pub(crate) fn push_pinned(&mut self, format: ReplyFormat, reply: &Reply<'_>, streamer: &Streamer) {
+        if let Some(streamed) = self.encode(format, reply, None) {
+            self.large.push((self.bytes.len(), streamer.chunks(streamed)));
+        }
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes.len() + self.large.iter().map(|(_, chunks)| chunks.memory()).sum::<usize>()
     }
 
     fn encode(&mut self, format: ReplyFormat, reply: &Reply<'_>, values: Option<&Values>) -> Option<Streamed> {
@@ -185,10 +241,10 @@ impl Encoded {
         let is_silent = matches!(reply, Reply::Silent);
         let status = if is_silent { Status::Ok } else { (format.encode)(&mut output, format.tag, reply) };
         let length = output.length_from(output.start);
-        let ReplyWriter { streamed, error, .. } = output;
-        if let Some(error) = error {
+        let ReplyWriter { mut streamed, error, .. } = output;
+        if let Some(fault) = error.or_else(|| (length > REPLY_LENGTH_MAX).then(reply_too_long)) {
             self.bytes.truncate(start);
-            return self.encode(format, &unreadable(&error).into(), None);
+            return self.encode(format, &fault.into(), None);
         }
         let index = if let Reply::Version(index) = reply { *index } else { 0 };
         let summary = ReplySummary { status, index };
@@ -199,13 +255,12 @@ impl Encoded {
         if streamed.is_empty() {
             return None;
         }
-        Some(Streamed {
-            bytes: self.bytes.split_off(start),
-            position: 0,
-            values: streamed.into_iter().map(|(at, value)| (at - start, value)).collect(),
-            copied: 0,
-            copied_crc: Hasher::new(),
-        })
+        for gap in &mut streamed {
+            gap.at -= start;
+        }
+        let bytes = if start == 0 { std::mem::take(&mut self.bytes) } else { self.bytes.split_off(start) };
+        self.bytes.shrink_to(2 * start);
+        Some(Streamed::new(bytes, streamed))
     }
 
     /// Counts a reply of `length` bytes that was encoded elsewhere.
@@ -218,6 +273,9 @@ impl Encoded {
 
     /// Appends later replies. Usually nothing is copied, because this buffer is empty.
     pub(crate) fn append(&mut self, mut later: Encoded) {
+        for (at, chunks) in later.large {
+            self.large.push((self.bytes.len() + at, chunks));
+        }
         if self.bytes.is_empty() && later.bytes.capacity() > self.bytes.capacity() {
             std::mem::swap(&mut self.bytes, &mut later.bytes);
         } else {
@@ -234,53 +292,13 @@ pub(crate) fn unreadable(error: &Error) -> Fault {
     Fault::failed(format!("this node cannot read the value: {error}; try another node"))
 }
 
-/// A large reply that is sent in chunks. All its values are verified before the first byte is sent, and each is
-/// verified again before its last byte is sent.
-#[derive(Debug)]
-pub(crate) struct Streamed {
-    bytes: Vec<u8>,
-    position: usize,
-    /// The remaining values, each with its offset in `bytes`.
-    values: VecDeque<(usize, Checked)>,
-    /// How much of the first value has been copied, and the CRC of these bytes.
-    copied: u32,
-    copied_crc: Hasher,
+pub(crate) fn reply_too_long() -> Fault {
+    "a reply has at most 4 GiB; ask for fewer keys or a smaller range at a time; nothing was done".into()
 }
 
-impl Streamed {
-    /// Returns its approximate memory usage.
-    pub(crate) fn memory(&self) -> usize {
-        self.bytes.len() + self.values.len() * size_of::<(usize, Checked)>()
-    }
-
-    /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was
-    /// verified; `out` must not be sent in that case.
-    pub(crate) fn next_chunk(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {
-        while out.len() < limit {
-            match self.values.front() {
-                Some((at, value)) if *at == self.position => {
-                    let start = out.len();
-                    value.copy(self.copied, limit - start, out);
-                    self.copied += (out.len() - start) as u32;
-                    self.copied_crc.update(&out[start..]);
-                    if self.copied == value.bytes {
-                        self.copied = 0;
-                        let crc = std::mem::take(&mut self.copied_crc).finalize();
-                        if crc != value.crc {
-                            return Err(value.changed());
-                        }
-                        self.values.pop_front();
-                    }
-                }
-                None if self.position == self.bytes.len() => break,
-                next => {
-                    let text_end = next.map_or(self.bytes.len(), |(at, _)| *at);
-                    let end = text_end.min(self.position + limit - out.len());
-                    out.extend_from_slice(&self.bytes[self.position..end]);
-                    self.position = end;
-                }
-            }
-        }
-        Ok(self.position < self.bytes.len() || !self.values.is_empty())
-    }
+/// Verifies the value of a [`Reply::StoredFields`]. Also returns a copy of it.
+pub(crate) fn pin_fields(values: &Values, stored: &StoredValue<'_>) -> Result<(PinnedFields, Vec<u8>), Fault> {
+    let value = values.check(&stored.key, &stored.located, stored.range.clone()).map_err(|error| unreadable(&error))?;
+    let bytes = values.copy(&value).map_err(|error| unreadable(&error))?;
+    Ok((PinnedFields::new(value, &split_fields(&bytes)?), bytes))
 }

@@ -1,6 +1,9 @@
 //! Redis glob patterns: `*`, `?`, `[a-z]`, `[^x]` and `\x`. A pattern is compiled to a bit-parallel NFA, so matching
 //! never backtracks: each byte of the text costs one step per 64 states.
 
+/// The bytes that end the literal prefix of a pattern.
+pub(crate) const SPECIAL_BYTES: [u8; 4] = *b"*?[\\";
+
 /// A glob compiled to an NFA: one state per element, plus the accepting state.
 pub(crate) struct Glob {
     words: Vec<GlobWord>,
@@ -44,6 +47,10 @@ impl Glob {
         // A pattern may have more bytes than states.
         words.truncate(end / 64 + 1);
         Glob { words, accepting: end }
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.words.capacity() * size_of::<GlobWord>()
     }
 
     /// Whether the whole text matches.
@@ -94,7 +101,7 @@ fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], state: u64) -> &'a 
 
 /// Returns the literal prefix of a pattern: every matching text starts with it.
 pub(crate) fn literal_prefix(pattern: &[u8]) -> &[u8] {
-    let end = pattern.iter().position(|byte| matches!(byte, b'*' | b'?' | b'[' | b'\\'));
+    let end = pattern.iter().position(|byte| SPECIAL_BYTES.contains(byte));
     &pattern[..end.unwrap_or(pattern.len())]
 }
 

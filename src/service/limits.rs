@@ -3,10 +3,20 @@
 
 use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
-use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES, TXN_ANSWER_BYTES};
+use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
 use std::time::Duration;
 
 // Limits for one command, transaction or script.
+
+/// The default of `--command-time`. No other transaction or script runs meanwhile.
+pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(10);
+/// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
+const COMMAND_MEMORY: usize = 384 << 20;
+
+/// Returns the default of `--command-memory` for a node with this much memory.
+pub(crate) fn default_command_memory(memory: u64) -> u64 {
+    (memory / 8).max(COMMAND_MEMORY as u64)
+}
 
 /// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read
 /// and then set with a TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands
@@ -16,41 +26,25 @@ pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
 /// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole
 /// record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
-/// The same two limits in the executor from feature level 2 on, where a read verifies only its own value. An element
+/// The same two limits in the executor at feature level 2, where a read verifies only its own value. An element
 /// counts as one operation, and a key that is read and set as two. The bytes do not include the longest value.
 pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
-/// Bytes of values that it may hold in memory while it runs.
-pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
-/// Bytes of the keys that it uses. The executor keeps a copy of each, and a script can make up far more than a request
-/// holds.
-pub(crate) const KEYS_BYTES_MAX: usize = 64 << 20;
-/// Keys that it may look up at once, which holds the index lock. At feature level 1, also all keys that it may read.
+/// Bytes of its changes and messages from feature level 3 on. The rest of the entry is for its user, the prefixes that
+/// it has listed, and its origin.
+pub(crate) const ENTRY_BYTES_MAX: usize = MAX_BODY - (64 << 10);
+/// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
-/// Accesses to elements of collections. A reply is built in memory, with about 100 bytes for each.
-pub(crate) const ELEMENT_ACCESSES_MAX: usize = 1 << 21;
 /// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
 /// holds little memory.
 pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
-/// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
-pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
-/// The sources of a BITOP times the length of the longest. It cannot be interrupted, but must fit a month of bitmaps of
-/// 16 MiB.
-pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
-/// Bytes of a reply with several values.
-pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Bytes of the reply to a forwarded write that its entry records. A longer reply becomes UNKNOWN if it is lost.
 pub(crate) const RECORDED_REPLY_BYTES_MAX: usize = 1 << 20;
 /// The same on a full disk, where a pop must not take as much space as it frees.
 pub(crate) const RECORDED_REPLY_BYTES_ON_FULL_DISK: usize = 64;
 /// Bytes of replies without effect that the entries of one forwarded batch record. More cost another round trip.
 pub(crate) const RECORDED_READS_BYTES_MAX: usize = 64 << 10;
-/// Messages that it may publish, and (for several messages) their bytes and their total deliveries, which one thread
-/// performs.
-pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
-pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
-pub(crate) const DELIVERIES_MAX: usize = 100_000;
 /// Timeout of commands that need many entries, like FLUSHDB.
 pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 
@@ -60,29 +54,39 @@ pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 pub(crate) const INLINE_COLLECTION_BYTES_MAX: usize = 2 << 10;
 /// The keys of elements are in memory, so commands shorten long names to a prefix and a digest.
 pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
-/// Entries that one trimming of a stream with `~` removes, so that an XADD is never refused for the size of its log
-/// entry.
-pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 1_000;
-/// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would
-/// otherwise be refused.
+/// Entries that one trimming of a stream with `~` removes, whatever its LIMIT, so that an XADD is never refused for the
+/// size of its log entry.
+pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 500_000;
+pub(crate) const APPROXIMATE_TRIM_MAX_AT_LEVEL_2: u64 = 1_000;
+/// New entries, and their bytes, after which an XREADGROUP without COUNT ends. Its client reads in a loop.
 pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
+pub(crate) const DELIVERED_BYTES_MAX: usize = 16 << 20;
+/// The same with COUNT, from feature level 3 on. Far more would not fit into a log entry.
+pub(crate) const COUNTED_DELIVERIES_MAX: u64 = 250_000;
 
 // Requests of the Redis protocol.
 
-pub(crate) const ARGUMENTS_MAX: usize = 1 << 20;
-/// Bytes of an inline command, or of the line that announces a length.
+/// A million pairs, which fill a log entry. Redis took half as many before version 7.
+pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
+/// Below feature level 3 the leader may run release 0.2.0, which cannot parse more.
+pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
+/// Bytes of an inline command, or of the line that announces a length, as in Redis.
 pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
-/// A request may be this much longer than the longest value.
+/// A request of the etcd API may be this much longer than the longest value. By default, etcd takes 1.5 MiB in all.
 pub(crate) const REQUEST_EXTRA_BYTES: usize = 16 << 20;
-/// Commands and bytes that a connection queues between MULTI and EXEC.
-pub(crate) const QUEUED_COMMANDS_MAX: usize = BULK_OPERATIONS_MAX;
-pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
-/// Keys that a connection watches, and their bytes if there are several.
-pub(crate) const WATCHED_KEYS_MAX: usize = 2_000;
-pub(crate) const WATCHED_BYTES_MAX: usize = 256 << 10;
+/// More than a log entry holds, and the most that a leader of release 0.2.0 parses.
+pub(crate) const REQUEST_BYTES_MAX: usize = MAX_VALUE + REQUEST_EXTRA_BYTES;
+/// The commands between MULTI and EXEC may take half of the session share. Of a small share they may take more, up to
+/// this size, so that they can fill a log entry.
+pub(crate) const QUEUE_BYTES_MIN: usize = 64 << 20;
+/// Keys that a connection watches, and their bytes. The Raft thread checks the absent ones in one step. Programs watch
+/// few keys, because a change of any one makes them start again.
+pub(crate) const WATCHED_KEYS_MAX: usize = 25_000;
+pub(crate) const WATCHED_BYTES_MAX: usize = 4 << 20;
 /// Bytes that PING and ECHO send back, and bytes of a client name. Neither permissions nor a memory budget cover them.
+/// Clients echo a short token, and are named after a host or a queue.
 pub(crate) const ECHO_BYTES_MAX: usize = 16 << 10;
-pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 128;
+pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 1 << 10;
 /// Names in one COMMAND INFO or COMMAND DOCS, whose reply is built in memory. Redis has fewer than 400 commands and
 /// subcommands.
 pub(crate) const DESCRIBED_COMMANDS_MAX: usize = 1_000;
@@ -93,7 +97,7 @@ pub(crate) const MEMORY_SAMPLES_MAX: u64 = 1_000;
 
 /// Matching costs one step per key byte for every 64 bytes of the pattern.
 pub(crate) const KEY_PATTERN_BYTES_MAX: usize = 1 << 10;
-/// Bytes of a list of key names, which is built in memory.
+/// Bytes of a page of key names. KEYS moves to the executor if it finds more.
 pub(crate) const NAMES_BYTES_MAX: usize = SCAN_PAGE_BYTES;
 /// Open cursors of a node, and the bytes of their keys. Beyond that, used ones are evicted first, then the oldest.
 pub(crate) const CURSORS_MAX: usize = 16 << 10;
@@ -101,34 +105,39 @@ pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
 // Watches on ranges of keys.
 
-/// They take turns on the connection's thread.
+/// Of the native protocol, where one watch covers a prefix. They take turns on the connection's thread. Only memory
+/// limits the watches of the etcd API, and those of a node.
 pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
-/// In one stream of the etcd API. Without its cache, Kubernetes passes all watches of a resource on through one stream.
-pub(crate) const ETCD_WATCHES_PER_STREAM_MAX: usize = 10_000;
-/// Each gets a message every 5 s, even if nothing changes.
-pub(crate) const WATCHES_MAX: usize = 100_000;
 /// Keys for which one blocking command waits. Each change of one of them makes it look at all, on its client's thread.
+/// GitLab's Sidekiq has waited for 270 queues, and Celery takes four keys for each queue.
 pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
+
+// Large replies.
+
+/// Bytes of a Redis reply. Its length has four bytes on a forwarding link.
+pub(crate) const REPLY_LENGTH_MAX: usize = u32::MAX as usize;
+/// While memory or disk space is short, a longer reply is cut off unless it is read at this rate: it pins its files.
+pub(crate) const PACED_REPLY_BYTES: usize = 64 << 20;
+pub(crate) const REPLY_BYTES_PER_SECOND_MIN: usize = 1 << 20;
 
 // Messages of the etcd API.
 
 /// Messages inside each other, which are decoded recursively. A transaction in a transaction takes two levels.
 pub(crate) const ETCD_NESTING_MAX: usize = 16;
-/// Compares of a Txn, and operations in each of its branches, nested ones included. It is the default of etcd.
+/// The default of `--max-txn-ops`, as in etcd.
 pub(crate) const ETCD_TXN_ITEMS_MAX: usize = 128;
-/// Keys that the compares and deletes of one writing call may visit in the executor. Their ranges may overlap.
-pub(crate) const ETCD_VISITED_KEYS_MAX: usize = 2 * BULK_OPERATIONS_MAX;
 /// Bytes of a value, whatever `--max-value-bytes` allows. A put over an existing key stores the key's counters before
 /// it.
 pub(crate) const ETCD_VALUE_BYTES_MAX: usize = MAX_VALUE - Counters::BYTES;
 /// Bytes of a reply. gRPC clients refuse longer ones.
 pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
-/// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The
-/// largest valid transaction has 384 items and about 5,000 values.
+/// Items in all lists of a request. Each takes a hundred times its length in memory.
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
-pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
-/// Fields of a request in protobuf, including unknown and overwritten ones. Decoding millions of them takes a second.
-pub(crate) const ETCD_FIELDS_MAX: usize = ETCD_JSON_VALUES_MAX;
+/// The same for a Txn, unless `--max-txn-ops` needs more. etcd's default admits 64 nested ones with 64 items per list.
+pub(crate) const ETCD_TXN_LIST_ITEMS_MIN: usize = 16 << 10;
+/// For each item that a request may have: its fields in protobuf, including unknown and overwritten ones, or its values
+/// in JSON. Decoding millions of them takes a second.
+pub(crate) const ETCD_FIELDS_PER_ITEM: usize = 4;
 
 // HTTP on the etcd port.
 
@@ -140,7 +149,7 @@ pub(crate) const ETCD_CALLS_MAX: usize = 1_000;
 pub(crate) const ETCD_STREAMING_CALLS_MAX: usize = 10_000;
 /// Streams that an unauthenticated client may leave open. No memory budget covers them.
 pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
-/// Bytes of the headers of a request, when decoded.
+/// Bytes of the headers of a request, when decoded. The longest is the token.
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
 /// A token has a user's name and secret, encoded.
 pub(crate) const ETCD_TOKEN_BYTES_MAX: usize = 4 << 10;
@@ -157,40 +166,39 @@ pub(crate) const HTTP2_UNSENT_ACKS_MAX: usize = 1_000;
 
 // Scripts.
 
-/// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.
-pub(crate) const SCRIPT_BYTES_MAX: usize = 64 << 10;
-pub(crate) const SCRIPT_MEMORY_MAX: usize = 64 << 20;
-/// Values in the result of a script, and their nesting depth. A Lua table may contain itself.
-pub(crate) const SCRIPT_VALUES_MAX: usize = 1 << 18;
+/// Compilation cannot be interrupted, and its time can be quadratic in the length of the script: seconds at this
+/// length. The longest known script, that of qless, has 86 kB.
+pub(crate) const SCRIPT_BYTES_MAX: usize = 256 << 10;
+/// The nesting depth of a script's result, which is encoded recursively. A Lua table may contain itself.
 pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
 /// The nesting depth of JSON and MessagePack: the default of `cjson`. Each open table takes some of the 8,000
 /// references from Rust to Lua.
 pub(crate) const SCRIPT_NESTING_MAX: usize = 1_000;
 /// Bytes of a string pattern. Its compiled form is up to 50 times as large, and lies outside the script's memory.
 pub(crate) const SCRIPT_PATTERN_BYTES_MAX: usize = 32 << 10;
-/// Scripts that a node caches, and their bytes. The least recently used ones are evicted.
+/// Scripts that a node caches, and their bytes. The least recently used ones are evicted, and clients send them again
+/// after NOSCRIPT. Programs have fewer than a hundred, and recent versions of Redis keep 500 of EVAL.
 pub(crate) const CACHED_SCRIPTS_MAX: usize = 1_000;
 pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;
 
 // Subscriptions.
 
+/// Bytes of a channel's name or of a pattern. Matching costs their product; programs use a prefix and a few ids.
 pub(crate) const CHANNEL_BYTES_MAX: usize = 1 << 10;
-/// Each message is matched against all patterns in the cluster.
-pub(crate) const CHANNEL_PATTERN_BYTES_MAX: usize = 128;
-pub(crate) const CHANNEL_PATTERNS_MAX: usize = 4_096;
-/// Bytes of a connection's subscriptions, each counted with [`SUBSCRIPTION_OVERHEAD`].
-pub(crate) const SUBSCRIPTIONS_BYTES_MAX: usize = 4 << 20;
+/// The memory of a subscription besides its name. Half of the session share holds up to 230,000; Celery has reached
+/// 75,000 channels on a connection, and Socket.IO 20,000 patterns.
 pub(crate) const SUBSCRIPTION_OVERHEAD: usize = 512;
-/// Subscriptions of a connection to the Sentinel port, which needs no login.
-pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 8;
+/// The Sentinel port needs no login, so each of its connections has a session share of its own. It allows about 45
+/// subscriptions; clients follow up to nine events.
+pub(crate) const SENTINEL_SESSION_BYTES: usize = 48 << 10;
 /// Bytes of applied records whose messages wait for delivery, and pin their files. Above it, subscribers are closed.
+/// Delivery waits for no subscriber, so only a node that lacks CPU time gets there.
 pub(crate) const UNDELIVERED_BYTES_MAX: usize = 256 << 20;
-/// A subscriber with this many bytes of unsent messages is closed.
-pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
 // Leases and sessions.
 
-/// Both together. Each takes memory on every node until it expires, whoever has asked for it.
+/// Both together. Each takes memory on every node until it expires, whoever has asked for it. Kubernetes and Cilium
+/// attach many keys to one lease, and etcd has been seen to expire leases ten minutes late at 900,000.
 pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
 /// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the
 /// leases of locks.
@@ -213,7 +221,7 @@ pub(crate) const ETCD_LEASE_THREADS_MAX: usize = 256;
 pub(crate) const ETCD_LEASE_TTL_MIN: i64 = 2;
 pub(crate) const ETCD_LEASE_TTL_MAX: i64 = 9_000_000_000;
 
-// One request of the data browser, which the page repeats every second.
+// One request of the data browser, which the page repeats every second. These bound what it shows, and refuse nothing.
 
 /// Rows of a page, and the bytes of their names, after which it ends early.
 pub(crate) const BROWSE_ROWS_MAX: usize = 100;
@@ -251,11 +259,12 @@ pub(crate) const BULK_BYTES: usize = 64 << 10;
 /// So is a client with a single command or transaction of this size, which can take a healthy cluster most of
 /// `--redis-timeout`.
 pub(crate) const BULK_REQUEST_BYTES: usize = 512 << 10;
-/// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads.
+/// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads. That is millions of
+/// replies to writes. Requests that fit into the buffers of the sockets may have replies of any size.
 pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
-/// Failed logins after which a connection is closed.
+/// Failed logins after which a connection is closed, which slows down guessing.
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
-/// Bytes of a user's record. It is decoded before the client's permissions are checked.
+/// Bytes of a user's record, enough for thousands of prefixes. It is decoded before permissions are checked.
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
@@ -275,6 +284,12 @@ pub(crate) struct Limits {
     pub(crate) key_bytes_max: u32,
     /// `--max-value-bytes`.
     pub(crate) value_bytes_max: u32,
+    /// `--command-time`.
+    pub(crate) command_time: Duration,
+    /// `--command-memory`.
+    pub(crate) command_memory: usize,
+    /// `--max-txn-ops`.
+    pub(crate) txn_ops_max: usize,
     /// `--max-connections`.
     pub(crate) connections_max: usize,
     /// At the connection limit, a client that has been idle for this long may be evicted.
@@ -323,6 +338,9 @@ impl Default for Limits {
         Limits {
             key_bytes_max: DEFAULT_MAX_KEY,
             value_bytes_max: DEFAULT_MAX_VALUE,
+            command_time: COMMAND_TIME,
+            command_memory: COMMAND_MEMORY,
+            txn_ops_max: ETCD_TXN_ITEMS_MAX,
             connections_max: 10_000,
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),

@@ -1,4 +1,4 @@
-//! The node's memory for clients: one total, divided into four fixed shares, and an eighth of it again for watches.
+//! The node's memory for clients: one total, divided into four fixed shares, and two more for watches and messages.
 //!
 //! | share | holds | when it is exhausted |
 //! |---|---|---|
@@ -7,15 +7,20 @@
 //! | output | unsent replies | reads wait, and the slowest client is evicted |
 //! | session | MULTI, WATCH and subscriptions | the command is refused |
 //! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
+//! | message | unsent pub/sub messages, also on links | the subscriber that is furthest behind is evicted |
 //!
 //! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding
 //! links never wait for a share.
 
 use crate::replica::admission::AdmissionControl;
 use crate::service::input_budget::InputBudget;
+use crate::service::message_holders::MessageHolders;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+
+/// Redis lets a subscriber fall 32 MiB behind, and messages take up to twice their length in memory.
+const MESSAGE_BYTES_MIN: usize = 64 << 20;
 
 /// The shares.
 #[derive(Clone, Debug)]
@@ -25,6 +30,8 @@ pub(crate) struct ClientMemory {
     pub(crate) output: Share,
     pub(crate) session: Share,
     pub(crate) watch: Share,
+    pub(crate) message: Share,
+    pub(crate) message_holders: Arc<MessageHolders>,
 }
 
 impl ClientMemory {
@@ -37,6 +44,15 @@ impl ClientMemory {
             output: Share::new(3 * eighth, Arc::default()),
             session: Share::new(2 * eighth, Arc::default()),
             watch: Share::new(eighth, Arc::default()),
+            message: Share::new(MESSAGE_BYTES_MIN.clamp(eighth, 2 * eighth), Arc::default()),
+            message_holders: Arc::default(),
+        }
+    }
+
+    /// Called before a message is charged, so that one of any size gets through. No reply queue or link may be locked.
+    pub(crate) fn make_room_for_message(&self) {
+        if self.message.is_exhausted() {
+            self.message_holders.evict(self.message.limit, || self.message.is_exhausted());
         }
     }
 }
@@ -89,6 +105,10 @@ pub(crate) struct Reservation {
 impl Reservation {
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(crate) fn share(&self) -> &Share {
+        &self.share
     }
 
     /// Adds `bytes` if they fit into the share, and returns whether they did.

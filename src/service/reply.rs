@@ -1,9 +1,12 @@
 //! The protocol-independent result of a request.
 
 use crate::service::fault::Fault;
+use crate::service::fields::PinnedFields;
 use crate::storage::index::state::Located;
+use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;
 use std::borrow::Cow;
+use std::convert::Infallible;
 use std::ops::Range;
 
 /// Placeholder for the log index of a write until its entry is applied.
@@ -40,6 +43,11 @@ pub(crate) enum Reply<'a> {
     Push(Vec<Reply<'a>>),
     /// A value that the encoder copies or streams from the store.
     Stored(StoredValue<'a>),
+    /// The array of the fields in such a value; see `fields.rs`.
+    StoredFields(StoredValue<'a>),
+    /// These two once the executor has verified them. They are always streamed.
+    Pinned(Checked),
+    PinnedFields(PinnedFields),
     /// Success at this log index: the version of a write, or the state in which a WATCH began.
     Version(u64),
     /// A sequence of fields with a status that the command chooses.
@@ -56,6 +64,15 @@ pub(crate) struct StoredValue<'a> {
     pub(crate) located: Located,
     pub(crate) range: Range<u32>,
 }
+
+/// What a stored value stands for in a reply.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StoredShape {
+    Bytes,
+    Fields,
+}
+
+type Load<'f, E> = dyn FnMut(StoredValue<'_>, StoredShape) -> Result<Reply<'static>, E> + 'f;
 
 /// The result of applying a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +156,7 @@ impl<'a> Reply<'a> {
             Reply::Verbatim(text) => text.len(),
             Reply::Bytes(bytes) => bytes.len(),
             Reply::Encoded(bytes) => bytes.len(),
+            Reply::Stored(stored) | Reply::StoredFields(stored) => stored.key.len(),
             _ => self.sum(Reply::memory),
         };
         size_of::<Reply<'_>>() + heap
@@ -146,14 +164,17 @@ impl<'a> Reply<'a> {
 
     /// Returns the total length of its stored values.
     pub(crate) fn stored_bytes(&self) -> usize {
-        if let Reply::Stored(stored) = self { stored.range.len() } else { self.sum(Reply::stored_bytes) }
+        match self {
+            Reply::Stored(stored) | Reply::StoredFields(stored) => stored.range.len(),
+            Reply::Pinned(value) => value.bytes as usize,
+            // At least as much as any encoding takes.
+            Reply::PinnedFields(fields) => fields.text_bytes + 8 * fields.count,
+            _ => self.sum(Reply::stored_bytes),
+        }
     }
 
-    /// Converts to a reply that borrows nothing. `load` reads each stored value.
-    pub(crate) fn into_owned<E>(
-        self,
-        load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>,
-    ) -> Result<Reply<'static>, E> {
+    /// Converts to a reply that borrows nothing. `load` replaces each stored value.
+    pub(crate) fn into_owned<E>(self, load: &mut Load<'_, E>) -> Result<Reply<'static>, E> {
         let mut all =
             |items: Vec<Reply<'a>>| items.into_iter().map(|item| item.into_owned(load)).collect::<Result<Vec<_>, E>>();
         Ok(match self {
@@ -174,11 +195,26 @@ impl<'a> Reply<'a> {
             Reply::Map(pairs) => Reply::Map(owned_pairs(pairs, load)?),
             Reply::Pairs(pairs) => Reply::Pairs(owned_pairs(pairs, load)?),
             Reply::Keyed(pairs) => Reply::Keyed(owned_pairs(pairs, load)?),
-            Reply::Stored(stored) => Reply::Bytes(load(stored)?.into()),
+            Reply::Stored(stored) => load(stored, StoredShape::Bytes)?,
+            Reply::StoredFields(stored) => load(stored, StoredShape::Fields)?,
+            Reply::Pinned(value) => Reply::Pinned(value),
+            Reply::PinnedFields(fields) => Reply::PinnedFields(fields),
             Reply::Version(version) => Reply::Version(version),
             Reply::Encoded(bytes) => Reply::Encoded(bytes),
             Reply::Error(fault) => Reply::Error(fault),
         })
+    }
+
+    /// Converts to a reply that borrows nothing, without reading its stored values.
+    pub(crate) fn into_static(self) -> Reply<'static> {
+        let Ok(reply) = self.into_owned::<Infallible>(&mut |StoredValue { key, located, range }, shape| {
+            let stored = StoredValue { key: key.into_owned().into(), located, range };
+            Ok(match shape {
+                StoredShape::Bytes => Reply::Stored(stored),
+                StoredShape::Fields => Reply::StoredFields(stored),
+            })
+        });
+        reply
     }
 
     /// Replaces [`PENDING_VERSION`] by the index of the applied entry.
@@ -197,7 +233,7 @@ impl<'a> Reply<'a> {
 
 fn owned_pairs<'a, E>(
     pairs: Vec<(Reply<'a>, Reply<'a>)>,
-    load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>,
+    load: &mut Load<'_, E>,
 ) -> Result<Vec<(Reply<'static>, Reply<'static>)>, E> {
     pairs.into_iter().map(|(name, value)| Ok((name.into_owned(load)?, value.into_owned(load)?))).collect()
 }

@@ -11,12 +11,16 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
+use crate::runtime::promise::Waker;
+use crate::service::chunks::Streamer;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::{BlockedClient, Flusher};
 use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::memory::{ClientMemory, Share};
+use crate::service::memory::{ClientMemory, Reservation, Share};
+use crate::service::message_holders::MessageHolder;
 use crate::service::reply::Reply;
 use crate::service::slots::{ReplySlot, ReplySlots, Wait};
+use crate::service::unsent_messages::SharedMessage;
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -29,6 +33,8 @@ use std::{fmt, io};
 /// A client that has read nothing for this long while it keeps sending is assumed to send its whole pipeline before it
 /// reads.
 const SENDS_FIRST_TIME: Duration = Duration::from_millis(100);
+/// A subscriber may pause for any time while it has fewer bytes of unread replies. A longer reply may pin files.
+const PAUSED_REPLY_BYTES: usize = 64 << 10;
 
 /// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must
 /// not block.
@@ -116,6 +122,8 @@ struct QueueState {
     charged: usize,
     /// See [`ReplyQueue::dedicate_to_watches`].
     has_watches: bool,
+    /// Its part of the message share, if the client has ever subscribed.
+    message_memory: Option<Reservation>,
     finishing: bool,
 }
 
@@ -209,12 +217,16 @@ impl ReplyQueue {
     }
 
     /// Answers slots with replies from the executor, each with the version that its command wrote.
-    pub(crate) fn executed(self: &Arc<Self>, replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>) {
+    pub(crate) fn executed(
+        self: &Arc<Self>,
+        replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>,
+        streamer: &Streamer,
+    ) {
         let now = Instant::now();
         let cost = self.with(|slots| {
             let mut cost = 0;
             for (id, reply, version) in replies {
-                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics);
+                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics, streamer);
             }
             cost
         });
@@ -269,17 +281,47 @@ impl ReplyQueue {
         self.next_slot() - 1
     }
 
-    /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still
-    /// open.
-    pub(crate) fn push_message(self: &Arc<Self>, message: &[u8]) -> bool {
-        let is_scarce = self.outlet.memory.output.is_above(2);
-        let pushed =
-            self.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.push_message(message, is_scarce)) });
-        let Ok(fits) = pushed else { return false };
-        if !fits {
-            self.evict(format_args!("the subscriber does not read its messages fast enough"));
+    /// Must be called before the client gets its first message.
+    pub(crate) fn expect_messages(self: &Arc<Self>) {
+        let memory = &self.outlet.memory;
+        let earlier = self.with_state(|state| state.message_memory.replace(memory.message.reservation()));
+        if earlier.is_none() {
+            memory.message_holders.add(self);
         }
-        fits
+    }
+
+    /// Makes a message for any subscribers of this node. If memory is exhausted, that evicts the slowest ones.
+    pub(super) fn new_message(&self, bytes: Vec<u8>) -> Arc<SharedMessage> {
+        self.outlet.memory.make_room_for_message();
+        SharedMessage::new(bytes, &self.outlet.memory.message)
+    }
+
+    /// Queues messages for a subscriber, and returns whether it is still open.
+    pub(super) fn push_messages(self: &Arc<Self>, messages: impl IntoIterator<Item = Arc<SharedMessage>>) -> bool {
+        // Messages behind a large reply are copied to the output share, and nothing else slows their publishers down.
+        if self.outlet.memory.output.is_exhausted() && self.with(|slots| slots.is_streaming()) {
+            Arc::clone(self).evict_for_memory();
+        }
+        self.with(|slots| {
+            for message in messages {
+                slots.push_message(message);
+            }
+            !slots.is_closed()
+        })
+    }
+
+    /// Completes a subscriber's reserved slot with replies that count as a message, and so cause no backpressure.
+    pub(crate) fn fill_as_message(self: &Arc<Self>, slot: SlotId, mut replies: Encoded) {
+        replies.counts.report(&self.outlet.metrics);
+        let message = self.new_message(replies.bytes);
+        self.with(|slots| slots.fill_with_message(slot, message));
+    }
+
+    /// Whether the client is exempt from the stall timeout.
+    fn may_pause(self: &Arc<Self>) -> bool {
+        let has_few_replies = |slots: &ReplySlots| slots.unsent() < PAUSED_REPLY_BYTES && !slots.is_streaming();
+        !self.sink.is_unauthenticated()
+            && self.with_state(|state| state.message_memory.is_some() && has_few_replies(&state.slots))
     }
 
     /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not
@@ -371,6 +413,10 @@ impl ReplyQueue {
         self.close();
     }
 
+    pub(crate) fn evict_slow_reader(self: &Arc<Self>) {
+        self.evict(format_args!("the client read a large reply slowly while memory or disk space was short"));
+    }
+
     fn close_locked(&self, state: &mut QueueState) {
         if !state.slots.is_closed() {
             state.slots.close();
@@ -431,16 +477,54 @@ impl ReplyQueue {
         !state.slots.is_closed() && (state.slots.has_sendable() || self.sink.buffered() > 0)
     }
 
-    fn send(&self, state: &mut QueueState) {
+    /// Continues a large reply. The thread that copies its next chunk also sends it.
+    fn poll_chunk(self: &Arc<Self>, state: &mut QueueState) {
+        let queue = Arc::downgrade(self);
+        let wake: Waker = Arc::new(move || {
+            if let Some(queue) = queue.upgrade() {
+                queue.resume();
+            }
+        });
+        if !state.slots.poll_chunk(&wake) {
+            self.close_locked(state);
+        }
+    }
+
+    /// Offers replies to the sink until it blocks or none is ready. Returns whether it has sent any byte.
+    fn send_replies(self: &Arc<Self>, state: &mut QueueState) -> bool {
         let mut has_progressed = false;
-        if self.has_unsent(state) {
-            match self.sink.offer(state.slots.sendable(&self.outlet.metrics)) {
-                Ok((taken, has_sent)) => {
-                    state.slots.mark_sent(taken);
-                    has_progressed = has_sent;
-                }
+        loop {
+            let is_streaming = state.slots.is_streaming();
+            if is_streaming {
+                self.poll_chunk(state);
+            }
+            if !self.has_unsent(state) {
+                return has_progressed;
+            }
+            let bytes = state.slots.sendable(&self.outlet.metrics);
+            let offered = bytes.len();
+            let Ok((taken, has_sent)) = self.sink.offer(bytes) else {
+                self.close_locked(state);
+                return has_progressed;
+            };
+            state.slots.mark_sent(taken);
+            has_progressed |= has_sent;
+            if !is_streaming || taken == 0 || taken < offered {
+                return has_progressed;
+            }
+        }
+    }
+
+    fn send(self: &Arc<Self>, state: &mut QueueState) {
+        let mut has_progressed = false;
+        if state.slots.messages.has_sendable() {
+            match state.slots.messages.send(|bytes| self.sink.offer(bytes)) {
+                Ok(has_sent) => has_progressed = has_sent,
                 Err(_) => self.close_locked(state),
             }
+        }
+        if !state.slots.messages.has_sendable() {
+            has_progressed |= self.send_replies(state);
         }
         if !self.has_unsent(state) {
             state.blocked = None;
@@ -449,6 +533,9 @@ impl ReplyQueue {
         let was_blocked = state.blocked.is_some();
         if has_progressed || !was_blocked {
             state.blocked = Some(Instant::now());
+        }
+        if !was_blocked {
+            self.outlet.metrics.client_sends_blocked.increment();
         }
         if !was_blocked && let Some((_, thread)) = &state.waiter {
             // From now on the client's thread must check whether the client sends before it reads.
@@ -465,9 +552,6 @@ impl ReplyQueue {
         self.settled.store(state.slots.front().min(returned.unwrap_or(SlotId::MAX)), Relaxed);
         if state.blocked.is_none() {
             self.send(state);
-            if state.blocked.is_some() {
-                self.outlet.metrics.client_sends_blocked.increment();
-            }
         }
         if state.blocked.is_some() && !state.watched {
             state.watched = true;
@@ -475,6 +559,9 @@ impl ReplyQueue {
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
         state.charge(&self.outlet.memory, unsent);
+        if let Some(memory) = &mut state.message_memory {
+            memory.resize(state.slots.messages.own_memory());
+        }
         let is_wait_over = state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some());
         if is_wait_over && let Some((_, thread)) = state.waiter.take() {
             thread.unpark();
@@ -504,8 +591,14 @@ impl BlockedClient for ReplyQueue {
             state.watched = state.blocked.is_some();
             state.blocked
         });
-        if blocked.is_some_and(|since| since.elapsed() >= stall) && self.sink.descriptor().is_some() {
+        if blocked.is_some_and(|since| since.elapsed() >= stall)
+            && self.sink.descriptor().is_some()
+            && !self.may_pause()
+        {
             self.evict(format_args!("the client read none of its replies for {stall:?}"));
+        }
+        if self.with(|slots| slots.is_read_too_slowly()) {
+            self.evict_slow_reader();
         }
         blocked.is_some()
     }
@@ -522,6 +615,19 @@ impl BlockedClient for ReplyQueue {
         let unsent = Arc::clone(&self).unsent();
         self.evict(format_args!(
             "the client had {unsent} bytes of unread replies while the node's reply memory was exhausted"
+        ));
+    }
+}
+
+impl MessageHolder for ReplyQueue {
+    fn message_bytes(self: Arc<Self>) -> usize {
+        self.with(|slots| slots.messages.memory())
+    }
+
+    fn drop_messages(self: Arc<Self>) {
+        let unread = Arc::clone(&self).message_bytes();
+        self.evict(format_args!(
+            "the subscriber had {unread} bytes of unread messages while the node's memory for messages was exhausted"
         ));
     }
 }

@@ -1,17 +1,23 @@
 //! A client's session, and the state that commands share besides the keys.
 
 use crate::replica::fences::Fences;
+use crate::service::chunks::Streamer;
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
 use crate::service::export_slots::ExportSlots;
 use crate::service::limits::Limits;
+use crate::service::long_work::LongWork;
 use crate::service::lookups::LookupCounts;
+use crate::service::memory::Share;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
+use crate::service::running_script::RunningScript;
 use crate::service::script_cache::ScriptCache;
+use crate::service::space::PublishedSpace;
 use crate::service::standing::PublishedStanding;
 use crate::service::users::caller::Caller;
+use crate::service::values::Values;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,6 +50,8 @@ pub(crate) struct SharedState {
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,
+    pub(crate) running_script: RunningScript,
+    pub(crate) long_work: LongWork,
     pub(crate) cursors: Cursors,
     pub(crate) standing: PublishedStanding,
     pub(crate) exports: Arc<ExportSlots>,
@@ -56,9 +64,18 @@ pub(crate) struct SharedState {
     pub(crate) fences: Mutex<Fences>,
     /// Whether this node leads, and accepts only removals because disks are full.
     pub(crate) lacks_space: AtomicBool,
+    pub(crate) space: PublishedSpace,
 }
 
 impl SharedState {
+    /// Returns what streams the large replies that are charged to `output`.
+    pub(crate) fn streamer(self: &Arc<Self>, values: &Values, output: &Share) -> Streamer {
+        let shared = Arc::clone(self);
+        let output = output.clone();
+        let is_short = move || shared.lacks_space.load(Relaxed) || output.is_above(2);
+        Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short) }
+    }
+
     /// Returns how long an election may take now. It is longer on a busy machine.
     pub(crate) fn election_time(&self) -> Duration {
         ELECTION_TIME + self.time.election_delay()

@@ -4,14 +4,16 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
-use crate::runtime::promise::Promise;
+use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
+use crate::service::chunks::{NextChunk, Streamer};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
-use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_MAX};
+use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
 use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
 use crate::service::returned::ReturnedRequests;
+use crate::service::unsent_messages::{SharedMessage, UnsentMessages};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -92,12 +94,12 @@ pub(crate) struct ReplySlots {
     /// Replies in order. The sink has accepted the bytes before `sent`.
     buffer: Encoded,
     sent: usize,
-    /// Bytes of replies and messages that wait for an earlier slot.
+    /// The part of a large reply that is due at `sent`, and how much of it the sink has accepted.
+    chunk: Vec<u8>,
+    chunk_sent: usize,
+    /// Bytes of replies that wait for an earlier slot.
     held: usize,
-    /// Pub/sub messages. Each is sent once all slots before its id are answered, so never in the middle of a reply.
-    messages: VecDeque<(SlotId, Vec<u8>)>,
-    /// Upper bound for the bytes of unsent messages.
-    message_bytes: usize,
+    pub(crate) messages: UnsentMessages,
     /// The number of open slots that [`Wait::Writes`] waits for.
     writes: usize,
     cost: usize,
@@ -121,11 +123,11 @@ impl ReplySlots {
                     self.cost += *cost as usize;
                 }
                 ReplySlot::Reads(pending, reads) => {
-                    self.held += reads.replies.bytes.len();
+                    self.held += reads.replies.memory();
                     self.cost += pending.cost as usize;
                 }
                 ReplySlot::Polled(pending, _) => self.cost += pending.cost as usize,
-                ReplySlot::Ready(replies) => self.held += replies.bytes.len(),
+                ReplySlot::Ready(replies) => self.held += replies.memory(),
                 ReplySlot::Reserved => {}
             }
             self.open.push_back(slot);
@@ -163,12 +165,12 @@ impl ReplySlots {
                     None => fault(&outcome, true, cluster).into(),
                 };
                 self.note_end(id, &pending, &reply, decided.is_some());
-                self.reply(id, format, &reply);
+                self.reply(id, |out| out.push(format, &reply));
                 pending.cost
             }
             ReplySlot::Reads(pending, reads) => {
                 let Unconfirmed { mut replies, formats } = *reads;
-                self.held -= replies.bytes.len();
+                self.held -= replies.memory();
                 pending.record_reads(now, formats.len(), outcome.failure(), metrics);
                 if !matches!(outcome, Outcome::Proceed) {
                     let fault = fault(&outcome, false, cluster);
@@ -217,6 +219,7 @@ impl ReplySlots {
         version: Option<u64>,
         now: Instant,
         metrics: &Metrics,
+        streamer: &Streamer,
     ) -> usize {
         let ReplySlot::Executed(pending, format) = self.take(id) else {
             panic!("slot {id} does not wait for the executor")
@@ -229,7 +232,7 @@ impl ReplySlots {
         };
         pending.record_write(now, version, failure, metrics);
         self.note_end(id, &pending, reply, version.is_some());
-        self.reply(id, format, reply);
+        self.reply(id, |out| out.push_pinned(format, reply, streamer));
         self.writes -= 1;
         self.cost -= pending.cost as usize;
         pending.cost as usize
@@ -246,14 +249,14 @@ impl ReplySlots {
         }
     }
 
-    fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
+    fn reply(&mut self, id: SlotId, encode: impl FnOnce(&mut Encoded)) {
         if id == self.first && !self.closed && !self.returned.withholds(id) {
-            self.buffer.push(format, reply);
+            encode(&mut self.buffer);
             self.pop();
             return;
         }
         let mut encoded = Encoded::default();
-        encoded.push(format, reply);
+        encode(&mut encoded);
         self.fill(id, encoded);
     }
 
@@ -266,7 +269,7 @@ impl ReplySlots {
             self.pop();
             return;
         }
-        self.held += replies.bytes.len();
+        self.held += replies.memory();
         self.open[(id - self.first) as usize] = ReplySlot::Ready(Box::new(replies));
     }
 
@@ -298,51 +301,95 @@ impl ReplySlots {
         self.advance();
     }
 
-    /// Moves all replies and messages before the first unanswered slot to the buffer.
+    /// Makes all replies and messages before the first unanswered slot sendable.
     pub(crate) fn advance(&mut self) {
         loop {
-            while let Some((_, message)) = self.messages.pop_front_if(|(before, _)| *before <= self.first) {
-                self.held -= message.len();
-                if !self.closed {
-                    self.buffer.bytes.extend_from_slice(&message);
-                }
+            if self.is_streaming() {
+                self.messages.release_into(self.first, &mut self.buffer.bytes);
+            } else if self.messages.has_due(self.first) {
+                let mut earlier = std::mem::take(&mut self.buffer.bytes);
+                earlier.drain(..self.sent);
+                self.sent = 0;
+                self.messages.release(self.first, earlier);
             }
             let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_)))
             else {
                 break;
             };
-            self.held -= replies.bytes.len();
+            self.held -= replies.memory();
             self.append(*replies);
             self.first += 1;
         }
         self.returned.release(&mut self.buffer);
     }
 
-    /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory
-    /// `is_scarce`. Only messages count, because a client may take its time to read a large reply.
-    pub(crate) fn push_message(&mut self, message: &[u8], is_scarce: bool) -> bool {
-        let unsent = self.unsent();
-        let limit = if is_scarce { UNSENT_MESSAGES_BYTES_MAX / 16 } else { UNSENT_MESSAGES_BYTES_MAX + message.len() };
-        self.message_bytes = self.message_bytes.min(unsent) + message.len();
-        if self.message_bytes > limit {
-            return false;
+    /// Queues a message after the replies to all requests so far.
+    pub(super) fn push_message(&mut self, message: Arc<SharedMessage>) {
+        if !self.closed {
+            self.messages.push(self.first + self.open.len() as u64, message);
         }
-        self.held += message.len();
-        self.messages.push_back((self.first + self.open.len() as u64, message.to_vec()));
-        true
     }
 
-    /// Returns the bytes for the sink, and adds their replies to the metrics.
+    /// Completes a reserved slot with a message.
+    pub(super) fn fill_with_message(&mut self, id: SlotId, message: Arc<SharedMessage>) {
+        if !self.closed {
+            self.messages.push(id, message);
+        }
+        self.fill(id, Encoded::default());
+    }
+
+    /// Returns the bytes that the sink gets after the sendable messages, and adds their replies to the metrics.
     pub(crate) fn sendable(&mut self, metrics: &Metrics) -> &[u8] {
         self.buffer.counts.report(metrics);
-        &self.buffer.bytes[self.sent..]
+        self.next_bytes()
+    }
+
+    fn next_bytes(&self) -> &[u8] {
+        if !self.chunk.is_empty() {
+            return &self.chunk[self.chunk_sent..];
+        }
+        let end = self.buffer.large.first().map_or(self.buffer.bytes.len(), |(at, _)| *at);
+        &self.buffer.bytes[self.sent..end]
+    }
+
+    /// Whether a large reply is among those in order.
+    pub(super) fn is_streaming(&self) -> bool {
+        !self.chunk.is_empty() || !self.buffer.large.is_empty()
+    }
+
+    pub(super) fn is_read_too_slowly(&self) -> bool {
+        self.buffer.large.first().is_some_and(|(_, chunks)| chunks.is_evicted())
+    }
+
+    /// Asks a large reply for its next chunk, if all before that is sent. Returns false if the reply has failed.
+    #[must_use]
+    pub(super) fn poll_chunk(&mut self, wake: &Waker) -> bool {
+        let is_due = self.next_bytes().is_empty();
+        let Some((_, chunks)) = self.buffer.large.first_mut().filter(|_| is_due) else { return true };
+        match chunks.poll(wake) {
+            NextChunk::Ready(chunk) => self.chunk = chunk,
+            NextChunk::Pending => {}
+            NextChunk::Failed => return false,
+        }
+        if chunks.remaining() == 0 {
+            self.buffer.large.remove(0);
+        }
+        true
     }
 
     /// Records that the sink has accepted `count` bytes.
     pub(crate) fn mark_sent(&mut self, count: usize) {
-        self.sent += count;
+        if self.chunk.is_empty() {
+            self.sent += count;
+        } else if self.chunk_sent + count < self.chunk.len() {
+            self.chunk_sent += count;
+        } else {
+            self.chunk = Vec::new();
+            self.chunk_sent = 0;
+        }
+        let is_streaming = self.is_streaming();
         let bytes = &mut self.buffer.bytes;
-        if self.sent == bytes.len() {
+        if self.sent == bytes.len() && !is_streaming {
             self.sent = 0;
             self.sends_first = false;
             bytes.clear();
@@ -351,17 +398,25 @@ impl ReplySlots {
             }
         } else if self.sent >= COMPACT_BYTES && self.sent * 2 > bytes.len() {
             bytes.drain(..self.sent);
+            for (at, _) in &mut self.buffer.large {
+                *at -= self.sent;
+            }
             self.sent = 0;
         }
     }
 
     pub(crate) fn has_sendable(&self) -> bool {
-        self.sent < self.buffer.bytes.len()
+        !self.next_bytes().is_empty() || self.messages.has_sendable()
     }
 
-    /// Returns the bytes that the sink has not accepted, including those after an open slot.
+    fn sendable_reply_bytes(&self) -> usize {
+        self.messages.reply_bytes() + self.chunk.len() + self.buffer.memory() - self.sent
+    }
+
+    /// Returns the bytes of replies that the sink has not accepted, including those after an open slot. A large
+    /// reply counts with its memory.
     pub(crate) fn unsent(&self) -> usize {
-        self.buffer.bytes.len() - self.sent + self.held
+        self.sendable_reply_bytes() + self.held
     }
 
     /// Returns the id of the first open slot. It increases as requests are answered.
@@ -399,6 +454,9 @@ impl ReplySlots {
     /// Discards all current and future output. Open slots stay, because they will still be answered.
     pub(crate) fn close(&mut self) {
         self.closed = true;
+        self.buffer.large.clear();
+        self.chunk = Vec::new();
+        self.messages = UnsentMessages::default();
         self.buffer.bytes = Vec::new();
         self.sent = 0;
     }
@@ -423,8 +481,8 @@ impl ReplySlots {
             Wait::Capacity { unsent, slots, cost } => {
                 self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost
             }
-            Wait::UnsentBelow(unsent) => self.buffer.bytes.len() - self.sent < allowed(unsent),
-            Wait::Drained => self.open.is_empty() && !self.has_sendable(),
+            Wait::UnsentBelow(unsent) => self.sendable_reply_bytes() < allowed(unsent),
+            Wait::Drained => self.open.is_empty() && !self.has_sendable() && !self.is_streaming(),
         }
     }
 }

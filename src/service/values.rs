@@ -2,6 +2,7 @@
 
 use crate::error::{OnCorruption, Result};
 use crate::service::clock::PublishedTime;
+use crate::service::streamed::copy_whole;
 use crate::storage::files::value_type::Counters;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::{Checked, Store};
@@ -57,6 +58,11 @@ impl Values {
     /// Verifies the CRC of a value, so that `range` can be copied later.
     pub(crate) fn check(&self, key: &[u8], located: &Located, range: Range<u32>) -> Result<Checked> {
         self.report_damage(self.store.check_part(key, located, range))
+    }
+
+    /// Returns a copy of a verified value.
+    pub(crate) fn copy(&self, value: &Checked) -> Result<Vec<u8>> {
+        self.report_damage(copy_whole(value))
     }
 
     /// Passes the result of a read on, after reporting its error.

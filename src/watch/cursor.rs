@@ -18,6 +18,8 @@ const START_TIMEOUT_MS: u64 = 5_000;
 const STATE_ATTEMPTS_MAX: u8 = 3;
 /// Approximate memory use of an item, without its key and values.
 const ITEM_BYTES: usize = 64;
+/// A revision with more bytes of events is sent as a new state, in pages. Clients refuse a message above 72 MiB.
+const EVENTS_BYTES_MAX: usize = 71 << 20;
 /// A state in progress may use this much memory without being charged.
 const FREE_STATE_BYTES: usize = 512;
 
@@ -178,7 +180,9 @@ impl Cursor {
         let Phase::Events(current) = &mut self.phase else { unreachable!("events follow the state") };
         let request = &self.request;
         let backlog = *current.get_or_insert_with(|| watches.take_backlog(&request.range, self.slot));
-        let Ok(FoundEvents { events: found, bytes, cut }) = read_events(watches, request, backlog) else {
+        let Ok(FoundEvents { events: found, bytes: bytes @ ..=EVENTS_BYTES_MAX, cut }) =
+            read_events(watches, request, backlog)
+        else {
             watches.metrics.resyncs.increment();
             return self.begin_state(watches, 0);
         };
@@ -264,7 +268,7 @@ fn read_events(watches: &Watches, request: &WatchRequest, backlog: Backlog) -> R
         with_deletes: true,
         with_previous: request.with_previous,
         changes_max: None,
-        bytes_max: usize::MAX,
+        bytes_max: EVENTS_BYTES_MAX,
     };
     scan.run(watches, backlog.first.max(request.seen + 1), backlog.last, |found| item_bytes(found, request.keys_only))
 }

@@ -3,7 +3,7 @@
 
 use crate::runtime::metrics::Counter;
 use crate::service::fault::Fault;
-use crate::service::limits::{WATCHES_MAX, WATCHES_PER_CONNECTION_MAX};
+use crate::service::limits::WATCHES_PER_CONNECTION_MAX;
 use crate::service::memory::{Reservation, Share};
 use crate::service::values::Values;
 use crate::storage::index::history_range::KeyRange;
@@ -19,14 +19,13 @@ const AGE_MAX_MS: u64 = 5_000;
 /// When memory is exhausted, a client that has not read its last message for this long may be evicted.
 const BLOCKED_MIN_MS: u64 = 500;
 /// Approximate memory use of a watch, without its key.
-const WATCH_BYTES: usize = 400;
+pub(super) const WATCH_BYTES: usize = 400;
 
 const NO_MEMORY: &str = "this node has no memory left for watches; use fewer or shorter prefixes, or another node";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WatchLimits {
     pub(crate) per_connection: usize,
-    pub(crate) per_node: usize,
     /// A message ends with the revision, and a page before the key, that reaches this size.
     pub(crate) message_bytes: usize,
     pub(crate) page_keys: usize,
@@ -38,7 +37,6 @@ impl Default for WatchLimits {
     fn default() -> WatchLimits {
         WatchLimits {
             per_connection: WATCHES_PER_CONNECTION_MAX,
-            per_node: WATCHES_MAX,
             message_bytes: 64 << 10,
             page_keys: 1_000,
             notify_changes: 1_024,
@@ -219,12 +217,6 @@ impl Watches {
     ) -> Result<SlotId, Fault> {
         let Registered { registry, memory } = &mut *self.registered.lock();
         let bytes = memory.bytes() + bytes_of(range);
-        let limit = self.limits.per_node;
-        if registry.len() >= limit {
-            return Err(Fault::overload(format!(
-                "this node has its maximum of {limit} watches; use another node, or shorter prefixes"
-            )));
-        }
         // The other half is for messages, so that they never wait for memory that no eviction frees.
         if bytes > self.memory.limit() / 2 {
             return Err(Fault::overload(NO_MEMORY));

@@ -406,7 +406,7 @@ fn an_unreadable_value_ends_the_watch() {
 
 #[test]
 fn the_number_and_the_memory_of_watches_are_limited() {
-    let node = Node::with(WatchLimits { per_connection: 2, per_node: 3, ..WatchLimits::default() });
+    let node = Node::with(WatchLimits { per_connection: 2, ..WatchLimits::default() });
     let (mut one, _) = node.connect();
     let (mut other, _) = node.connect();
     let refusal = |stream: &mut WatchStream, id, key: &[u8]| {
@@ -415,7 +415,6 @@ fn the_number_and_the_memory_of_watches_are_limited() {
     assert!(refusal(&mut one, 1, &[0; MEMORY / 4]).contains("no memory left"));
     assert_eq!([refusal(&mut one, 1, b"a"), refusal(&mut one, 2, b"a"), refusal(&mut other, 1, b"a")], ["", "", ""]);
     assert!(refusal(&mut one, 3, b"a").contains("a connection may have 2 watches"));
-    assert!(refusal(&mut other, 2, b"a").contains("its maximum of 3 watches"));
     assert!(refusal(&mut one, 2, b"a").contains("the same id"));
     assert_eq!((refusal(&mut other, 2, b"a"), node.watches.count()), ("".into(), 3));
 }
@@ -469,9 +468,9 @@ fn a_change_makes_the_first_waiter_of_each_type_due_and_all_waiters_of_a_stream(
 
 #[test]
 fn a_waiter_that_exceeds_the_limit_of_watches_leaves_nothing_behind() {
-    let node = Node::with(WatchLimits { per_node: 2, ..WatchLimits::default() });
+    let node = Node::with_memory(WatchLimits::default(), 5 * super::node::WATCH_BYTES);
     let waiter = Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default()));
     let refused = waiter.enqueue([b"a", b"b", b"c"].into_iter().map(|key| Box::from(&key[..])), ValueType::List).err();
-    assert!(refused.is_some_and(|fault| fault.text.contains("maximum of 2 watches")));
+    assert!(refused.is_some_and(|fault| fault.text.contains("no memory left")));
     assert_eq!((node.watches.count(), node.watches.connections()), (0, 1));
 }

@@ -19,7 +19,8 @@ from measuring import fail
 
 HOST = "127.0.0.1"
 # Below the ephemeral ports, so that no outgoing connection takes the port of a node that is down.
-PORTS = range(24_000, 27_000)
+# Every third, because a node refuses peers whose ports are 1,000 or 2,000 apart.
+PORTS = range(24_000, 30_000, 3)
 TIMEOUT_SECONDS = 120.0
 PR_SET_PDEATHSIG = 1
 LIBC = ctypes.CDLL(None)

@@ -102,12 +102,13 @@ class ApexKV(Store):
         self.ports = [scratch.port() for _ in range(nodes)]
         self.etcd_ports = [scratch.port() for _ in range(nodes if etcd_api else 0)]
         self.sentinel_ports = [scratch.port() for _ in range(nodes if sentinels else 0)]
+        self.admin_ports = [scratch.port() for _ in range(nodes)]
         self.folders = [scratch.new_folder("apexkv") for _ in range(nodes)]
         self.peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
         for node, peer in enumerate(self.peers):
             command = [server or programs / "apexkv", "--id", peer, *self.peer_flags(node), "--data-dir", self.folders[node]]
             command += ["--listen-client", self.address(node), "--advertise-client", self.address(node)]
-            command += ["--listen-admin", f"{HOST}:{scratch.port()}", *flags]
+            command += ["--listen-admin", f"{HOST}:{self.admin_ports[node]}", *flags]
             if etcd_api:
                 command += ["--listen-etcd", f"{HOST}:{self.etcd_ports[node]}"]
             if sentinels:
@@ -169,9 +170,9 @@ class Redis(Store):
 
 
 class Etcd(Store):
-    def __init__(self, scratch: Scratch, server: str) -> None:
+    def __init__(self, scratch: Scratch, server: str, nodes: int = 3) -> None:
         super().__init__(scratch)
-        peers = {name: f"http://{HOST}:{scratch.port()}" for name in "abc"}
+        peers = {name: f"http://{HOST}:{scratch.port()}" for name in "abc"[:nodes]}
         members = ",".join(f"{name}={peer}" for name, peer in peers.items())
         for name, peer in peers.items():
             self.etcd_ports.append(scratch.port())

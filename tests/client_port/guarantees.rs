@@ -141,7 +141,7 @@ fn watch_sees_a_key_that_one_entry_creates_and_removes() {
 fn exec_does_nothing_after_a_refused_watch() {
     let server = server();
     let mut client = server.connect();
-    let too_many: String = (0..20_000).map(|number| format!(" {number}")).collect();
+    let too_many: String = (0..25_001).map(|number| format!(" {number}")).collect();
     for keys in [" a \"\"", &too_many] {
         for others in [None, Some("WATCH valid")] {
             others.iter().for_each(|watch| assert_eq!(client.redis(watch), r"+OK\r\n"));
@@ -160,8 +160,12 @@ fn exec_does_nothing_after_a_refused_watch() {
 fn a_key_that_is_watched_again_counts_once_and_from_its_first_watch() {
     let server = server();
     let mut client = server.connect();
-    assert_eq!(client.redis(&format!("WATCH{}", " k".repeat(3_000))), r"+OK\r\n");
-    assert_eq!(pipeline(&mut client, &["WATCH k"; 3_000]), "+OK\r\n".repeat(3_000));
+    // Seventy different keys of this length would exceed the limit.
+    let key = format!(" {}", "k".repeat(60_000));
+    assert_eq!(client.redis(&format!("WATCH{}", key.repeat(70))), r"+OK\r\n");
+    for _ in 0..70 {
+        assert_eq!(client.redis(&format!("WATCH{key}")), r"+OK\r\n");
+    }
     assert!(commits(&mut client));
     assert_eq!(pipeline(&mut client, &["WATCH k", "SET k v", "WATCH k"]), "+OK\r\n".repeat(3));
     assert!(!commits(&mut client));

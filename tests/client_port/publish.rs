@@ -2,6 +2,7 @@
 
 use super::harness::*;
 use super::redis::{command, server};
+use apexkv::clients::limits::ClientLimits;
 use apexkv_client::protocol::Command::Get;
 use apexkv_kit::resp::array;
 use apexkv_kit::wait_until;
@@ -197,7 +198,8 @@ fn a_message_does_not_evict_a_client_that_is_reading_a_large_reply() {
 
 #[test]
 fn a_subscriber_that_reads_nothing_blocks_no_publisher() {
-    let server = server();
+    let server = TestServer::with(ClientLimits { unsent_bytes_total: 4 << 20, ..ClientLimits::default() });
+    server.serve_early();
     let (mut listener, mut sender) = (server.connect(), server.connect());
     listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     let message = vec![7; 500_000];
@@ -205,4 +207,24 @@ fn a_subscriber_that_reads_nothing_blocks_no_publisher() {
         sender.exchange(&array(&[b"PUBLISH", b"c", &message]), false) == b":0\r\n"
     });
     listener.wait_for_end();
+}
+
+#[test]
+fn a_subscriber_may_go_on_subscribing_long_before_it_reads() {
+    let redis_timeout = Duration::from_secs(60);
+    let server =
+        TestServer::with(ClientLimits { redis_timeout, stall_time: Duration::ZERO, ..ClientLimits::default() });
+    server.serve_early();
+    let mut listener = server.connect();
+    let mut sender = server.connect();
+    let payload = "m".repeat(2_000_000);
+    for channel in (1..=8).map(|number| number.to_string()) {
+        listener.send(&format!("SUBSCRIBE {channel}"));
+        wait_until("it has subscribed", || sender.redis(&format!("PUBSUB NUMSUB {channel}")).ends_with(r":1\r\n"));
+        assert_eq!(sender.exchange(&array(&[b"PUBLISH", channel.as_bytes(), payload.as_bytes()]), false), b":1\r\n");
+    }
+    for channel in 1..=8 {
+        listener.expect(&format!("*3\r\n$9\r\nsubscribe\r\n$1\r\n{channel}\r\n:{channel}\r\n"));
+        listener.expect(&format!("*3\r\n$7\r\nmessage\r\n$1\r\n{channel}\r\n$2000000\r\n{payload}\r\n"));
+    }
 }

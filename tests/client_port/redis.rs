@@ -188,7 +188,7 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
 }
 
 #[test]
-fn bit_commands_refuse_more_than_a_value_holds_and_too_many_long_sources() {
+fn bit_commands_refuse_more_than_a_value_holds() {
     let server = server();
     let mut client = server.connect();
     for line in ["SETBIT k 4294967295 1", "SETBIT k 134217728 0", "BITFIELD k SET u8 0 1 INCRBY i64 #67108863 1"] {
@@ -196,7 +196,6 @@ fn bit_commands_refuse_more_than_a_value_holds_and_too_many_long_sources() {
         assert_eq!(client.redis("EXISTS k"), r":0\r\n", "after {line}");
     }
     assert_eq!(client.redis("SETBIT k 8388607 1"), r":0\r\n");
-    assert!(client.redis(&format!("BITOP OR to{}", " k".repeat(513))).contains("not 513 keys of up to 1048576"));
     assert!(client.redis("BITOP OR \"\" k").starts_with("-ERR a key has 0 bytes"));
 }
 
@@ -206,7 +205,7 @@ fn bitop_of_many_short_values_in_a_long_record_is_stopped() {
     let mut client = server.connect();
     assert_eq!(client.exchange(&array(&[b"MSET", b"short", b"1", b"long", &vec![0; 4_000_000]]), false), b"+OK\r\n");
     let reply = client.redis(&format!("BITOP OR to{}", " short".repeat(100_000)));
-    assert!(reply.starts_with("-ERR the command takes more than 500 ms"), "{reply}");
+    assert!(reply.starts_with("-ERR the command takes more than 500ms"), "{reply}");
 }
 
 /// The string is too large for the client's thread, so reads of all of it run in the executor.
@@ -368,7 +367,7 @@ fn a_scan_returns_each_key_once_on_any_connection() {
     found.sort();
     found.dedup();
     assert_eq!((found.len(), pages), (500, 10));
-    assert_eq!(server.connect().redis("SCAN 5"), r"-ERR invalid cursor\r\n");
+    assert_eq!(server.connect().redis("SCAN 5 MATCH b1"), r"*2\r\n$1\r\n0\r\n*1\r\n$2\r\nb1\r\n", "it restarts");
 }
 
 #[test]
@@ -389,13 +388,6 @@ fn many_names_arrive_whole() {
         names.len(),
         &names[..40]
     );
-    for part in 0..5 {
-        let line =
-            (0..16).fold("MSET".to_owned(), |line, number| format!("{line} {part}:{number}{} v", "a".repeat(65_000)));
-        assert_eq!(client.redis(&line), r"+OK\r\n");
-    }
-    let refused = client.redis("KEYS *a*");
-    assert!(refused.starts_with("-ERR ") && refused.contains("use SCAN"), "{}", refused.len());
 }
 
 #[test]

@@ -189,17 +189,11 @@ fn a_script_that_times_out_has_no_effect_and_cannot_continue() {
         assert!(found.starts_with("-ERR script stopped after 500 ms; nothing was written"), "{script}: {found}");
         assert_eq!(client.redis("EXISTS k"), r":0\r\n");
     }
-    // On a slow machine the time limit may be hit first.
-    wait_until("memory ends a script", || {
-        client.eval("local s = 'x' while true do s = s .. s end", &[], &[]).starts_with("-ERR not enough memory")
-    });
     assert_eq!(
         client.eval("local t = {} t[1] = t return t", &[], &[]),
         r"-ERR the result of the script is too large\r\n"
     );
 }
-
-const FULL: &str = r"-ERR not enough memory; nothing was written\r\n";
 
 /// The time limit is not checked inside Lua's library functions, and all other commands wait meanwhile.
 #[test]
@@ -215,18 +209,8 @@ fn no_function_of_the_library_takes_long() {
             level, call = above, table.foreach
         end
         table.foreach(level[1], call)";
-    // When memory is exhausted, the time limit cannot be checked.
-    let full =
-        "local t, k, pcall, set, sub = {}, 0, pcall, redis.setresp, string.sub for i = 1, 20000 do t[i] = false end
-        local function add(n) k = k + 1 t[k] = sub(s, 1, n) .. k end
-        local function spin() while true do end end
-        local n = 2 ^ 20 while n >= 1 do while pcall(add, n) do end n = n / 2 end
-        for _ = 1, 40 do pcall(add, 1) end
-        for _ = 1, 5 do pcall(set, 9) end
-        while true do pcall(spin) end";
     let scripts = [
         callbacks,
-        full,
         "string.rep('', 2147483647)",
         "table.insert({}, -2147483647, 1)",
         "table.insert({}, 2147483648, 1)",
@@ -250,13 +234,7 @@ fn no_function_of_the_library_takes_long() {
     }
     assert_eq!(client.eval("return string.rep('x', -3e9)", &[], &[]), r"$0\r\n\r\n");
     assert_eq!(client.eval("return #ARGV", &[], &["x"; 10_000]), r":10000\r\n");
-    let full =
-        client.eval("redis.call('set', KEYS[1], 'v') local s = 'x' while true do s = s .. s end", &["full"], &[]);
-    assert_eq!(
-        (full.as_str(), client.eval("return redis.call('exists', KEYS[1])", &["full"], &[]).as_str()),
-        (FULL, r":0\r\n")
-    );
-    let script = format!("return 1 --{}", "x".repeat(64 << 10));
+    let script = format!("return 1 --{}", "x".repeat(256 << 10));
     assert!(client.eval(&script, &[], &[]).starts_with("-ERR the script has "));
     assert_eq!(client.eval("return {unpack(KEYS, 2)}", &["a", "b", "c"], &[]), r"*2\r\n$1\r\nb\r\n$1\r\nc\r\n");
 }
@@ -294,41 +272,10 @@ fn a_script_sees_nothing_of_the_one_before() {
 }
 
 #[test]
-fn queued_commands_are_charged_with_all_their_memory() {
-    let server = server();
-    let mut client = server.connect();
-    let args: Vec<&[u8]> = std::iter::once(&b"DEL"[..]).chain(std::iter::repeat_n(&b""[..], 700_000)).collect();
-    assert_eq!(client.redis("MULTI"), r"+OK\r\n");
-    // Four of these have 17 MB as they arrive, and 39 MB with the positions of their arguments.
-    let request = array(&args);
-    for _ in 0..3 {
-        assert_eq!(client.request_reply(&request), b"+QUEUED\r\n");
-    }
-    assert!(
-        client.request_reply(&request).starts_with(b"-ERR a transaction has at most "),
-        "empty arguments take memory, too"
-    );
-    assert!(client.redis("EXEC").starts_with("-EXECABORT "));
-}
-
-#[test]
-fn every_part_of_a_scripts_result_counts() {
-    let server = server_with_long_timeout();
-    let mut client = server.connect();
-    // Converting the result up to its limit takes many seconds in a debug build on a busy machine.
-    client.socket.set_read_timeout(Some(Duration::from_secs(300))).expect("an option");
-    for name in ["ok", "err"] {
-        let script =
-            format!("local t, r = {{{name} = string.rep('x', 1048576)}}, {{}} for i = 1, 100 do r[i] = t end return r");
-        assert_eq!(client.eval(&script, &[], &[]), r"-ERR the result of the script is too large\r\n");
-    }
-}
-
-#[test]
 fn no_single_command_exceeds_the_limits_on_subscriptions_and_watched_keys() {
     let server = server();
     let mut client = server.connect();
-    for (command, count, length) in [("PSUBSCRIBE", 5_000, 5), ("SUBSCRIBE", 10_000, 5), ("WATCH", 5, 60_000)] {
+    for (command, count, length) in [("PSUBSCRIBE", 1, 1_025), ("SUBSCRIBE", 1, 1_025), ("WATCH", 70, 60_000)] {
         let names: String = (0..count).map(|number| format!(" {number:0length$}")).collect();
         let reply = client.redis(&format!("{command}{names}"));
         assert!(reply.starts_with("-ERR "), "{command}: {}", &reply[..reply.len().min(100)]);

@@ -57,10 +57,10 @@ fn work_beyond_the_limits_is_refused_without_effect() {
     for command in
         ["SRANDMEMBER s -1099511627776", "ZRANDMEMBER z -9223372036854775807", "HRANDFIELD h -1099511627776 WITHVALUES"]
     {
-        assert_refused(&mut redis, command, "visits more than");
+        assert_refused(&mut redis, command, "--command-memory");
     }
     assert_refused(&mut redis, "HRANDFIELD h -100000 WITHVALUES", "nothing was done");
-    assert_refused(&mut redis, &format!("HMGET h{}", " f".repeat(5_000)), "nothing was done");
+    assert_refused(&mut redis, &format!("HMGET h{}", " f".repeat(50_000)), "nothing was done");
     assert_refused(&mut redis, &format!("SADD s {}", words("", 0..70_000)), "nothing was done");
     assert_refused(&mut redis, &format!("SSCAN s 0 MATCH {}", "?".repeat(100_000)), "a pattern has at most");
     assert_refused(&mut redis, "SORT s BY weight_*", "supports neither");

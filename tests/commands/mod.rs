@@ -8,15 +8,21 @@
 //! | `recorded` | the recordings in `redis/` |
 //! | `replay/` | their format, and how replies are compared |
 //! | `families` | hashes, lists, sets and sorted sets: limits, commands that change nothing |
+//! | `budgets` | large commands, `--command-time`, `--command-memory`, SCAN in scripts |
 //! | `streams` | idle times, approximate trimming, limits |
 //! | `collections` | reads while a collection changes |
+//! | `long_runs` | SCRIPT KILL; the memory of a script |
+//! | `replies` | replies that are larger than the memory of their command |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
+mod budgets;
 mod collections;
 mod families;
+mod long_runs;
 mod node;
 mod recorded;
 mod replay;
+mod replies;
 mod streams;
 mod tools;

@@ -29,9 +29,14 @@ impl MemoryNode {
     }
 
     pub(super) fn with(limits: Limits) -> MemoryNode {
+        MemoryNode::at_level(2, limits)
+    }
+
+    pub(super) fn at_level(level: u32, limits: Limits) -> MemoryNode {
         let listener = crate::net::accept::listen(([127, 0, 0, 1], 0).into()).expect("a port is free");
         let address = listener.local_addr().expect("it is bound").to_string();
-        let node = Node::on(fixture::open());
+        let mut node = Node::on(fixture::open());
+        node.level = level;
         node.values.time.publish(TERM, 1, Instant::now());
         let limits = Limits { redis_timeout: TIMEOUT, request_timeout: TIMEOUT, ..limits };
         let config = FrontendConfig {

@@ -10,7 +10,7 @@ from typing import Any
 
 HOST = "127.0.0.1"
 MASTER_NAME = "apexkv"
-PADDING = "x" * 200
+PADDING = os.environ.get("QUEUE_PADDING", "x" * 200)
 SENTINELS = [(HOST, int(port)) for port in os.environ["QUEUE_SENTINELS"].split(",") if port]
 URL = f"redis://{HOST}:{os.environ['QUEUE_PORT']}"
 

@@ -5,7 +5,7 @@ const { Queue, Worker } = require("bullmq");
 const { address, concurrently, record, recordErrors, sendPaced } = require("./application");
 
 const SPEED_CONCURRENCY = 50;
-const PADDING = "x".repeat(200);
+const PADDING = process.env.QUEUE_PADDING ?? "x".repeat(200);
 
 // BullMQ reports failed commands as events, and carries on.
 function logErrors(emitter) {
@@ -17,7 +17,7 @@ async function produce() {
   let next = 0;
   await sendPaced(async () => {
     const number = next++;
-    await queue.add("job", { number, padding: PADDING });
+    await queue.add("job", { number, padding: PADDING }, process.env.QUEUE_FORGETS ? { removeOnComplete: true } : {});
     return number;
   });
   await queue.close();

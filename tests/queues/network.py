@@ -13,11 +13,26 @@ class Network:
         self.healed = threading.Condition()
         self.isolated: int | None = None
         self.breaks_connections = False
+        self.isolated_next: int | None = None
+        self.bytes_left = 0
 
     def isolate(self, node: int) -> None:
         """Nothing reaches or leaves the node any more, and nobody is told."""
         with self.healed:
             self.isolated = node
+
+    def isolate_after(self, node: int, relayed_bytes: int) -> None:
+        """Isolates the node before more than this has passed, on all connections together."""
+        with self.healed:
+            self.isolated_next = node
+            self.bytes_left = relayed_bytes
+
+    def count(self, relayed_bytes: int) -> None:
+        with self.healed:
+            self.bytes_left -= relayed_bytes
+            if self.isolated_next is not None and self.bytes_left < 0:
+                self.isolated = self.isolated_next
+                self.isolated_next = None
 
     def heal(self, breaks_connections: bool) -> None:
         """What was sent meanwhile arrives late, or is lost together with its connection."""
@@ -49,6 +64,7 @@ class Network:
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
                 data = source.recv(1 << 16)
+                self.count(len(data))
                 survives = self.wait_for_passage(nodes)
                 if not data or not survives:
                     break

@@ -1,5 +1,6 @@
 """An RQ application for workload.py, which describes its roles, its environment and its journal."""
 
+import os
 import sys
 
 from application import PADDING, connect, produce, record, record_warnings, run_job
@@ -8,7 +9,8 @@ from rq import Queue, Worker  # type: ignore[import-not-found]
 if __name__ == "__main__":
     queue = Queue(connection=connect())
     if sys.argv[1] == "produce":
-        produce(lambda number: queue.enqueue(run_job, number, PADDING))
+        result_ttl = 0 if os.environ.get("QUEUE_FORGETS") else None
+        produce(lambda number: queue.enqueue(run_job, number, PADDING, result_ttl=result_ttl))
     else:
         record_warnings()
         worker = Worker([queue], connection=queue.connection)

@@ -5,7 +5,7 @@ require "sidekiq/cli" if ROLE == "work"
 require "sidekiq"
 
 HOST = "127.0.0.1"
-PADDING = "x" * 200
+PADDING = ENV.fetch("QUEUE_PADDING", "x" * 200)
 QUEUE = "timeout-#{TIMEOUT}"
 
 def record(event, detail = "")

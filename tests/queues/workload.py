@@ -3,7 +3,8 @@
 An application has two roles. `produce` sends up to QUEUE_RATE numbered jobs a second until its input closes, and `work`
 runs them. A counter has no workers: it sends increments. All connect through the ports in QUEUE_SENTINELS, or else to
 QUEUE_PORT, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
-unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly.
+unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly, or QUEUE_FORGETS to keep no finished ones.
+QUEUE_PADDING replaces the payload of the jobs.
 """
 
 import contextlib
@@ -74,8 +75,11 @@ class Application:
             "QUEUE_JOURNAL": str(self.journal.path),
             "QUEUE_RATE": str(rate * self.program.share_of_rate),
         }
+        self.workers: list[Worker] = []
+
+    def start_workers(self, scratch: Scratch) -> None:
         command = [*self.program.command, "work"]
-        log = scratch.folder / f"{name}-workers.log"
+        log = scratch.folder / f"{self.name}-workers.log"
         self.workers = [Worker(command, log, self.environment, subprocess.DEVNULL) for _ in range(self.program.workers)]
         scratch.processes += self.workers
 
@@ -97,6 +101,8 @@ class Workload:
     def __init__(self, scratch: Scratch, names: Sequence[str], rate: float, environment: Mapping[str, str]) -> None:
         self.scratch = scratch
         self.applications = [Application(scratch, name, rate, environment) for name in names]
+        for app in self.applications:
+            app.start_workers(scratch)
         self.wait_for("the workers", lambda app: app.journal.events["ready"] >= len(app.workers))
         self.producers = [
             scratch.start([*app.program.command, "produce"], app.environment, subprocess.PIPE)

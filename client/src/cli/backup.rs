@@ -239,7 +239,7 @@ fn incomplete(failure: CliError, bytes: u64) -> CliError {
     }
 }
 
-/// Returns a progress bar, which is hidden unless standard error is a terminal. `bytes` is an upper bound.
+/// Returns a progress bar, which is hidden unless standard error is a terminal. `bytes` is an estimate.
 fn progress_bar(bytes: u64) -> ProgressBar {
     let bar = if io::stderr().is_terminal() { ProgressBar::new(bytes) } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{bar:40} {bytes} of at most {total_bytes}, {bytes_per_sec}");

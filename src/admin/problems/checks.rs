@@ -62,6 +62,7 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) peers: &'a Peers,
     pub(in crate::admin) store: &'a Store,
     pub(in crate::admin) cluster: u128,
+    pub(in crate::admin) headroom_bytes: u64,
 }
 
 /// Returns the used percentage of a limit, if it calls for a warning. A limit of 0 is not known yet.
@@ -108,6 +109,11 @@ pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
         return None;
     }
     let free = node.metrics.disk_free_bytes.get();
+    if node.member.is_some_and(|member| free < member.headroom_bytes) {
+        let text = "Its disk is full but for --headroom-bytes, which are kept for deletes and for the workers of \
+                    queues. Delete keys or enlarge the disk; other writes then resume automatically.";
+        return Some((Critical, text.to_owned()));
+    }
     let used = if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes };
     high_percent(used, used.saturating_add(free))?;
     let remedy = "Delete keys or enlarge the disk before writes are refused.";
@@ -167,7 +173,10 @@ pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
     Some(if used >= limit {
         (
             Critical,
-            format!("Its index of keys is full ({size}), so as the leader it accepts only reads and deletes. {remedy}"),
+            format!(
+                "Its index of keys is full ({size}), so as the leader it accepts only reads, deletes and queue \
+                 workers. {remedy}"
+            ),
         )
     } else {
         (Warning, format!("Its index of keys is at {percent} % of {size}, and at 100 % writes are refused. {remedy}"))

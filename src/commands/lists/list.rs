@@ -83,7 +83,8 @@ impl<'a> List<'a> {
         while (found.len() as u64) < count
             && let Some(item) = cursor.next(txn)?
         {
-            if item.len() == wanted.len() && item.value(txn)? == wanted {
+            if item.len() == wanted.len() && txn.briefly(|txn| item.value(txn))? == wanted {
+                txn.charge_items(0, size_of::<u64>() + size_of::<Range<u64>>())?;
                 found.push(from.slice(ranks.clone(), visited..visited + 1).start);
             }
             visited += 1;

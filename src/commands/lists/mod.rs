@@ -225,5 +225,6 @@ fn lpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let ranks = from.slice(0..len, 0..all_if_zero(compared));
     let found = list.find(txn, &args[2], ranks, from, skipped + count.map_or(1, all_if_zero))?;
     let mut found = found.into_iter().skip(skipped as usize).map(|rank| Reply::Int(rank as i64));
+    txn.charge_items(found.len(), 0)?;
     Ok(if count.is_some() { Reply::Array(found.collect()) } else { found.next().unwrap_or(Reply::Nil) })
 }

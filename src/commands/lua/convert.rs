@@ -2,28 +2,27 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::library::reply_table;
-use crate::commands::lua::watchdog::Watchdog;
+use crate::commands::lua::watchdog::{Watchdog, no_memory};
 use crate::commands::numbers::double_text;
-use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::fault::Fault;
-use crate::service::limits::{REPLY_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_VALUES_MAX};
+use crate::service::limits::SCRIPT_DEPTH_MAX;
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
-use std::time::Duration;
 
-/// Reading a result may take this many times the script's own time limit, which is about what the largest honest one
-/// needs.
-const RESULT_TIME_FACTOR: u32 = 3;
+/// The memory of a value in a reply, besides its bytes.
+const VALUE_OVERHEAD: usize = size_of::<Reply<'_>>() + 16;
+/// The unused capacity of a list counts up to this size. The pages of a larger one are never touched.
+const SPARE_BYTES_MAX: usize = 128 << 10;
+
+/// Returns the length of the strings among the arguments of `redis.call`. All of them may be the same long one.
+pub(super) fn string_bytes(values: &[LuaValue]) -> usize {
+    values.iter().filter_map(LuaValue::as_string).map(|text| text.as_bytes().len()).sum()
+}
 
 /// Converts the arguments of `redis.call` to bytes.
 pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
     if values.is_empty() {
         return Err("ERR Please specify at least one argument for this redis lib call");
-    }
-    // Check before copying: every argument may refer to the same long string.
-    let length = |value: &LuaValue| if let LuaValue::String(text) = value { text.as_bytes().len() } else { 0 };
-    if values.iter().map(length).sum::<usize>() > REPLY_BYTES_MAX {
-        return Err("ERR the arguments of this redis lib call are too long");
     }
     let word = |word: &LuaValue| match word {
         LuaValue::String(text) => Some(text.as_bytes().to_vec()),
@@ -45,7 +44,7 @@ fn decimal(number: f64) -> String {
 
 /// Converts the reply of a command to a Lua value.
 pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bool) -> mlua::Result<LuaValue> {
-    // Lua hashes only some bytes of a long string, so creating many similar ones can take quadratic time.
+    // Strings that were made to have equal hashes take quadratic time.
     watchdog.check(lua)?;
     match reply {
         Reply::Nil | Reply::NilArray | Reply::Silent => {
@@ -81,7 +80,9 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
             let items = pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value]));
             to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
         }
-        Reply::Stored(stored) => unreachable!("a script gets detached replies, not {stored:?}"),
+        Reply::Stored(_) | Reply::StoredFields(_) | Reply::Pinned(_) | Reply::PinnedFields(_) => {
+            unreachable!("a script gets detached replies")
+        }
     }
 }
 
@@ -99,39 +100,41 @@ fn keyed_table<'a>(
     Ok(LuaValue::Table(lua.create_table_from([(kind, table)])?))
 }
 
-/// Converts the result of a script to a reply, within the limits on its size.
-pub(super) struct ResultReader {
-    /// The limits on size do not bound the time: a table without entries may still have a million slots.
-    budget: CpuBudget,
+/// Converts the result of a script to a reply, within the script's limits.
+pub(super) struct ResultReader<'a> {
+    lua: &'a Lua,
+    watchdog: &'a Watchdog,
     resp3: bool,
-    values: usize,
     bytes: usize,
+    bytes_max: usize,
+    is_too_deep: bool,
 }
 
-impl ResultReader {
-    pub(super) fn read(value: &LuaValue, resp3: bool, limit: Duration) -> Reply<'static> {
-        let mut reader =
-            ResultReader { budget: CpuBudget::new(RESULT_TIME_FACTOR * limit), resp3, values: 0, bytes: 0 };
+impl ResultReader<'_> {
+    /// The reply is incomplete if the watchdog has fired.
+    pub(super) fn read(lua: &Lua, watchdog: &Watchdog, value: &LuaValue, resp3: bool) -> mlua::Result<Reply<'static>> {
+        if watchdog.used_memory(lua) > watchdog.memory_left(lua) / 4 {
+            lua.gc_collect()?;
+        }
+        let bytes_max = watchdog.memory_left(lua);
+        let mut reader = ResultReader { lua, watchdog, resp3, bytes: 0, bytes_max, is_too_deep: false };
         let reply = reader.value(value, 0);
-        if reader.is_full() { Fault::from("the result of the script is too large").into() } else { reply }
+        watchdog.note_usage(watchdog.used_memory(lua) + reader.bytes);
+        if reader.bytes > bytes_max {
+            return Err(no_memory());
+        }
+        Ok(if reader.is_too_deep { Fault::from("the result of the script is too large").into() } else { reply })
     }
 
-    /// Whether a limit is reached.
+    /// Whether a limit is reached, which ends the reading at every level.
     fn is_full(&self) -> bool {
-        self.values > SCRIPT_VALUES_MAX || self.bytes > REPLY_BYTES_MAX
-    }
-
-    /// Makes the result count as too large, which ends the reading at every level.
-    fn give_up(&mut self) {
-        self.values = SCRIPT_VALUES_MAX + 1;
+        self.is_too_deep || self.bytes > self.bytes_max || self.watchdog.has_fired()
     }
 
     fn value(&mut self, value: &LuaValue, depth: usize) -> Reply<'static> {
-        self.values += 1;
-        // Depth has a limit, too, because a table may contain itself.
-        if depth > SCRIPT_DEPTH_MAX {
-            self.give_up();
-        }
+        self.bytes += VALUE_OVERHEAD;
+        // A table may contain itself.
+        self.is_too_deep |= depth > SCRIPT_DEPTH_MAX;
         if self.is_full() {
             return Reply::Nil;
         }
@@ -141,10 +144,8 @@ impl ResultReader {
             LuaValue::String(text) => self.text(text),
             LuaValue::Boolean(truth) if self.resp3 => Reply::Bool(*truth),
             LuaValue::Boolean(true) => Reply::Int(1),
-            LuaValue::Table(_) if self.budget.is_used_up() => {
-                self.give_up();
-                Reply::Nil
-            }
+            // Memory does not bound the time: a table without entries may still have a million slots.
+            LuaValue::Table(_) if self.watchdog.check(self.lua).is_err() => Reply::Nil,
             LuaValue::Table(table) => self.table(table, depth),
             _ => Reply::Nil,
         }
@@ -174,12 +175,18 @@ impl ResultReader {
     fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Self, &LuaValue, &LuaValue) -> T) -> Vec<T> {
         let mut entries = Vec::new();
         for (key, value) in table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok) {
-            if self.values > SCRIPT_VALUES_MAX {
+            if self.is_full() {
                 break;
             }
             entries.push(read(self, &key, &value));
         }
+        self.count_spare::<T>(entries.capacity() - entries.len());
         entries
+    }
+
+    /// Counts the unused slots of a list. A short one may have more of them than values.
+    fn count_spare<T>(&mut self, slots: usize) {
+        self.bytes += SPARE_BYTES_MAX.min(slots * size_of::<T>());
     }
 
     /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying
@@ -222,10 +229,11 @@ impl ResultReader {
         let mut list = Vec::new();
         while let Ok(value) = table.raw_get::<LuaValue>(list.len() + 1)
             && value != LuaValue::Nil
-            && self.values <= SCRIPT_VALUES_MAX
+            && !self.is_full()
         {
             list.push(self.value(&value, depth + 1));
         }
+        self.count_spare::<Reply<'static>>(list.capacity() - list.len());
         Reply::Array(list)
     }
 }

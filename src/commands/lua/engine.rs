@@ -3,14 +3,16 @@
 //! exceeds its time or memory limit.
 
 use crate::commands::errors::error_line;
-use crate::commands::lua::convert::{ResultReader, arguments, to_lua};
+use crate::commands::lua::convert::{ResultReader, arguments, string_bytes, to_lua};
 use crate::commands::lua::frame::{Library, PRELUDE_NAME, SCRIPT_NAME, script_line};
 use crate::commands::lua::library::{self, Lrand48, message, reply_error};
 use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
 use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
-use crate::keyspace::txn::{CommandResult, Stop};
+use crate::keyspace::cpu_budget::CpuBudget;
+use crate::keyspace::txn::Stop;
+use crate::runtime::allocator::release_free_memory;
 use crate::service::fault::Fault;
-use crate::service::limits::{CACHED_SCRIPTS_MAX, SCRIPT_MEMORY_MAX};
+use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
 use crate::service::script_cache::{Script, sha1hex};
 use mlua::chunk::ChunkMode;
@@ -18,12 +20,17 @@ use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value a
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// When the compiled scripts take more memory than this, all are dropped.
 const COMPILED_BYTES_MAX: usize = 32 << 20;
+/// By how much the heap may grow between two runs: the compiled scripts, and far more than compiling one takes.
+const IDLE_BYTES_MAX: usize = 3 * COMPILED_BYTES_MAX;
 /// If more memory than this is in use after a script, garbage is collected immediately.
 const KEPT_MAX: usize = 4 << 20;
+/// The memory of a script that has used more than this goes back to the operating system.
+const RESIDENT_BYTES_MAX: usize = 128 << 20;
 /// The chunk name of a script, as it appears in messages.
 const NAME: &str = "@user_script";
 
@@ -38,15 +45,35 @@ pub(crate) struct Invocation<'a> {
     pub(crate) keys: &'a [&'a [u8]],
     /// The table `ARGV`.
     pub(crate) arguments: &'a [&'a [u8]],
-    /// The CPU time limit.
-    pub(crate) limit: Duration,
-    /// Implements `redis.call`.
-    pub(crate) command: &'a mut dyn FnMut(&[Vec<u8>]) -> CommandResult<'static>,
+    pub(crate) budget: CpuBudget,
+    /// The bytes that the script may use, until its first command.
+    pub(crate) memory: usize,
+    /// Another thread sets it to end the script.
+    pub(crate) must_stop: &'a Arc<AtomicBool>,
+    pub(crate) command: RunCommand<'a>,
 }
 
-/// Runs a script. A script error is returned as a reply. After a [`Stop`], from a command or from a limit, the caller
-/// must discard all effects of the script.
-pub(crate) fn run(script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
+/// Implements `redis.call`, given its arguments and the bytes that the script uses.
+type RunCommand<'a> = &'a mut dyn FnMut(&[Vec<u8>], usize) -> Result<CallResult, Stop>;
+
+/// What a script gets from a command.
+pub(crate) struct CallResult {
+    pub(crate) reply: Reply<'static>,
+    /// The bytes that the script may use from now on. It shares them with the changes of its commands.
+    pub(crate) memory: usize,
+}
+
+/// Why a script has no result. The caller must discard all its effects.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum ScriptStop {
+    Command(Stop),
+    /// Its budget is used up, or [`Invocation::must_stop`] was set.
+    Time,
+    Memory,
+}
+
+/// Runs a script. A script error is returned as a reply.
+pub(crate) fn run(script: &Script, call: Invocation<'_>) -> Result<Reply<'static>, ScriptStop> {
     with_engine(|engine| engine.run(script, call))
 }
 
@@ -118,7 +145,7 @@ impl LuaEngine {
             })
         })?;
         let empty_environment = lua.create_table()?;
-        lua.set_memory_limit(SCRIPT_MEMORY_MAX)?;
+        lua.set_memory_limit(IDLE_BYTES_MAX)?;
         Ok(LuaEngine {
             lua,
             run,
@@ -154,14 +181,24 @@ impl LuaEngine {
         let key = self.lua.create_registry_value(function.clone()).map_err(|error| not_compiled(&error))?;
         compiled.insert(script.sha.clone(), key);
         self.compiled_bytes.set(self.compiled_bytes.get() + bytes);
-        // Ignore errors: this interpreter has a limit already.
-        let _ = self.lua.set_memory_limit(SCRIPT_MEMORY_MAX + self.compiled_bytes.get());
         Ok(function)
     }
 
     fn collect_garbage(&self) {
         // Ignore errors: no finalizer of a script exists.
         let _ = self.lua.gc_collect();
+    }
+
+    fn release_memory(&self) {
+        // Each collection only halves Lua's table of strings and its buffer for concatenation.
+        loop {
+            let before = self.lua.used_memory();
+            self.collect_garbage();
+            if before.saturating_sub(self.lua.used_memory()) < KEPT_MAX {
+                break;
+            }
+        }
+        release_free_memory();
     }
 
     fn compile(&self, script: &Script) -> Result<Function, String> {
@@ -176,7 +213,7 @@ impl LuaEngine {
         loaded.map_err(|error| not_compiled(&error))
     }
 
-    fn run(&self, script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
+    fn run(&self, script: &Script, call: Invocation<'_>) -> Result<Reply<'static>, ScriptStop> {
         let function = match self.load(script) {
             Ok(function) => function,
             Err(text) => return Ok(Fault::coded(text).into()),
@@ -184,10 +221,11 @@ impl LuaEngine {
         self.random.reseed();
         self.json_settings.take();
         let halted = RefCell::new(None);
-        let limit = call.limit;
-        let started = self.watchdog.start(&self.lua, limit, self.compiled_bytes.get());
+        let started = self.watchdog.start(&self.lua, call.budget, call.must_stop, self.compiled_bytes.get());
         let result = started.and_then(|()| self.call(&function, call, &halted));
         self.lua.remove_global_hook();
+        // The script may have had no memory left. Ignore errors: this interpreter has a limit already.
+        let _ = self.lua.set_memory_limit(self.lua.used_memory() + IDLE_BYTES_MAX);
         // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in
         // memory.
         let _ = function.set_environment(self.empty_environment.clone());
@@ -197,18 +235,20 @@ impl LuaEngine {
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             self.collect_garbage();
         }
-        let refused = |why: &str| Err(Stop::Abort(format!("{why}; nothing was written").into()));
+        if self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
+            self.release_memory();
+        }
         if let Some(halt) = halted.into_inner() {
-            return Err(halt);
+            return Err(ScriptStop::Command(halt));
         }
         if self.watchdog.has_fired() {
-            return refused(&format!("script stopped after {} ms", limit.as_millis()));
+            return Err(ScriptStop::Time);
         }
         match result {
             Ok((true, value)) => Ok(value),
-            Ok((false, error)) if lacks_memory(&error) => refused(NO_MEMORY),
+            Ok((false, error)) if lacks_memory(&error) => Err(ScriptStop::Memory),
             Ok((false, error)) => Ok(failed(error, script)),
-            Err(Error::MemoryError(_)) => refused(NO_MEMORY),
+            Err(Error::MemoryError(_)) => Err(ScriptStop::Memory),
             Err(error) => Ok(failed(Reply::bytes(message(&error)), script)),
         }
     }
@@ -220,19 +260,24 @@ impl LuaEngine {
         call: Invocation<'_>,
         halted: &RefCell<Option<Stop>>,
     ) -> mlua::Result<(bool, Reply<'static>)> {
+        self.watchdog.limit_memory(&self.lua, call.memory)?;
         let resp3 = Cell::new(false);
         let command = RefCell::new(call.command);
-        let run_command = |lua: &Lua, args: &[LuaValue]| {
+        let run_command = |lua: &Lua, args: &[LuaValue]| -> mlua::Result<Reply<'static>> {
             if halted.borrow().is_some() {
                 return Err(Error::runtime("the script was stopped"));
             }
             self.watchdog.check(lua)?;
-            let value = match arguments(args) {
-                Ok(args) => (command.borrow_mut())(&args),
-                Err(text) => Ok(Fault::coded(text).into()),
+            self.watchdog.check_room(string_bytes(args))?;
+            let result = match arguments(args) {
+                Ok(args) => (command.borrow_mut())(&args, self.watchdog.used_memory(lua)),
+                Err(text) => return Ok(Fault::coded(text).into()),
             };
-            match value {
-                Ok(reply) => Ok(reply),
+            match result {
+                Ok(CallResult { reply, memory }) => {
+                    self.watchdog.limit_memory(lua, memory)?;
+                    Ok(reply)
+                }
                 Err(halt) => {
                     *halted.borrow_mut() = Some(halt);
                     self.watchdog.stop(lua)?;
@@ -259,7 +304,7 @@ impl LuaEngine {
             let arguments = self.list(call.arguments)?;
             let inputs = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
             let (done, value): (bool, LuaValue) = self.run.call(inputs)?;
-            Ok((done, ResultReader::read(&value, resp3.get(), call.limit)))
+            Ok((done, ResultReader::read(&self.lua, &self.watchdog, &value, resp3.get())?))
         })
     }
 

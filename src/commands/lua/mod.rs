@@ -13,7 +13,7 @@ mod string;
 mod structs;
 mod watchdog;
 
-pub(crate) use engine::{Invocation, check, run};
+pub(crate) use engine::{CallResult, Invocation, ScriptStop, check, run};
 
 #[cfg(test)]
 mod tests;

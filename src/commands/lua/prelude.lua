@@ -84,9 +84,9 @@ math.random, math.randomseed = native.random, native.randomseed
 local function is_position(number)
   return number > -0x80000000 and number < 0x80000000
 end
--- A few sparse keys can give a list a length of up to 2^30. No real list of that many elements fits into a script's memory.
+-- A few sparse keys can give a list a length of up to 2^30. A real list above this limit takes 1 GiB.
 local function check_list(name, list)
-  if type(list) == 'table' and #list > 0x400000 then
+  if type(list) == 'table' and #list > 0x2000000 then
     error('table.' .. name .. ' is not available here for so many elements', 3)
   end
 end
@@ -100,8 +100,11 @@ local function shift(list, from, to, step, last)
   rawset(list, to, last)
 end
 function table.insert(list, ...)
-  check_list('insert', list)
   local count = select('#', ...)
+  if count == 1 and not proxies[list] then
+    return insert(list, ...)
+  end
+  check_list('insert', list)
   local position = count > 1 and tonumber((...)) or 1
   if not (position >= 1 and is_position(position)) then
     error("bad argument #2 to 'insert' (position out of bounds)", 2)

@@ -3,8 +3,7 @@
 use crate::commands::lua::frame::{Frame, Library, Results, type_name, until_nul};
 use crate::commands::lua::library::rethrow;
 use crate::commands::lua::pattern::{Capture, Matcher};
-use crate::commands::lua::watchdog::{Buffer, no_memory};
-use crate::service::limits::SCRIPT_MEMORY_MAX;
+use crate::commands::lua::watchdog::Buffer;
 use mlua::{MultiValue, Result, Value};
 use std::ops::Range;
 
@@ -28,9 +27,7 @@ fn transform(frame: &Frame<'_>, change: fn(&mut [u8])) -> Results {
 fn rep(frame: &Frame<'_>) -> Results {
     let text = frame.string(1)?.as_bytes();
     let count = frame.number(2)? as usize;
-    if text.len().saturating_mul(count) > SCRIPT_MEMORY_MAX {
-        return Err(no_memory());
-    }
+    frame.watchdog.check_room(text.len().saturating_mul(count))?;
     let count = if text.is_empty() { 0 } else { count };
     frame.results(frame.new_string(&text.repeat(count))?)
 }

@@ -1,21 +1,25 @@
 //! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.0.15.txt`.
 
 use super::*;
-use crate::keyspace::txn::{CommandResult, Stop};
+use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
 use crate::service::script_cache::Script;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// For scripts that must end by themselves.
 const AMPLE: Duration = Duration::from_secs(60);
+const MEMORY: usize = 64 << 20;
 /// Defines `s` as 8 MiB of `a`.
 const LONG: &str = "local s = ('a'):rep(2^23)";
 
 /// `redis.call` returns the number of its arguments.
-fn run_for(limit: Duration, text: &str) -> CommandResult<'static> {
-    let command = &mut |args: &[Vec<u8>]| Ok(Reply::count(args.len()));
-    run(&Script::new(text.as_bytes()), Invocation { keys: &[], arguments: &[], limit, command })
+fn run_for(limit: Duration, text: &str) -> Result<Reply<'static>, ScriptStop> {
+    let command = &mut |args: &[Vec<u8>], _| Ok(CallResult { reply: Reply::count(args.len()), memory: MEMORY });
+    let budget = CpuBudget::new(limit);
+    let call = Invocation { keys: &[], arguments: &[], budget, memory: MEMORY, must_stop: &Arc::default(), command };
+    run(&Script::new(text.as_bytes()), call)
 }
 
 fn assert_returns(text: &str, number: i64) {
@@ -29,16 +33,16 @@ fn assert_fails(text: &str, reason: &str) {
 }
 
 /// Also checks that the script cannot catch the error, and that the next script runs.
-fn assert_aborts(limit: Duration, text: &str, reason: &str) {
+fn assert_aborts(limit: Duration, text: &str, reason: &ScriptStop) {
     for text in [text, &format!("pcall(function() {text} end) return 1")] {
         let reply = run_for(limit, text);
-        assert!(matches!(&reply, Err(Stop::Abort(fault)) if fault.text.contains(reason)), "{text}: {reply:?}");
+        assert!(matches!(&reply, Err(stop) if stop == reason), "{text}: {reply:?}");
         assert_returns("return #cjson.encode(('a'):rep(2^20))", (1 << 20) + 2);
     }
 }
 
 fn assert_times_out(text: &str) {
-    assert_aborts(Duration::from_millis(20), text, "script stopped after 20 ms");
+    assert_aborts(Duration::from_millis(20), text, &ScriptStop::Time);
 }
 
 #[test]
@@ -83,7 +87,7 @@ fn a_result_that_repeats_a_table_of_empty_slots_is_stopped() {
     let text = "local function times(value) local list = {} for at = 1, 500 do list[at] = value end return list end \
                 return times(times({map = {unpack({}, 1, 7000)}}))";
     let stopped = run_for(Duration::from_millis(100), text);
-    assert!(matches!(&stopped, Ok(Reply::Error(fault)) if fault.text.contains("too large")));
+    assert!(matches!(stopped, Err(ScriptStop::Time)));
 }
 
 #[test]
@@ -92,7 +96,7 @@ fn a_shift_that_rebuilds_the_table_for_each_hole_is_stopped() {
     let list = "local t = {1, 1, 1, 1, 1, nil, nil, 1} for k = 0, 18 do t[9 * 2^k] = 1 end for i = 1, 2^12 - 21 do \
                 t[-i] = 1 end";
     for call in ["insert(t, 1, 1)", "insert(t, '1.5', 1)", "remove(t, 1)", "remove(t, 2^32 + 1)"] {
-        assert_aborts(Duration::from_millis(100), &format!("{list} table.{call}"), "script stopped");
+        assert_aborts(Duration::from_millis(100), &format!("{list} table.{call}"), &ScriptStop::Time);
     }
 }
 
@@ -109,22 +113,38 @@ fn a_list_with_holes_is_shifted_like_any_other() {
 }
 
 #[test]
-fn a_reply_of_strings_with_equal_hashes_is_stopped() {
-    // Of 40 bytes, Lua hashes every second, from the last one on. These differ only in the others.
-    let member = |number: u32| {
-        Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>())
-    };
-    let mut reply = Some(Reply::Array((0..400_000).map(member).collect()));
-    let command = &mut |_: &[Vec<u8>]| Ok(reply.take().expect("one call"));
-    let call = Invocation { keys: &[], arguments: &[], limit: Duration::from_millis(20), command };
-    let stopped = run(&Script::new(b"return #redis.call('lrange')"), call);
-    assert!(matches!(&stopped, Err(Stop::Abort(fault)) if fault.text.contains("script stopped")), "{stopped:?}");
+fn every_byte_of_a_string_counts_for_its_hash() {
+    // Keys with equal hashes would be listed in the same order, whichever byte tells them apart.
+    let orders = "local seen, count = {}, 0
+        for at = 0, length - 1 do
+            local keys, order = {}, ''
+            local before, after = ('x'):rep(at), ('x'):rep(length - 1 - at)
+            for byte = 1, 200 do keys[before .. string.char(byte) .. after] = byte end
+            for _, byte in pairs(keys) do order = order .. string.char(byte) end
+            count, seen[order] = count + (seen[order] and 0 or 1), true
+        end
+        return count";
+    for length in [40, 259] {
+        assert_returns(&format!("local length = {length} {orders}"), length);
+    }
+}
+
+#[test]
+fn every_part_of_a_result_counts_against_the_memory_limit() {
+    for part in ["s", "{ok = s}", "{err = s}"] {
+        let text = format!("{LONG} local r = {{}} for i = 1, 100 do r[i] = {part} end return r");
+        assert!(matches!(run_for(AMPLE, &text), Err(ScriptStop::Memory)), "{part}");
+    }
+    let list = run_for(AMPLE, "local r = {} for i = 1, 300000 do r[i] = i end return r");
+    assert!(matches!(list, Ok(Reply::Array(items)) if items.len() == 300_000));
 }
 
 #[test]
 fn a_result_beyond_the_memory_limit_is_not_built() {
     let calls = [
         "s:rep(2^31)",
+        "while true do s = s .. s end",
+        "redis.call('get', unpack(t))",
         "s:rep(math.huge)",
         "cmsgpack.pack(unpack(t))",
         "struct.pack(('s'):rep(#t), unpack(t))",
@@ -138,9 +158,19 @@ fn a_result_beyond_the_memory_limit_is_not_built() {
         assert_aborts(
             AMPLE,
             &format!("{LONG} local t = {{}} for i = 1, 5000 do t[i] = s end {call}"),
-            "not enough memory",
+            &ScriptStop::Memory,
         );
     }
+}
+
+/// Lua needs memory to call the watchdog.
+#[test]
+fn a_script_that_has_used_up_its_memory_cannot_go_on() {
+    let text = "local t, k, pcall, sub = {}, 0, pcall, string.sub for i = 1, 20000 do t[i] = false end
+        local function add(n) k = k + 1 t[k] = sub(s, 1, n) .. k end
+        local n = 2 ^ 20 while n >= 1 do while pcall(add, n) do end n = n / 2 end
+        while true do pcall(function() while true do end end) end";
+    assert_aborts(AMPLE, &format!("{LONG} {text}"), &ScriptStop::Memory);
 }
 
 #[test]
@@ -216,9 +246,9 @@ fn a_script_leaves_nothing_in_the_libraries() {
         "rawset(cmsgpack, 'pack', 1)",
         "local _, copy = pairs(bit) copy.band = nil",
         "local _, copy = pairs(_G) copy.struct = nil",
-        "local s = ('a'):rep(40 * 2^20) pcall(string.gsub, 'a', 'a', function() error({s}) end)",
+        "local t = {('a'):rep(2^24), ('c'):rep(24 * 2^20)} pcall(string.gsub, 'a', 'a', function() error(t) end)",
     ];
-    let probe = "local large = #('b'):rep(2^25) / 2^25
+    let probe = "local large = #('b'):rep(30 * 2^20) / (30 * 2^20)
         return #cjson.encode(cjson.decode('[[1.25]]')) + #cmsgpack.pack(1) + bit.band(1) + struct.size('b') + large";
     for attempt in attempts {
         run_for(AMPLE, attempt).expect("it is within the limits");

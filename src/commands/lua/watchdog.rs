@@ -1,31 +1,34 @@
-//! The limits of a running script that Lua does not enforce: its CPU time, and the memory that library functions hold
-//! outside Lua's heap.
+//! Holds a running script to its time and its memory, and ends it when another thread asks for that.
 
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::service::limits::SCRIPT_MEMORY_MAX;
 use mlua::debug::Debug;
 use mlua::{Error, HookTriggers, Lua, LuaString, Result, VmState};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-/// The time limit is checked after this many instructions.
-const INSTRUCTIONS: u32 = 10;
-/// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many
-/// MiB.
-const LARGE_HEAP_BYTES: usize = 8 << 20;
+/// The limits are checked after this many instructions, and sooner if they work on long strings; see `strings.c`.
+const INSTRUCTIONS: u32 = 256;
+/// Between two full garbage collections, a script may allocate at least this part of its memory.
+const UNCOLLECTED_PART: usize = 16;
 /// Lua's out-of-memory error.
 pub(super) const NO_MEMORY: &str = "not enough memory";
 
-/// Stops a script that exceeds its time limit.
+/// Stops a script that exceeds its limits.
 #[derive(Debug)]
 pub(super) struct Watchdog {
     budget: Cell<CpuBudget>,
+    must_stop: RefCell<Arc<AtomicBool>>,
     has_fired: Cell<bool>,
     /// The memory of the compiled scripts, which does not count as the script's.
     compiled_bytes: Cell<usize>,
-    /// The memory usage above which garbage is collected.
-    collect_above: Cell<usize>,
+    memory_limit: Cell<usize>,
+    /// The script's heap after the last full garbage collection.
+    live_bytes: Cell<usize>,
+    /// The most memory that the script was seen to use.
+    peak_bytes: Cell<usize>,
     /// The bytes in all [`Buffer`]s. There are several if `string.gsub` calls back into the script.
     buffered: Cell<usize>,
 }
@@ -34,53 +37,91 @@ impl Watchdog {
     pub(super) fn new() -> Watchdog {
         Watchdog {
             budget: Cell::new(CpuBudget::new(Duration::ZERO)),
+            must_stop: RefCell::default(),
             has_fired: Cell::new(false),
             compiled_bytes: Cell::new(0),
-            collect_above: Cell::new(0),
+            memory_limit: Cell::new(0),
+            live_bytes: Cell::new(0),
+            peak_bytes: Cell::new(0),
             buffered: Cell::new(0),
         }
     }
 
-    pub(super) fn start(self: &Rc<Self>, lua: &Lua, limit: Duration, compiled_bytes: usize) -> Result<()> {
-        self.budget.set(CpuBudget::new(limit));
+    pub(super) fn start(
+        self: &Rc<Self>,
+        lua: &Lua,
+        budget: CpuBudget,
+        must_stop: &Arc<AtomicBool>,
+        compiled_bytes: usize,
+    ) -> Result<()> {
+        self.budget.set(budget);
+        self.must_stop.replace(Arc::clone(must_stop));
         self.has_fired.set(false);
         self.compiled_bytes.set(compiled_bytes);
-        self.collect_above.set(SCRIPT_MEMORY_MAX / 2);
-        self.check_every(INSTRUCTIONS, lua)
-    }
-
-    fn check_every(self: &Rc<Self>, instructions: u32, lua: &Lua) -> Result<()> {
+        self.live_bytes.set(0);
+        self.peak_bytes.set(0);
         let watchdog = Rc::clone(self);
         let hook = move |lua: &Lua, _: &Debug| {
             watchdog.check(lua)?;
-            let used = watchdog.used_memory(lua);
-            if used > watchdog.collect_above.get() {
-                watchdog.collect_garbage(lua)?;
-            }
-            if instructions > 1 && used > LARGE_HEAP_BYTES {
-                watchdog.check_every(1, lua)?;
-            }
+            watchdog.collect_garbage_if_due(lua)?;
             Ok(VmState::Continue)
         };
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(instructions), hook)
+        lua.set_global_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS), hook)
     }
 
-    fn used_memory(&self, lua: &Lua) -> usize {
-        lua.used_memory().saturating_sub(self.compiled_bytes.get())
-    }
-
-    /// Runs each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation fails, and its
-    /// collector advances by the number of allocations, so the garbage of a few large strings would otherwise end the
-    /// script.
-    fn collect_garbage(&self, lua: &Lua) -> Result<()> {
-        lua.gc_collect()?;
-        self.collect_above.set(self.used_memory(lua).midpoint(SCRIPT_MEMORY_MAX));
+    /// Sets the memory that the script may use from now on.
+    pub(super) fn limit_memory(&self, lua: &Lua, bytes: usize) -> Result<()> {
+        self.memory_limit.set(bytes);
+        // A limit of 0 would be none.
+        lua.set_memory_limit(bytes.saturating_add(self.compiled_bytes.get()).max(1))?;
         Ok(())
     }
 
-    /// Stops the script if its time is up.
+    fn heap_bytes(&self, lua: &Lua) -> usize {
+        lua.used_memory().saturating_sub(self.compiled_bytes.get())
+    }
+
+    pub(super) fn used_memory(&self, lua: &Lua) -> usize {
+        self.heap_bytes(lua) + self.buffered.get()
+    }
+
+    pub(super) fn memory_left(&self, lua: &Lua) -> usize {
+        self.memory_limit.get().saturating_sub(self.used_memory(lua))
+    }
+
+    pub(super) fn note_usage(&self, bytes: usize) {
+        self.peak_bytes.update(|peak| peak.max(bytes));
+    }
+
+    pub(super) fn peak_bytes(&self) -> usize {
+        self.peak_bytes.get()
+    }
+
+    /// Fails unless the script has room for two copies of `bytes`: one that Rust builds, and one where it is passed.
+    pub(super) fn check_room(&self, bytes: usize) -> Result<()> {
+        let free = self.memory_limit.get().saturating_sub(self.live_bytes.get());
+        if self.buffered.get().saturating_add(bytes) > free / 2 { Err(no_memory()) } else { Ok(()) }
+    }
+
+    /// Collects each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation fails, and
+    /// its collector advances by the number of allocations, so the garbage of a few large strings would otherwise end
+    /// the script.
+    fn collect_garbage_if_due(&self, lua: &Lua) -> Result<()> {
+        let heap = self.heap_bytes(lua);
+        self.note_usage(heap);
+        let limit = self.memory_limit.get();
+        let mut live = self.live_bytes.get().min(heap);
+        if heap > live.midpoint(limit).max(live + limit / UNCOLLECTED_PART) {
+            lua.gc_collect()?;
+            live = self.heap_bytes(lua);
+        }
+        self.live_bytes.set(live);
+        Ok(())
+    }
+
+    /// Stops the script if its time is up, or if it was asked to.
     pub(super) fn check(&self, lua: &Lua) -> Result<()> {
-        if !self.budget.get().is_used_up() {
+        if !self.must_stop.borrow().load(Relaxed) && !self.budget.get().is_used_up() {
             return Ok(());
         }
         self.stop(lua)?;
@@ -102,7 +143,7 @@ impl Watchdog {
     }
 
     pub(super) fn buffer(&self) -> Buffer<'_> {
-        Buffer { bytes: Vec::new(), total: &self.buffered }
+        Buffer { bytes: Vec::new(), watchdog: self }
     }
 }
 
@@ -110,16 +151,13 @@ impl Watchdog {
 /// memory.
 pub(super) struct Buffer<'a> {
     bytes: Vec<u8>,
-    total: &'a Cell<usize>,
+    watchdog: &'a Watchdog,
 }
 
 impl Buffer<'_> {
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<()> {
-        let total = self.total.get() + bytes.len();
-        if total > SCRIPT_MEMORY_MAX {
-            return Err(no_memory());
-        }
-        self.total.set(total);
+        self.watchdog.check_room(bytes.len())?;
+        self.watchdog.buffered.update(|total| total + bytes.len());
         self.bytes.extend_from_slice(bytes);
         Ok(())
     }
@@ -135,7 +173,7 @@ impl Buffer<'_> {
 
 impl Drop for Buffer<'_> {
     fn drop(&mut self) {
-        self.total.set(self.total.get() - self.bytes.len());
+        self.watchdog.buffered.update(|total| total - self.bytes.len());
     }
 }
 

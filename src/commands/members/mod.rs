@@ -19,6 +19,7 @@ use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 pub(super) const TAG: u8 = b'm';
@@ -27,6 +28,8 @@ const HASH_BYTES: usize = 6;
 pub(super) const NAME_PREFIX_BYTES: usize = 224;
 /// The length of a shortened name. Any name of this length or more is shortened, so the length tells which it is.
 const SHORTENED_BYTES: usize = NAME_PREFIX_BYTES + 32;
+/// A difference visits a collection that is this many times smaller than the first, instead of searching it.
+const SMALL_SUBTRAHEND: u64 = 16;
 
 /// The key of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +93,11 @@ impl Member {
         &self.key()[1 + HASH_BYTES..]
     }
 
+    /// Counts the memory of a member that was only visited, and is now collected.
+    pub(super) fn keep(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
+        txn.charge_items(1, 2 * self.key().len())
+    }
+
     /// Returns the name and the payload.
     pub(super) fn read(&self, txn: &mut Txn<'_>) -> Result<(Vec<u8>, Vec<u8>), Stop> {
         let value = self.0.value(txn)?;
@@ -123,6 +131,18 @@ impl Member {
         Ok(Reply::Bytes(self.name(txn)?.into()))
     }
 
+    /// Converts the name into a reply without reading it, given the length of the payload.
+    pub(super) fn into_name_reply(self, txn: &mut Txn<'_>, payload_bytes: usize) -> CommandResult<'static> {
+        if !is_long(self.short_name()) {
+            return Ok(Reply::bytes(self.short_name()));
+        }
+        let start = size_of::<u32>();
+        let length = self.0.len().checked_sub(start + payload_bytes).ok_or_else(malformed)?;
+        let reply = self.0.reply_range(start..start + length);
+        txn.charge(0, reply.memory())?;
+        Ok(reply)
+    }
+
     /// Converts the payload into a reply. It is read only if the name is long.
     pub(super) fn payload_reply(self, txn: &mut Txn<'_>) -> CommandResult<'static> {
         if is_long(self.short_name()) { Ok(Reply::Bytes(self.payload(txn)?.into())) } else { Ok(self.0.reply()) }
@@ -143,6 +163,8 @@ pub(super) struct Members<'a> {
 
 impl<'a> Members<'a> {
     pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8], value_type: ValueType) -> Result<Members<'a>, Stop> {
+        // A command may name a million collections.
+        txn.charge_items(1, 0)?;
         Ok(Members { collection: txn.open(key, value_type)?, value_type })
     }
 
@@ -178,6 +200,25 @@ impl<'a> Members<'a> {
         }
         let len = self.len(txn)?;
         self.range(txn, 0..len)
+    }
+
+    /// Visits the members in the order of [`Members::all`], with few of them in memory at a time.
+    pub(super) fn visit(
+        &self,
+        txn: &mut Txn<'_>,
+        mut visit: impl FnMut(&mut Txn<'_>, Member) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        if let Some(members) = txn.briefly(|txn| self.inline(txn))? {
+            for member in members {
+                visit(txn, member)?;
+            }
+            return Ok(());
+        }
+        let mut cursor = self.collection.cursor(0..self.len(txn)?, false);
+        while let Some(element) = cursor.next(txn)? {
+            visit(txn, Member(element))?;
+        }
+        Ok(())
     }
 
     /// Adds the member `name`, whose key is `key`, or replaces its payload. Returns whether it is new.
@@ -237,15 +278,35 @@ impl<'a> Members<'a> {
     /// Returns the members of the first collection that are in none of the others.
     pub(super) fn difference(txn: &mut Txn<'_>, all: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
         let [first, others @ ..] = all else { return Ok(Vec::new()) };
+        let len = first.len(txn)?;
+        // A search of thousands of small collections for each member would be quadratic.
+        let mut excluded = BTreeSet::new();
+        let mut searched = Vec::new();
+        for other in others {
+            txn.charge(1, 0)?;
+            if other.len(txn)? > len / SMALL_SUBTRAHEND {
+                searched.push(other);
+                continue;
+            }
+            other.visit(txn, |txn, member| {
+                let is_new = first.get(txn, member.key())?.is_some() && excluded.insert(member.key().to_vec());
+                if is_new { member.keep(txn) } else { Ok(()) }
+            })?;
+        }
         let mut kept = Vec::new();
-        'members: for member in first.all(txn)? {
-            for other in others {
+        first.visit(txn, |txn, member| {
+            if excluded.contains(member.key()) {
+                return Ok(());
+            }
+            for other in &searched {
                 if other.get(txn, member.key())?.is_some() {
-                    continue 'members;
+                    return Ok(());
                 }
             }
+            member.keep(txn)?;
             kept.push(member);
-        }
+            Ok(())
+        })?;
         Ok(kept)
     }
 }

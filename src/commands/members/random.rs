@@ -52,6 +52,7 @@ pub(in crate::commands) fn random_members(
         let names = sample.into_iter().map(|member| member.name_reply(txn));
         return Ok(Reply::Array(names.collect::<Result<_, _>>()?));
     };
+    txn.charge_items(sample.len(), 0)?;
     let mut pairs = Vec::with_capacity(sample.len());
     for member in sample {
         let name = member.name_reply(txn)?;
@@ -68,6 +69,8 @@ impl Members<'_> {
             return self.all(txn);
         }
         txn.charge(count as usize, 0)?;
+        // Refuse a sample that cannot fit before it is drawn.
+        txn.briefly(|txn| txn.charge_items(count as usize, 0))?;
         let mut sample = Vec::with_capacity(count as usize);
         for rank in rand::seq::index::sample(&mut rand::rng(), len as usize, count as usize) {
             if let Some(element) = self.collection.select(txn, rank as u64)? {
@@ -84,13 +87,14 @@ impl Members<'_> {
             return Ok(Vec::new());
         }
         txn.charge(count as usize, 0)?;
+        txn.charge_items(count as usize, 0)?;
         let all = if count >= len { self.all(txn)? } else { Vec::new() };
         let mut sample = Vec::new();
         for _ in 0..count {
             let rank = rand::random_range(0..len);
             let member = match all.get(rank as usize) {
                 Some(member) => Some(member.clone()),
-                None => self.collection.select(txn, rank)?.map(Member),
+                None => txn.briefly(|txn| self.collection.select(txn, rank))?.map(Member),
             };
             // A reply may repeat a member, so the size of the collection does not bound it.
             txn.charge(0, member.as_ref().map_or(0, |member| member.key().len() + member.0.len()))?;

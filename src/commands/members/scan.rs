@@ -93,6 +93,7 @@ impl Members<'_> {
             if page.len() >= count && page.last().is_some_and(|last| hash_of(last) < hash_of(&member)) {
                 return Ok((hash_of(&member), page));
             }
+            member.keep(txn)?;
             page.push(member);
         }
         Ok((0, page))

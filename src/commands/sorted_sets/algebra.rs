@@ -9,6 +9,7 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
+use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -122,23 +123,22 @@ pub(super) fn combine(
 }
 
 fn union(txn: &mut Txn<'_>, inputs: &[Input<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {
-    let mut all = Vec::new();
+    let mut result = BTreeMap::<Vec<u8>, Scored>::new();
     for input in inputs {
-        for member in input.members.all(txn)? {
-            // Reading a score is work that the range of members has not been charged for.
+        input.members.visit(txn, |txn, member| {
+            // Reading a score is work that the visit has not been charged for.
             txn.charge(1, 0)?;
-            all.push((zero_if_nan(input.weighted_score(txn, &member)?), member));
-        }
+            let score = zero_if_nan(input.weighted_score(txn, &member)?);
+            if let Some(known) = result.get_mut(member.key()) {
+                known.score = aggregate(known.score, score);
+            } else {
+                member.keep(txn)?;
+                result.insert(member.key().to_vec(), Scored { name: member.name(txn)?, score });
+            }
+            Ok(())
+        })?;
     }
-    // The sort is stable, so the scores of a member stay in the order of the inputs.
-    all.sort_by(|(_, one), (_, other)| one.key().cmp(other.key()));
-    let mut result = Vec::new();
-    for same in all.chunk_by(|(_, one), (_, other)| one.key() == other.key()) {
-        let (first_score, member) = &same[0];
-        let score = same[1..].iter().map(|(score, _)| *score).fold(*first_score, aggregate);
-        result.push(Scored { name: member.name(txn)?, score });
-    }
-    Ok(result)
+    Ok(result.into_values().collect())
 }
 
 fn difference(txn: &mut Txn<'_>, first: &Input<'_>, sets: &[&Members<'_>]) -> Result<Vec<Scored>, Stop> {
@@ -161,6 +161,7 @@ fn intersection(
         for (input, member) in inputs.iter().zip(&found).skip(1) {
             score = aggregate(score, input.weighted_score(txn, member)?);
         }
+        found[0].keep(txn)?;
         result.push(Scored { name: found[0].name(txn)?, score });
         Ok(true)
     })?;

@@ -246,6 +246,7 @@ fn score_reply(set: &SortedSet<'_>, txn: &mut Txn<'_>, name: &[u8]) -> CommandRe
 
 fn zmscore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let set = SortedSet::open(txn, &args[1])?;
+    txn.charge_items(0, args.len() * size_of::<Reply<'_>>())?;
     args.from(2).map(|name| score_reply(&set, txn, name)).collect::<Result<_, _>>().map(Reply::Array)
 }
 

@@ -3,7 +3,7 @@
 use crate::commands::arguments::{End, Indexes};
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_lenient_double};
-use crate::commands::sorted_sets::sorted_set::{Ranked, Scored, SortedSet, members_reply};
+use crate::commands::sorted_sets::sorted_set::{Ranked, SortedSet};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -130,11 +130,16 @@ impl<'a> Query<'a> {
         Ok(Query { key: &args[at], bounds, from, offsets, has_scores })
     }
 
-    fn run(&self, txn: &mut Txn<'_>) -> Result<Vec<Scored>, Stop> {
+    /// Returns what `read` makes of the selected ranks, in the order of the reply.
+    fn run<T>(
+        &self,
+        txn: &mut Txn<'_>,
+        read: impl FnOnce(&Ranked<'_>, &mut Txn<'_>, Range<u64>) -> Result<Vec<T>, Stop>,
+    ) -> Result<Vec<T>, Stop> {
         let set = SortedSet::open(txn, self.key)?;
         let set = set.ranked(txn)?;
         let ranks = self.from.slice(self.bounds.ranks(txn, &set)?, self.offsets.clone());
-        Ok(self.from.order(set.range(txn, ranks)?))
+        Ok(self.from.order(read(&set, txn, ranks)?))
     }
 }
 
@@ -148,11 +153,16 @@ fn limit_offsets(offset: i64, count: i64) -> Range<u64> {
 /// ZRANGE, and with `fixed` the five older commands that it replaces.
 pub(super) fn read(txn: &mut Txn<'_>, args: &Args<'_>, fixed: Option<(By, End)>) -> CommandResult<'static> {
     let query = Query::parse(args, 1, fixed, true)?;
-    Ok(members_reply(query.run(txn)?, query.has_scores))
+    let members = query.run(txn, |set, txn, ranks| set.replies(txn, ranks))?.into_iter();
+    Ok(if query.has_scores {
+        Reply::Pairs(members.map(|(name, score)| (name, Reply::Double(score))).collect())
+    } else {
+        Reply::Array(members.map(|(name, _)| name).collect())
+    })
 }
 
 pub(super) fn zrangestore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let members = Query::parse(args, 2, None, false)?.run(txn)?;
+    let members = Query::parse(args, 2, None, false)?.run(txn, |set, txn, ranks| set.range(txn, ranks))?;
     SortedSet::store(txn, &args[1], &members)?;
     Ok(Reply::count(members.len()))
 }

@@ -69,7 +69,7 @@ pub(in crate::commands) fn split_score_key(key: &[u8]) -> Result<(f64, &[u8]), S
 }
 
 pub(super) fn score_of(member: &Member, txn: &mut Txn<'_>) -> Result<f64, Stop> {
-    member.payload(txn)?.try_into().map(f64::from_le_bytes).map_err(|_| malformed())
+    txn.briefly(|txn| member.payload(txn))?.try_into().map(f64::from_le_bytes).map_err(|_| malformed())
 }
 
 pub(in crate::commands) struct SortedSet<'a>(pub(in crate::commands) Members<'a>);
@@ -164,6 +164,22 @@ impl Ranked<'_> {
         Ok(members)
     }
 
+    /// Returns the names and scores of the members with these ranks, without reading long names.
+    pub(super) fn replies(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<(Reply<'static>, f64)>, Stop> {
+        let keys = self.keys(txn, ranks)?;
+        let mut replies = Vec::with_capacity(keys.len());
+        for Scored { name, score } in keys {
+            let name = if is_long(&name) {
+                let member = self.set.0.get(txn, MemberKey::from_short_name(&name).bytes())?.ok_or_else(malformed)?;
+                member.into_name_reply(txn, size_of::<f64>())?
+            } else {
+                Reply::Bytes(name.into())
+            };
+            replies.push((name, score));
+        }
+        Ok(replies)
+    }
+
     /// Returns the rank of a member that has this score.
     pub(super) fn rank(&self, txn: &mut Txn<'_>, key: &MemberKey, score: f64) -> Result<u64, Stop> {
         self.rank_of_key(txn, &score_key(sortable(score), key.short_name()))
@@ -217,11 +233,28 @@ impl Ranked<'_> {
         Ok(low)
     }
 
-    /// Removes the members with these ranks. If they are most of a large set, it copies the others to a new one
-    /// instead.
+    /// Returns the bytes of the values of the members with these ranks.
+    fn value_bytes(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<u64, Stop> {
+        let mut cursor = self.set.0.collection.cursor(self.len + ranks.start..self.len + ranks.end, false);
+        let mut bytes = 0;
+        while let Some(element) = cursor.next(txn)? {
+            let (_, name) = split_score_key(element.key())?;
+            bytes += if is_long(name) {
+                self.set.0.get(txn, MemberKey::from_short_name(name).bytes())?.ok_or_else(malformed)?.0.len()
+            } else {
+                size_of::<f64>()
+            };
+        }
+        Ok(bytes as u64)
+    }
+
+    /// Removes the members with these ranks. It copies the others to a new set instead if that is cheaper.
     pub(super) fn remove(self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<(), Stop> {
         let removed = ranks.end - ranks.start;
-        if is_copying_cheaper(2 * removed, 2 * (self.len - removed)) {
+        let kept_bytes = |txn: &mut Txn<'_>| {
+            Ok(self.value_bytes(txn, 0..ranks.start)? + self.value_bytes(txn, ranks.end..self.len)?)
+        };
+        if is_copying_cheaper(txn, 2 * removed, 2 * (self.len - removed), kept_bytes)? {
             let mut kept = self.range(txn, 0..ranks.start)?;
             kept.extend(self.range(txn, ranks.end..self.len)?);
             self.set.0.collection.clear(txn)?;

@@ -9,12 +9,15 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::APPROXIMATE_TRIM_MAX;
+use crate::service::limits::{APPROXIMATE_TRIM_MAX, APPROXIMATE_TRIM_MAX_AT_LEVEL_2};
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
 
 /// Trimming with `~` removes multiples of this many entries, like Redis's nodes. So most calls of XADD need not look
 /// for the first entry.
 pub(super) const TRIM_STEP: u64 = 100;
+/// The default LIMIT of trimming with `~`, as in Redis.
+const DEFAULT_TRIM_LIMIT: u64 = 100 * TRIM_STEP;
 
 /// Which entries trimming keeps.
 #[derive(Clone, Copy)]
@@ -93,6 +96,16 @@ impl Options {
         rest.value()
     }
 
+    /// Returns the most entries that trimming with `~` removes.
+    fn approximate_limit(&self, txn: &Txn<'_>) -> Result<u64, Stop> {
+        let has_large_entries = txn.has_feature(Feature::LargeEntries)?;
+        let maximum = if has_large_entries { APPROXIMATE_TRIM_MAX } else { APPROXIMATE_TRIM_MAX_AT_LEVEL_2 };
+        Ok(match self.limit.unwrap_or(DEFAULT_TRIM_LIMIT) {
+            0 => maximum,
+            limit => limit.min(maximum),
+        })
+    }
+
     /// Removes the oldest entries, and returns their number. The caller must save the counters.
     fn trim(&self, txn: &mut Txn<'_>, stream: &mut Stream<'_>) -> Result<u64, Stop> {
         let collection = &stream.collection;
@@ -104,7 +117,8 @@ impl Options {
                 collection.rank(txn, &id_key(ENTRIES, id))? - collection.rank(txn, ENTRIES)?
             }
         };
-        let count = if self.is_approximate { approximate_count(excess, length, self.limit) } else { excess };
+        let count =
+            if self.is_approximate { approximate_count(excess, length, self.approximate_limit(txn)?) } else { excess };
         if count > 0 {
             let first = collection.rank(txn, ENTRIES)?;
             collection.remove_ranges(txn, std::slice::from_ref(&(first..first + count)))?;
@@ -115,8 +129,7 @@ impl Options {
 }
 
 /// Returns how many entries trimming with `~` removes, if exact trimming would remove `excess` of `length`.
-fn approximate_count(excess: u64, length: u64, limit: Option<u64>) -> u64 {
-    let limit = limit.filter(|limit| *limit > 0).unwrap_or(UNLIMITED).min(APPROXIMATE_TRIM_MAX);
+fn approximate_count(excess: u64, length: u64, limit: u64) -> u64 {
     if excess == length && excess <= limit {
         excess
     } else if excess < TRIM_STEP {

@@ -12,6 +12,8 @@ use std::ops::{Range, RangeInclusive};
 
 /// An error reply quotes at most this many bytes of a name, since it is truncated there anyway.
 const QUOTED_BYTES_MAX: usize = 1 << 10;
+/// A pending entry and its reply take as much memory as this many elements.
+const ITEMS_PER_PENDING: usize = 3;
 
 /// Returns the name of a key or a group, for an error.
 pub(super) fn quoted(name: &[u8]) -> String {
@@ -170,10 +172,10 @@ impl<'a> Group<'a> {
         let mut cursor = self.collection().cursor(ranks, false);
         while let Some(element) = cursor.next(txn)? {
             let id = id_in(element.key())?;
-            let pending = match consumer {
-                Some(_) => self.pending(txn, id)?.ok_or_else(malformed)?,
-                None => Pending::decode(id, &element.value(txn)?)?,
-            };
+            let pending = txn.briefly(|txn| match consumer {
+                Some(_) => self.pending(txn, id)?.ok_or_else(malformed),
+                None => Pending::decode(id, &element.value(txn)?),
+            })?;
             if !visit(txn, pending)? {
                 break;
             }
@@ -192,8 +194,9 @@ impl<'a> Group<'a> {
     ) -> Result<Vec<Pending>, Stop> {
         let mut found = Vec::new();
         if count > 0 {
-            self.scan_pending(txn, consumer, ids, |_, pending| {
+            self.scan_pending(txn, consumer, ids, |txn, pending| {
                 if filter(&pending) {
+                    txn.charge_items(ITEMS_PER_PENDING, 0)?;
                     found.push(pending);
                 }
                 Ok((found.len() as u64) < count)
@@ -204,6 +207,7 @@ impl<'a> Group<'a> {
 
     /// Stores a pending entry. `owner` is the consumer that has had it so far.
     pub(super) fn assign(&self, txn: &mut Txn<'_>, pending: &Pending, owner: Option<&Label>) -> Result<(), Stop> {
+        txn.note_delivery();
         let key = |consumer| id_key(&self.label.pending(consumer), pending.id);
         if owner != Some(&pending.consumer) {
             if owner.is_some() {

@@ -19,6 +19,7 @@
 use crate::commands::streams::id::StreamId;
 use crate::keyspace::txn::Stop;
 use crate::service::fault::Fault;
+use crate::service::fields::split_fields;
 use sha2::{Digest, Sha256};
 
 pub(in crate::commands) const ENTRIES: &[u8] = b"e";
@@ -134,13 +135,8 @@ pub(super) fn encode_fields<'a>(fields: impl Iterator<Item = &'a [u8]> + Clone) 
     value
 }
 
-pub(in crate::commands) fn decode_fields(mut value: &[u8]) -> Result<Vec<&[u8]>, Stop> {
-    let mut fields = Vec::new();
-    while !value.is_empty() {
-        let length = u32::from_le_bytes(take(&mut value)?) as usize;
-        fields.push(value.split_off(..length).ok_or_else(malformed)?);
-    }
-    Ok(fields)
+pub(in crate::commands) fn decode_fields(value: &[u8]) -> Result<Vec<&[u8]>, Stop> {
+    split_fields(value).map_err(Stop::Abort)
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -215,6 +215,7 @@ pub(super) fn xautoclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
         attempts -= 1;
         let entry = stream.entry(txn, pending.id)?;
         if entry.is_none() || idle_ms(&pending, now) >= min_idle {
+            txn.charge_items(1, 0)?;
             found.push((pending, entry));
         }
         Ok(true)

@@ -9,8 +9,10 @@ use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, 
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::DELIVERED_ENTRIES_MAX;
+use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX};
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
+use crate::storage::files::record::MAX_BODY;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -154,7 +156,7 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
     let name = &args[group_at + 1];
     let reader = Reader { name, label: Label::new(name), needs_ack, now: now_ms() };
     let mut results = Vec::new();
-    let mut deliverable = DELIVERED_ENTRIES_MAX;
+    let mut room = DeliveryRoom::new(txn, count, &args[group_at], name)?;
     for (at, stream, history_start) in &streams {
         // A key may be named twice, so its group is read after the earlier changes.
         let group = &mut Group::find(txn, stream, &args[group_at])?.ok_or_else(|| no_group(*at))?;
@@ -163,14 +165,47 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
             results.push((key, reader.deliver_again(txn, stream, group, *start, count)?));
             continue;
         }
-        let entries = stream.entries_after(txn, group.position.last_delivered, count.min(deliverable))?;
+        let mut entries = stream.entries_after(txn, group.position.last_delivered, count.min(room.entries))?;
+        entries.retain(|entry| room.take(entry));
         if !entries.is_empty() {
-            deliverable -= entries.len() as u64;
             results.push((key, entries_reply(txn, &entries)?));
             reader.deliver(txn, stream, group, &entries)?;
         }
     }
     Ok(streams_reply(results))
+}
+
+/// How many more new entries a call may deliver. Its client reads in a loop, and would retry a refusal for ever.
+struct DeliveryRoom {
+    entries: u64,
+    bytes: usize,
+}
+
+impl DeliveryRoom {
+    /// What a pending entry takes in the log at most, besides three copies of the names of its group and consumer.
+    const PENDING_BYTES: usize = 180;
+
+    fn new(txn: &Txn<'_>, count: u64, group: &[u8], consumer: &[u8]) -> Result<DeliveryRoom, Stop> {
+        let mut entries = DELIVERED_ENTRIES_MAX;
+        if count == UNLIMITED {
+            return Ok(DeliveryRoom { entries, bytes: DELIVERED_BYTES_MAX });
+        }
+        if txn.has_feature(Feature::LargeEntries)? {
+            let fitting = MAX_BODY / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
+            entries = (fitting as u64).clamp(entries, COUNTED_DELIVERIES_MAX);
+        }
+        Ok(DeliveryRoom { entries, bytes: usize::MAX })
+    }
+
+    /// Returns whether the entry is delivered. The last one may exceed the bytes, so that any size gets through.
+    fn take(&mut self, entry: &Entry) -> bool {
+        if self.entries == 0 {
+            return false;
+        }
+        self.bytes = self.bytes.saturating_sub(entry.bytes());
+        self.entries = if self.bytes == 0 { 0 } else { self.entries - 1 };
+        true
+    }
 }
 
 /// The consumer of an XREADGROUP. A call that delivers nothing does not count as seeing it, because every change of a

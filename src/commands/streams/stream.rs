@@ -2,7 +2,7 @@
 
 use crate::commands::errors::NO_SUCH_KEY;
 use crate::commands::streams::id::StreamId;
-use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, decode_fields, id_in, id_key};
+use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, id_in, id_key};
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
@@ -118,11 +118,21 @@ pub(super) struct Entry {
 impl Entry {
     /// Returns its id and its fields.
     pub(super) fn reply(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
-        let value = self.element.value(txn)?;
-        let fields = decode_fields(&value)?;
-        // Each field takes as much memory in the reply as an element does.
-        txn.charge(fields.len(), 0)?;
-        Ok(Reply::Array(vec![self.id.reply(), Reply::Array(fields.into_iter().map(Reply::bytes).collect())]))
+        let fields = if let Reply::Stored(stored) = self.element.clone().reply() {
+            // It is decoded later, and alone.
+            txn.briefly(|txn| txn.charge(0, self.bytes()))?;
+            Reply::StoredFields(stored)
+        } else {
+            let value = self.element.value(txn)?;
+            txn.fields_reply(&value)?
+        };
+        txn.charge_items(1, size_of::<Reply<'_>>())?;
+        Ok(Reply::Array(vec![self.id.reply(), fields]))
+    }
+
+    /// Returns the stored size of its fields.
+    pub(super) fn bytes(&self) -> usize {
+        self.element.len()
     }
 }
 

@@ -85,6 +85,10 @@ impl ClientLimits {
         let limits = Limits {
             key_bytes_max: self.key_bytes_max,
             value_bytes_max: self.value_bytes_max,
+            // An application cannot set these, so its endless scripts end as soon as they always did.
+            command_time: Duration::from_millis(500),
+            command_memory: Limits::default().command_memory,
+            txn_ops_max: Limits::default().txn_ops_max,
             connections_max: self.connections_max,
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,
@@ -118,6 +122,8 @@ impl ClientLimits {
             session: Share::new(SESSION_BYTES_MAX, Arc::clone(&self.queued)),
             // An embedded port serves no watches.
             watch: Share::new(0, Arc::default()),
+            message: Share::new(self.unsent_bytes_total / 2, Arc::default()),
+            message_holders: Arc::default(),
         }
     }
 }

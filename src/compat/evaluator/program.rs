@@ -9,8 +9,8 @@ use crate::replica::outcome::Value;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::limits::{DELIVERIES_MAX, WORKING_BYTES_MAX};
 use crate::service::reply::PENDING_VERSION;
+use crate::storage::files::record::MAX_BODY;
 use apexkv_client::user::Need;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,6 +18,10 @@ use std::sync::Arc;
 
 /// The maximum bytes of the key names that a procedure lists.
 const NAMES_BYTES_MAX: usize = 4 << 20;
+/// The maximum bytes of the values that it reads.
+const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
+/// The maximum deliveries of its messages, if it has several.
+const DELIVERIES_MAX: usize = 100_000;
 /// How many names are taken from the store at a time.
 const NAMES_PAGE: usize = 1_000;
 

@@ -2,18 +2,21 @@
 //! takes too long or too much memory.
 
 use crate::commands::errors::error_line;
-use crate::commands::lua::{self, Invocation};
+use crate::commands::lua::{self, CallResult, Invocation, ScriptStop};
 use crate::compat::evaluator::program::Halt;
+use crate::keyspace::cpu_budget::CpuBudget;
+use crate::keyspace::txn::Stop;
 use crate::replica::outcome::Value;
 use crate::service::fault::Fault;
-use crate::service::limits;
+use crate::service::limits::Limits;
 use crate::service::reply::Reply;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use crate::service::script_cache::{Script, sha1hex};
 
-/// The maximum length of a script. Compilation cannot be interrupted, and its time can be quadratic in the length.
-pub const SCRIPT_BYTES_MAX: usize = limits::SCRIPT_BYTES_MAX;
+/// A length of scripts that every release accepts. Compilation cannot be interrupted, and its time can be quadratic.
+pub const SCRIPT_BYTES_MAX: usize = 64 << 10;
 
 /// The inputs of one script run.
 pub struct Call<'a> {
@@ -33,9 +36,25 @@ pub struct Call<'a> {
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
     let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
-    let command = &mut |args: &[Vec<u8>]| (call.command)(args).map(reply_of).map_err(Halt::into_stop);
-    let invocation = Invocation { keys: &keys, arguments: &arguments, limit: call.limit, command };
-    lua::run(&rehashed(script), invocation).map(value_of).map_err(Halt::of)
+    let memory = Limits::default().command_memory;
+    let command = &mut |args: &[Vec<u8>], _| {
+        let value = (call.command)(args).map_err(Halt::into_stop)?;
+        Ok(CallResult { reply: reply_of(value), memory })
+    };
+    let script = rehashed(script);
+    if let Err(text) = lua::check(&script) {
+        return Ok(value_of(Fault::coded(text).into()));
+    }
+    let budget = CpuBudget::new(call.limit);
+    let invocation =
+        Invocation { keys: &keys, arguments: &arguments, budget, memory, must_stop: &Arc::default(), command };
+    let cause = match lua::run(&script, invocation) {
+        Ok(reply) => return Ok(value_of(reply)),
+        Err(ScriptStop::Command(stop)) => return Err(Halt::of(stop)),
+        Err(ScriptStop::Time) => format!("script stopped after {} ms", call.limit.as_millis()),
+        Err(ScriptStop::Memory) => "not enough memory".to_owned(),
+    };
+    Err(Halt::of(Stop::Abort(format!("{cause}; nothing was written").into())))
 }
 
 /// Compiles a script. The error is for the client.
@@ -84,7 +103,13 @@ fn value_of(reply: Reply<'_>) -> Value {
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
             Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect())
         }
-        Reply::Silent | Reply::Stored(_) | Reply::Version(_) | Reply::Tagged(..) => {
+        Reply::Silent
+        | Reply::Stored(_)
+        | Reply::StoredFields(_)
+        | Reply::Pinned(_)
+        | Reply::PinnedFields(_)
+        | Reply::Version(_)
+        | Reply::Tagged(..) => {
             unreachable!("no script returns {reply:?}")
         }
     }

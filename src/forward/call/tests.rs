@@ -18,7 +18,7 @@ fn reply(share: &Share) -> (CallReply, Arc<AtomicUsize>) {
     let wake: Waker = Arc::new(move || {
         counter.fetch_add(1, SeqCst);
     });
-    (CallReply::new(1, share.reservation(), &wake), wakes)
+    (CallReply::new(1, 8 * CREDIT_BYTES, share.reservation(), &wake), wakes)
 }
 
 #[test]
@@ -61,4 +61,19 @@ fn a_reply_that_breaks_off_is_lost_and_an_overlong_one_is_malformed() {
     broken.end(BatchEnd::Broken);
     assert!(matches!(broken.poll().0, Some(CallEnd::Lost)));
     assert!(reply(&share).0.receive(&[&wire[..], b"more"].concat()).is_err());
+}
+
+#[test]
+fn a_long_reply_gets_credit_only_for_what_is_passed_on() {
+    let share = Share::new(1 << 20, Arc::default());
+    let wire = wire(&vec![1; 9 * CREDIT_BYTES]);
+    let (reply, wakes) = reply(&share);
+    assert!(matches!(reply.receive(&wire[..CREDIT_BYTES]), Ok((false, 0))));
+    assert!(matches!(reply.poll(), (Some(CallEnd::Streaming(SUMMARY)), 0)));
+    assert_eq!(wakes.load(SeqCst), 1);
+    assert!(reply.take_chunk() == (NextChunk::Ready(wire[ReplyEnvelope::BYTES..CREDIT_BYTES].to_vec()), CREDIT_BYTES));
+    assert_eq!(reply.take_chunk(), (NextChunk::Pending, 0));
+    assert_eq!(reply.state.lock().remaining(), wire.len() - CREDIT_BYTES);
+    reply.end(BatchEnd::Broken);
+    assert_eq!(reply.take_chunk(), (NextChunk::Failed, 0));
 }

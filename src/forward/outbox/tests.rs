@@ -3,8 +3,9 @@ use crate::forward::frames::HEADER_BYTES;
 
 #[test]
 fn waiting_frames_count_as_memory_and_only_an_incomplete_batch_is_withdrawn() {
-    let share = Share::new(CHUNK_BYTES, std::sync::Arc::default());
-    let outbox = Outbox::counted_in(share.clone());
+    let memory = ClientMemory::new(2 * CHUNK_BYTES);
+    let share = &memory.output;
+    let outbox = Outbox::counted_in(&memory);
     assert!(outbox.send(FrameKind::Batch, 1, &[&vec![0; 10 * CHUNK_BYTES]]));
     assert!(outbox.send(FrameKind::Batch, 2, &[&vec![0; 2 * CHUNK_BYTES]]));
     assert!(outbox.take(&mut Vec::new(), Duration::ZERO));
@@ -35,4 +36,21 @@ fn a_small_frame_overtakes_a_large_one_of_another_lane_but_not_of_its_own() {
     outbox.close();
     assert!(!outbox.send(FrameKind::Batch, 3, &[]));
     assert!(!outbox.take(&mut out, Duration::ZERO));
+}
+
+#[test]
+fn a_link_that_exhausts_the_memory_for_messages_reports_each_gap_in_its_place() {
+    use FrameKind::{EndMarker, Lost, Message, Synced};
+    let memory = ClientMemory::new(16 * CHUNK_BYTES);
+    let outbox = Outbox::counted_in(&memory);
+    for kind in [Message, Message, Message, Synced, Message, EndMarker] {
+        let bytes = if kind == Message { 2 * CHUNK_BYTES } else { 1 };
+        assert!(outbox.send(kind, SUBSCRIPTIONS_LANE, &[&vec![0; bytes]]));
+    }
+    assert!(memory.message.is_exhausted() && !memory.output.is_above(usize::MAX));
+    memory.make_room_for_message();
+    let kinds: Vec<_> = outbox.state.lock().lanes[&SUBSCRIPTIONS_LANE].frames.iter().map(|(kind, _)| *kind).collect();
+    assert_eq!(kinds, [Message, Lost, Synced, Lost, EndMarker]);
+    assert!(outbox.take(&mut Vec::new(), Duration::ZERO));
+    assert!(!memory.message.is_above(usize::MAX));
 }

@@ -12,11 +12,12 @@
 mod inline;
 pub(crate) mod window;
 
+use crate::keyspace::blind::entry_too_large;
 use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
-use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
+use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, ENTRY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
 use crate::service::reply::StoredValue;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::element_prefix;
@@ -34,6 +35,11 @@ const FIRST_PAGE: u64 = 16;
 const PAGE_MAX: u64 = 512;
 /// [`Collection::remove_ranges`] removes at least this many elements one by one before it considers copying the others.
 const REMOVALS_BEFORE_COPYING: u64 = 4_096;
+/// The least that the removal of an element takes in an entry, and a put without its value.
+const REMOVAL_BYTES: u64 = 33;
+const PUT_BYTES: u64 = 46;
+/// [`Collection::range`] counts the memory of the keys after it has read this many.
+const ELEMENTS_PER_CHARGE: usize = 16 << 10;
 
 impl Element {
     fn inline((key, value): (&[u8], &[u8])) -> Element {
@@ -115,7 +121,10 @@ impl Txn<'_> {
             return self.put_value(to, NewValue { kind, ..NewValue::string(bytes, expires_at) });
         }
         let source = &mut self.in_database(entry.database);
-        let elements = source.open(from, kind.value_type)?.range(source, 0..u64::MAX)?;
+        let original = source.open(from, kind.value_type)?;
+        let len = original.len(source)?;
+        check_fits(len * PUT_BYTES)?;
+        let elements = original.range(source, 0..len)?;
         let copy = Collection { expires_at, ..self.create(to, kind.value_type)? };
         copy.put_all(self, &elements)
     }
@@ -196,18 +205,30 @@ impl Collection<'_> {
                 all.sort_unstable();
                 let count = count(all.len() as u64);
                 txn.charge(count, 0)?;
+                txn.charge_items(count, 0)?;
                 Ok(all.into_iter().skip(ranks.start as usize).take(count).map(Element::inline).collect())
             }
             Form::Large(id) => {
                 let count = count(txn.view.elements(id)?.len()?);
                 txn.charge(count, 0)?;
-                txn.view.elements(id)?.range(ranks.start, count)
+                txn.charge_items(count, 0)?;
+                let mut elements = Vec::new();
+                while elements.len() < count {
+                    let size = ELEMENTS_PER_CHARGE.min(count - elements.len());
+                    let mut page = txn.view.elements(id)?.range(ranks.start + elements.len() as u64, size)?;
+                    txn.charge_items(0, page.iter().map(|element| element.stored_key.len()).sum())?;
+                    if size == count {
+                        return Ok(page);
+                    }
+                    elements.append(&mut page);
+                }
+                Ok(elements)
             }
         }
     }
 
     /// Visits the elements with these ranks, which must exist, from the last if `is_reversed`. The collection must not
-    /// change meanwhile.
+    /// change meanwhile. The caller counts the memory of those that it keeps.
     pub(crate) fn cursor(&self, ranks: Range<u64>, is_reversed: bool) -> Cursor<'_> {
         Cursor { collection: self, ranks, is_reversed, page: Vec::new(), page_size: FIRST_PAGE }
     }
@@ -218,6 +239,7 @@ impl Collection<'_> {
         let Form::Inline(bytes) = self.form(txn)? else { return Ok(None) };
         let elements: Vec<Element> = Inline(&bytes).iter().map(Element::inline).collect();
         txn.charge(elements.len(), 0)?;
+        txn.charge_items(elements.len(), bytes.len())?;
         Ok(Some(elements))
     }
 
@@ -243,19 +265,16 @@ impl Collection<'_> {
         txn.view.put(&self.stored_key, None)
     }
 
-    /// Removes the elements with ranks in these disjoint, ascending ranges. If they are most of a large collection, it
-    /// copies the others to a new one instead.
+    /// Removes the elements with ranks in these disjoint, ascending ranges. It copies the others to a new collection
+    /// instead if that is cheaper.
     pub(crate) fn remove_ranges(&self, txn: &mut Txn<'_>, ranges: &[Range<u64>]) -> Result<(), Stop> {
         let len = self.len(txn)?;
         let removed: u64 = ranges.iter().map(|ranks| ranks.end.min(len).saturating_sub(ranks.start)).sum();
-        if is_copying_cheaper(removed, len - removed) {
+        if is_copying_cheaper(txn, removed, len - removed, |txn| self.value_bytes(txn, gaps(ranges, len)))? {
             let mut kept = Vec::new();
-            let mut start = 0;
-            for ranks in ranges {
-                kept.extend(self.range(txn, start..ranks.start)?);
-                start = ranks.end.max(ranks.start);
+            for ranks in gaps(ranges, len) {
+                kept.extend(self.range(txn, ranks)?);
             }
-            kept.extend(self.range(txn, start..len)?);
             self.clear(txn)?;
             return self.put_all(txn, &kept);
         }
@@ -270,10 +289,22 @@ impl Collection<'_> {
         Ok(())
     }
 
+    /// Returns the bytes of the values with ranks in these ranges.
+    fn value_bytes(&self, txn: &mut Txn<'_>, ranges: Vec<Range<u64>>) -> Result<u64, Stop> {
+        let mut bytes = 0;
+        for ranks in ranges {
+            let mut cursor = self.cursor(ranks, false);
+            while let Some(element) = cursor.next(txn)? {
+                bytes += element.len() as u64;
+            }
+        }
+        Ok(bytes)
+    }
+
     /// Adds copies of these elements.
     pub(crate) fn put_all(&self, txn: &mut Txn<'_>, elements: &[Element]) -> Result<(), Stop> {
         for element in elements {
-            let value = element.value(txn)?;
+            let value = txn.briefly(|txn| element.value(txn))?;
             self.put(txn, element.key(), value)?;
         }
         Ok(())
@@ -343,9 +374,46 @@ pub(crate) fn inline_pairs(head: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> 
     Inline(head).iter()
 }
 
-/// Whether it is less work to copy the `kept` elements to a new collection than to remove the others one by one.
-pub(crate) fn is_copying_cheaper(removed: u64, kept: u64) -> bool {
-    (removed > 0 && kept == 0) || removed > kept.max(REMOVALS_BEFORE_COPYING)
+/// Returns the ranks below `len` that lie in none of these disjoint, ascending ranges.
+fn gaps(ranges: &[Range<u64>], len: u64) -> Vec<Range<u64>> {
+    let mut gaps = Vec::new();
+    let mut start = 0;
+    for ranks in ranges {
+        gaps.push(start..ranks.start.min(len));
+        start = ranks.end.max(ranks.start);
+    }
+    gaps.push(start..len);
+    gaps
+}
+
+/// Refuses a change of at least this many bytes before any work is spent on it.
+fn check_fits(bytes: u64) -> Result<(), Stop> {
+    if bytes > ENTRY_BYTES_MAX as u64 { Err(entry_too_large()) } else { Ok(()) }
+}
+
+/// Whether copying the `kept` elements to a new collection makes a smaller entry than removing the others one by one.
+/// `kept_bytes` adds up their values. Fails if neither can fit.
+pub(crate) fn is_copying_cheaper(
+    txn: &mut Txn<'_>,
+    removed: u64,
+    kept: u64,
+    kept_bytes: impl FnOnce(&mut Txn<'_>) -> Result<u64, Stop>,
+) -> Result<bool, Stop> {
+    if kept == 0 || removed <= REMOVALS_BEFORE_COPYING {
+        return Ok(kept == 0 && removed > 0);
+    }
+    if !txn.has_feature(Feature::LargeEntries)? {
+        // An entry is then limited by the number of its operations.
+        return Ok(removed > kept);
+    }
+    let removing = removed * REMOVAL_BYTES;
+    let mut copying = kept * PUT_BYTES;
+    if copying < removing {
+        check_fits(copying)?;
+        copying += kept_bytes(txn)?;
+    }
+    check_fits(copying.min(removing))?;
+    Ok(copying < removing)
 }
 
 /// Reads a range of elements page by page.
@@ -365,10 +433,10 @@ impl Cursor<'_> {
             let Range { start, end } = self.ranks;
             let size = self.page_size.min(end - start);
             if self.is_reversed {
-                self.page = self.collection.range(txn, end - size..end)?;
+                self.page = txn.briefly(|txn| self.collection.range(txn, end - size..end))?;
                 self.ranks.end -= size;
             } else {
-                self.page = self.collection.range(txn, start..start + size)?;
+                self.page = txn.briefly(|txn| self.collection.range(txn, start..start + size))?;
                 self.page.reverse();
                 self.ranks.start += size;
             }

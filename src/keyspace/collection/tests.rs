@@ -10,11 +10,12 @@ use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::fixture::{rounds, seed};
-use crate::service::limits::{BULK_OPERATIONS_MAX, KEYS_BYTES_MAX};
+use crate::service::limits::BULK_OPERATIONS_MAX;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::{self, Op, Operation};
+use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
@@ -23,9 +24,10 @@ use crate::storage::recovery::OpenedStorage;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 const NAME: &[u8] = b"name";
 
@@ -83,7 +85,7 @@ impl KeySource for Source {
     }
 
     fn count(&mut self) -> u64 {
-        unreachable!("no job counts the keys")
+        self.values.store.keys()
     }
 
     fn removed_after(&self, _: &[u8], _: u64) -> bool {
@@ -106,6 +108,7 @@ struct Node {
     storage: RefCell<OpenedStorage>,
     values: Values,
     shared: SharedState,
+    level: u32,
     /// The last record that it has applied.
     last: RefCell<Vec<u8>>,
     pages: Rc<Cell<usize>>,
@@ -113,12 +116,17 @@ struct Node {
 
 impl Node {
     fn new() -> Rc<Node> {
+        Node::at_level(2)
+    }
+
+    fn at_level(level: u32) -> Rc<Node> {
         let storage = fixture::open();
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
         Rc::new(Node {
             storage: RefCell::new(storage),
             values,
             shared: SharedState::default(),
+            level,
             last: RefCell::default(),
             pages: Rc::default(),
         })
@@ -141,7 +149,7 @@ impl Node {
         for job in jobs {
             scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0));
         }
-        let start = BatchStart { term: 1, level: 2, ..BatchStart::default() };
+        let start = BatchStart { term: 1, level: self.level, ..BatchStart::default() };
         while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {
             for (request, record) in entries.requests.iter().zip(record::split(&entries.records)) {
                 scheduler.answered(request.slot(), &self.apply(record), &mut finished);
@@ -416,29 +424,78 @@ fn a_short_page_of_names_skips_the_removed_ones_in_few_steps() {
         for number in 0..3_000 {
             txn.remove(&key(number))?;
         }
-        assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
+        for _ in 0..10 {
+            assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
+        }
         Ok(())
     })]);
-    assert_eq!((errors.len(), node.pages.get()), (0, 3));
+    assert_eq!((errors.len(), node.pages.get()), (0, 11 + 9), "only the first call passes the removed names");
 }
 
 #[test]
-fn the_keys_that_a_command_only_reads_are_limited_in_size() {
-    const KEY_BYTES: usize = 64 << 10;
-    let read = |count: usize| {
-        let long_key = |number| [&key(number)[..], &[0; KEY_BYTES - 5]].concat();
-        Node::new().run([job(move |txn| {
-            for number in 0..count {
-                txn.get(&long_key(number))?;
+fn emptying_a_large_collection_element_by_element_removes_only_its_head() {
+    let node = Node::new();
+    node.fill(NAME, 0..2_000);
+    node.run([job(|txn| {
+        let collection = open(txn, NAME)?;
+        for number in 0..2_000 {
+            collection.remove(txn, &key(number))?;
+        }
+        Ok(())
+    })]);
+    assert_eq!((node.len(NAME), node.last_ops()), (0, 1));
+}
+
+#[test]
+fn a_trim_takes_the_side_with_fewer_bytes() {
+    for (kept_bytes, operations) in [(1_000, 10), (100_000, 5_000)] {
+        let node = Node::at_level(3);
+        node.fill(NAME, 0..5_000);
+        node.run([job(move |txn| {
+            for number in 5_000..5_010 {
+                open(txn, NAME)?.put(txn, &key(number), vec![0; kept_bytes])?;
             }
             Ok(())
-        })])
-    };
-    assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
-    assert_eq!(
-        read(KEYS_BYTES_MAX / KEY_BYTES + 1),
-        ["the keys of one transaction may have 64 MiB; split it; nothing was done"]
-    );
+        })]);
+        node.run([job(|txn| open(txn, NAME)?.remove_ranges(txn, &[0..2_000, 2_000..5_000]))]);
+        assert_eq!((node.len(NAME), node.last_ops()), (10, operations + 2));
+    }
+}
+
+#[test]
+fn names_and_counts_follow_the_changes_of_a_run() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let node = Node::new();
+    let model = Rc::new(RefCell::new([BTreeSet::new(), BTreeSet::new()]));
+    for _ in 0..rounds(40, 400) {
+        let model = Rc::clone(&model);
+        let seed = random.random();
+        let errors = node.run([job(move |txn| {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            for _ in 0..60 {
+                let database = random.random_range(0..2);
+                let txn = &mut txn.in_database(database);
+                let model = &mut model.borrow_mut()[usize::from(database)];
+                let name = key(random.random_range(0..20));
+                if random.random() {
+                    txn.put(&name, Vec::new(), 0)?;
+                    model.insert(name);
+                } else {
+                    txn.remove(&name)?;
+                    model.remove(&name);
+                }
+                let prefix: &[u8] = if random.random() { b"" } else { b"0001" };
+                let after = if random.random() { Vec::new() } else { key(random.random_range(0..20)) };
+                let limit = random.random_range(1..5);
+                let mut rest = model.iter().filter(|name| name.starts_with(prefix) && **name > after);
+                let page: Vec<Box<[u8]>> = rest.by_ref().take(limit).map(|name| name[..].into()).collect();
+                assert_eq!(txn.names(prefix, &after, limit)?, (page, rest.next().is_some()));
+                assert_eq!(txn.count()?, model.len() as u64);
+            }
+            Ok(())
+        })]);
+        assert_eq!(errors, [""; 0]);
+    }
 }
 
 #[test]
@@ -446,11 +503,56 @@ fn a_string_that_shares_a_long_record_only_with_elements_gets_its_own_crc() {
     let node = Node::new();
     node.fill(NAME, 0..2_000);
     node.run([job(|txn| {
-        open(txn, NAME)?.remove_ranges(txn, &[0..500, 1_000..1_500])?;
-        txn.put(NAME, b"string".to_vec(), 0)
+        open(txn, NAME)?.remove_ranges(txn, &[0..200, 1_000..1_200])?;
+        txn.put(NAME, vec![0; 8_000], 0)
     })]);
     assert!(
         record::ops(record::view(&node.last.borrow()).0.payload)
             .any(|op| matches!(op, Some(Op::Typed(put)) if put.key == NAME))
     );
+}
+
+type CommandStep = fn(&mut Txn<'_>) -> Result<(), Stop>;
+
+/// Runs the steps as one command while space is short, on a long list and a large hash. Returns `None` if a full disk
+/// would accept its entry.
+fn space_use_of(steps: &[CommandStep]) -> Option<SpaceUse> {
+    let node = Node::new();
+    node.fill(NAME, 0..600);
+    node.run((0..50).map(|number| job(move |txn| push(txn, b"queue", number))));
+    node.shared.space.is_short.store(true, Relaxed);
+    let steps = steps.to_vec();
+    assert_eq!(node.run([job(move |txn| steps.iter().try_for_each(|step| step(txn)))]), [""; 0]);
+    let record = node.last.borrow();
+    record::may_add_values(&record).then(|| SpaceUse::of(&record))
+}
+
+fn push(txn: &mut Txn<'_>, name: &[u8], number: usize) -> Result<(), Stop> {
+    txn.open(name, ValueType::List)?.put(txn, &key(number), vec![7; 5_000])?;
+    Ok(())
+}
+
+#[test]
+fn while_space_is_short_an_entry_tells_consumers_from_producers() {
+    let enqueue = |txn: &mut Txn<'_>| push(txn, b"queue", 50);
+    let pop = |txn: &mut Txn<'_>| txn.open(b"queue", ValueType::List)?.remove(txn, &key(0)).map(drop);
+    let store = |txn: &mut Txn<'_>| txn.put(b"job", vec![7; 20_000], 0);
+    let lock = |txn: &mut Txn<'_>| txn.put(b"lock", Vec::new(), 0);
+    let deliver = |txn: &mut Txn<'_>| {
+        txn.note_delivery();
+        Ok(())
+    };
+    let rename = |txn: &mut Txn<'_>| {
+        let entry = txn.get_any(NAME)?.expect("it was filled");
+        txn.move_value(NAME, &entry, b"new", 0)
+    };
+    assert_eq!(space_use_of(&[store, enqueue]), Some(SpaceUse::Producing));
+    assert_eq!(space_use_of(&[store]), Some(SpaceUse::Bookkeeping));
+    assert_eq!(space_use_of(&[|txn| push(txn, b"replies", 0)]), Some(SpaceUse::Bookkeeping));
+    assert_eq!(space_use_of(&[|txn| push(txn, b"queue", 0)]), Some(SpaceUse::Consuming), "it adds nothing");
+    assert_eq!(space_use_of(&[pop, store]), Some(SpaceUse::Consuming));
+    assert_eq!(space_use_of(&[deliver, lock]), Some(SpaceUse::Consuming));
+    assert_eq!(space_use_of(&[pop, lock]), None);
+    assert_eq!(space_use_of(&[|txn| txn.remove(NAME), store]), None);
+    assert!(space_use_of(&[rename, store]).is_some(), "the elements stay");
 }

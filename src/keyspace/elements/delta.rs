@@ -4,15 +4,17 @@
 //! the stored elements plus the weight of the changes before it.
 
 use crate::keyspace::elements::cache::StoredCache;
+use crate::keyspace::elements::prefix_sums::PrefixSums;
 use crate::keyspace::entry::Key;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::value_type::ValueKind;
 use std::cell::{OnceCell, RefCell};
 use std::collections::VecDeque;
+use std::iter::Peekable;
 use std::sync::Arc;
 
 /// A block with this many changes is split in two.
-const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
+pub(super) const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 
 /// The state of one element, where it differs from the store.
 #[derive(Clone, Debug)]
@@ -22,6 +24,8 @@ pub(crate) struct ElementChange {
     /// several cache misses.
     pub(super) stored_rank: OnceCell<u64>,
     pub(crate) is_stored: bool,
+    /// The number of the run that made it.
+    pub(crate) run: u64,
     /// `None` if the element is removed.
     pub(crate) value: Option<Arc<Vec<u8>>>,
 }
@@ -59,6 +63,8 @@ struct Block {
 #[derive(Debug, Default)]
 pub(crate) struct Delta {
     blocks: Vec<Block>,
+    /// Of the weights of the blocks. Only access by rank needs them, and they last until a block is added or removed.
+    sums: OnceCell<PrefixSums>,
     weight: i64,
     /// Includes the keys of all changes that lack their stored rank.
     pub(super) unranked: RefCell<Vec<Key>>,
@@ -94,21 +100,41 @@ impl Delta {
         let (block, Ok(position) | Err(position)) = self.find(stored_key);
         let own =
             self.blocks.get(block).map_or(0, |block| block.changes.range(..position).map(ElementChange::weight).sum());
-        own + self.blocks[..block].iter().map(|block| block.weight).sum::<i64>()
+        own + self.weight_of_blocks(block)
+    }
+
+    /// The weight of the first `count` blocks.
+    fn weight_of_blocks(&self, count: usize) -> i64 {
+        if count == 0 {
+            return 0;
+        }
+        let weights = || self.blocks.iter().map(|block| block.weight).collect();
+        self.sums.get_or_init(|| PrefixSums::new(weights())).sum(count)
+    }
+
+    /// Returns the number of blocks whose changes all lie among the first `rank` elements.
+    fn blocks_up_to(&self, rank: u64) -> usize {
+        let mut low = 0;
+        let mut high = self.blocks.len();
+        while low < high {
+            let middle = low.midpoint(high);
+            let block = &self.blocks[middle];
+            let last = block.changes.back().expect("no block is empty");
+            if last.end_rank(self.weight_of_blocks(middle) + block.weight - last.weight()) <= rank {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
     }
 
     /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes.
     /// All changes must have their stored ranks.
-    pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
-        let mut blocks = &self.blocks[..];
-        let mut weight = 0;
-        while let [block, rest @ ..] = blocks
-            && block.changes.back().is_some_and(|last| last.end_rank(weight + block.weight - last.weight()) <= rank)
-        {
-            blocks = rest;
-            weight += block.weight;
-        }
-        let mut changes = blocks.iter().flat_map(|block| &block.changes).peekable();
+    pub(super) fn seek(&self, rank: u64) -> (u64, Peekable<impl Iterator<Item = &ElementChange>>) {
+        let skipped = self.blocks_up_to(rank);
+        let mut weight = if skipped == self.blocks.len() { self.weight } else { self.weight_of_blocks(skipped) };
+        let mut changes = self.blocks[skipped..].iter().flat_map(|block| &block.changes).peekable();
         while let Some(change) = changes.next_if(|change| change.end_rank(weight) <= rank) {
             weight += change.weight();
         }
@@ -122,10 +148,11 @@ impl Delta {
         if let Some(change) = &change
             && change.stored_rank.get().is_none()
         {
-            self.unranked.get_mut().push(Arc::clone(&change.stored_key));
+            self.note_unranked(&change.stored_key);
         }
         if self.blocks.is_empty() {
             self.blocks.push(Block::default());
+            self.sums.take();
         }
         let block = &mut self.blocks[number];
         let before = match (position, change) {
@@ -142,12 +169,47 @@ impl Delta {
         self.weight += difference;
         if block.changes.len() >= BLOCK_MAX {
             let changes = block.changes.split_off(BLOCK_MAX / 2);
+            block.changes.shrink_to_fit();
             let weight = changes.iter().map(ElementChange::weight).sum();
             block.weight -= weight;
             self.blocks.insert(number + 1, Block { changes, weight });
+            self.sums.take();
         } else if block.changes.is_empty() {
             self.blocks.remove(number);
+            self.sums.take();
+        } else {
+            if block.changes.len() < block.changes.capacity() / 4 {
+                block.changes.shrink_to_fit();
+            }
+            if let Some(sums) = self.sums.get_mut() {
+                sums.add(number, difference);
+            }
         }
         before
+    }
+
+    fn note_unranked(&mut self, stored_key: &Key) {
+        // A script may change one element millions of times.
+        if self.unranked.get_mut().len() > 2 * BLOCK_MAX * self.blocks.len() {
+            self.list_unranked();
+        }
+        self.unranked.get_mut().push(Arc::clone(stored_key));
+    }
+
+    fn list_unranked(&mut self) {
+        let unranked = self.iter().filter(|change| change.stored_rank.get().is_none());
+        self.unranked = RefCell::new(unranked.map(|change| Arc::clone(&change.stored_key)).collect());
+    }
+
+    /// Drops all changes that a run has made.
+    pub(crate) fn drop_run(&mut self, run: u64) {
+        for block in &mut self.blocks {
+            block.changes.retain(|change| change.run != run);
+            block.weight = block.changes.iter().map(ElementChange::weight).sum();
+        }
+        self.blocks.retain(|block| !block.changes.is_empty());
+        self.sums.take();
+        self.weight = self.blocks.iter().map(|block| block.weight).sum();
+        self.list_unranked();
     }
 }

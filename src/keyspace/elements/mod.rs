@@ -5,8 +5,9 @@
 
 mod cache;
 pub(crate) mod delta;
+mod prefix_sums;
 
-use crate::keyspace::elements::delta::{Delta, ElementChange};
+use crate::keyspace::elements::delta::{BLOCK_MAX, Delta, ElementChange};
 use crate::keyspace::entry::{EntryValue, Key};
 use crate::keyspace::stop::Stop;
 use crate::service::reply::{Reply, StoredValue};
@@ -41,10 +42,18 @@ impl Element {
 
     /// Converts the value into a reply, without reading it.
     pub(crate) fn reply(self) -> Reply<'static> {
+        let len = self.len();
+        self.reply_range(0..len)
+    }
+
+    /// Like [`Element::reply`], for a part of the value.
+    pub(crate) fn reply_range(self, range: Range<usize>) -> Reply<'static> {
         match self.value {
+            EntryValue::InMemory(bytes) if range.len() < bytes.len() => Reply::bytes(&bytes[range]),
             EntryValue::InMemory(bytes) => Reply::Bytes(Arc::unwrap_or_clone(bytes).into()),
             EntryValue::Stored(located) => {
-                Reply::Stored(StoredValue { key: self.stored_key.into(), range: 0..located.value_bytes, located })
+                let range = range.start as u32..range.end as u32;
+                Reply::Stored(StoredValue { key: self.stored_key.into(), range, located })
             }
         }
     }
@@ -163,15 +172,22 @@ impl Elements<'_> {
     pub(super) fn range(&self, first: u64, count: usize) -> Result<Vec<Element>, Stop> {
         self.rank_changes()?;
         let mut found = Vec::with_capacity(count);
-        let (mut next_stored, changes) = self.delta.seek(if count > 0 { first } else { 0 });
-        let mut changes = changes.peekable();
+        let (mut next_stored, mut changes) = self.delta.seek(if count > 0 { first } else { 0 });
+        let mut removals = 0;
         while found.len() < count {
+            // A script that reads a range again and again must not pass all that it has removed there each time.
+            if removals == BLOCK_MAX {
+                (next_stored, changes) = self.delta.seek(first + found.len() as u64);
+                removals = 0;
+            }
             if let Some(change) = changes.next_if(|change| change.stored_rank() == next_stored) {
                 if let Some(value) = &change.value {
                     found.push(Element {
                         stored_key: change.stored_key.to_vec(),
                         value: EntryValue::InMemory(Arc::clone(value)),
                     });
+                } else {
+                    removals += 1;
                 }
                 if change.is_stored {
                     next_stored += 1;
@@ -193,18 +209,26 @@ impl Elements<'_> {
 
     /// Prepares the change that gives an element this value. Also returns the length of its present value, if it
     /// exists.
-    pub(crate) fn prepare(&self, key: &[u8], value: Option<Vec<u8>>) -> Result<(ElementChange, Option<usize>), Stop> {
+    pub(crate) fn prepare(
+        &self,
+        key: &[u8],
+        value: Option<Vec<u8>>,
+        run: u64,
+    ) -> Result<(ElementChange, Option<usize>), Stop> {
         let stored_key = self.stored_key(key);
         let value = value.map(Arc::new);
         if let Some(change) = self.delta.get(&stored_key) {
             let length = change.value.as_ref().map(|value| value.len());
-            return Ok((ElementChange { value, ..change.clone() }, length));
+            return Ok((ElementChange { run, value, ..change.clone() }, length));
         }
         let length = |located: &Located| located.value_bytes as usize;
         let (stored_rank, length) = match self.delta.stored.borrow().find(&stored_key) {
             Some((rank, located)) => (OnceCell::from(rank), located.map(length)),
             None => (OnceCell::new(), self.read(|index| index.lookup(&stored_key).as_ref().map(length))?),
         };
-        Ok((ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), value }, length))
+        Ok((
+            ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), run, value },
+            length,
+        ))
     }
 }

@@ -3,6 +3,7 @@
 
 use super::status::Status;
 use crate::runtime::promise::Waker;
+use crate::service::chunks::ReplyChunks;
 use crate::service::standing::Standing;
 use std::time::Instant;
 
@@ -150,6 +151,8 @@ pub(crate) enum Step {
 /// A reply, as protobuf.
 pub(crate) struct ReplyMessage {
     pub(crate) bytes: Vec<u8>,
+    /// What follows `bytes` in the large reply to a unary gRPC call.
+    pub(crate) rest: Option<Box<dyn ReplyChunks>>,
     /// Its share of a memory budget. The transport drops it once the bytes are sent.
     pub(crate) reservation: Option<Box<dyn Send>>,
 }

@@ -35,6 +35,8 @@ pub(crate) struct Status {
 }
 
 impl Status {
+    pub(crate) const REPLY_TOO_LONG: Status =
+        Status::constant(Code::ResourceExhausted, "a reply has at most 2 GiB; work on the range in pages");
     pub(crate) const OK: Status = Status::constant(Code::Ok, "");
     pub(crate) const NO_LEADER: Status = Status::constant(Code::Unavailable, "etcdserver: no leader");
     /// The only error of a write that may have taken effect: clients take all others to mean that it has not.
@@ -88,6 +90,15 @@ impl Status {
 
     pub(crate) fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         Status { code, message: message.into() }
+    }
+
+    /// The error for a reply that needs more than all the `memory` for replies.
+    pub(crate) fn reply_exceeds(memory: usize) -> Status {
+        let text = format!(
+            "the reply needs more than {} MiB of memory; set a limit, and read the range in pages",
+            memory >> 20
+        );
+        Status::new(Code::ResourceExhausted, text)
     }
 }
 

@@ -111,7 +111,7 @@ impl Client {
         let flags = [('P', self.is_subscriber()), ('x', self.details.queued.is_some()), ('b', self.details.is_blocked)];
         let flags: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
         let (queued, queued_bytes) = self.details.queued.map_or((-1, 0), |(count, bytes)| (count as i64, bytes));
-        let unsent = self.record.session.replies.with(|slots| slots.unsent());
+        let unsent = self.record.session.replies.with(|slots| slots.unsent() + slots.messages.memory());
         format!(
             "id={id} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={} \
              db={database} sub={channels} psub={patterns} ssub=0 multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 \

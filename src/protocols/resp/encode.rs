@@ -4,12 +4,22 @@ use crate::commands::errors::error_line;
 use crate::commands::numbers::double_text;
 use crate::replica::outcome::Cause;
 use crate::service::fault::FaultKind;
-use crate::service::format::{ReplyFormat, ReplyWriter};
+use crate::service::fields::split_fields;
+use crate::service::format::{FieldsFormat, ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Status;
 
 /// Errors are truncated to this length, because some repeat what the client sent.
 const ERROR_BYTES_MAX: usize = 1 << 10;
+
+/// An array of bulk strings, like a request.
+const FIELDS: FieldsFormat = FieldsFormat {
+    translate: |value, out| put_request(out, split_fields(value).expect("the value was verified").iter().copied()),
+    length: |fields| {
+        let head = "*\r\n".len() + itoa::Buffer::new().format(fields.count).len();
+        head + fields.count * "$\r\n\r\n".len() + fields.text_bytes
+    },
+};
 
 /// Bits of a format's tag that hide replies: they encode to nothing, and only their status is known. For the attempts
 /// of blocking commands.
@@ -103,6 +113,13 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
             out.stored(stored);
             out.bytes.extend_from_slice(b"\r\n");
         }
+        Reply::Pinned(value) => {
+            head(bytes, b'$', value.bytes.into());
+            out.pinned(value.clone());
+            out.bytes.extend_from_slice(b"\r\n");
+        }
+        Reply::StoredFields(stored) => out.stored_fields(stored, FIELDS),
+        Reply::PinnedFields(fields) => out.pinned_fields(fields.clone(), FIELDS),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
             let kind = match reply {
                 Reply::Set(_) if resp3 => b'~',

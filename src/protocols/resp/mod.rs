@@ -54,10 +54,11 @@ use crate::protocols::resp::session::SessionCommand;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
-use crate::service::limits::LONG_TIMEOUT_MS;
+use crate::service::limits::{LEVEL_2_ARGUMENTS_MAX, LONG_TIMEOUT_MS};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::{ClientSession, SocketAddresses};
+use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::{Command as Metric, Status};
 use apexkv_client::user::Need;
 use std::sync::Arc;
@@ -73,6 +74,8 @@ pub(crate) const NO_SLOT: &[u8] = b"-ERR max number of clients reached\r\n";
 /// The last reply to an HTTP request. Closing the connection keeps web pages from writing keys.
 const TO_BROWSERS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     This port is for clients of ApexKV. The status page is on the admin port: port + 1000, usually 10001.\n";
+const TOO_MANY_ARGUMENTS: &str =
+    "so many arguments need feature level 3; split the request, or run `apexkv-client upgrade`";
 /// How often a subscriber's thread checks whether the leader has changed.
 const SUBSCRIBER_POLL: Duration = Duration::from_millis(500);
 
@@ -197,6 +200,9 @@ impl Protocol for Resp {
             return Decoded::Last(self.state.format(), Reply::Encoded(TO_BROWSERS.to_vec()), bytes);
         }
         let action = match command {
+            _ if args.len() > LEVEL_2_ARGUMENTS_MAX && !Feature::LargeEntries.is_available_at(context.level) => {
+                Err(Stop::Abort(TOO_MANY_ARGUMENTS.into()))
+            }
             Some(command) => self.call(command, args, context),
             None => match session::find(&args[0], self.state.sentinel.is_some()) {
                 Some(row) if row.name == "quit" => return Decoded::Last(self.state.format(), Reply::OK, bytes),

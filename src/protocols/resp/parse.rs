@@ -4,7 +4,7 @@
 use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::{Args, Spans};
 use crate::protocols::resp::encode::put_request;
-use crate::service::limits::{ARGUMENTS_MAX, LINE_BYTES_MAX, REQUEST_EXTRA_BYTES};
+use crate::service::limits::{ARGUMENTS_MAX, LINE_BYTES_MAX, REQUEST_BYTES_MAX};
 use std::borrow::Cow;
 
 /// Whether a connection that begins with this byte speaks the Redis protocol.
@@ -53,17 +53,20 @@ fn array<'a>(
         let Some((count, next)) = line(bytes, 1, "too big mbulk count string")? else {
             return Ok(Split::Incomplete(bytes.len() + 1));
         };
-        let count =
-            parse_integer(count).filter(|count| *count <= ARGUMENTS_MAX as i64).ok_or("invalid multibulk length")?;
+        let count = parse_integer(count).filter(|count| *count <= i32::MAX.into()).ok_or("invalid multibulk length")?;
+        if count > ARGUMENTS_MAX as i64 {
+            return Err(
+                format!("invalid multibulk length: a request has at most {ARGUMENTS_MAX} arguments; split it").into()
+            );
+        }
         if count <= 0 {
             return Ok(Split::Nothing(next));
         }
         *progress = ParseProgress { at: next, left: count as usize };
     }
-    let bytes_max = value_bytes_max + REQUEST_EXTRA_BYTES;
     let mut spans = Spans::new();
     // Many arguments may follow: let the buffer double.
-    let unknown = || (2 * bytes.len()).min(bytes_max).max(bytes.len() + 1);
+    let unknown = || (2 * bytes.len()).min(REQUEST_BYTES_MAX).max(bytes.len() + 1);
     while progress.left > 0 {
         let Some((length, start)) = line(bytes, progress.at + 1, "too big bulk count string")? else {
             return Ok(Split::Incomplete(unknown()));
@@ -74,8 +77,11 @@ fn array<'a>(
         let length =
             parse_integer(length).and_then(|length| usize::try_from(length).ok()).ok_or("invalid bulk length")?;
         let end = start.saturating_add(length).saturating_add(2);
-        if length > value_bytes_max || end > bytes_max {
+        if length > value_bytes_max {
             return Err(too_long(length, value_bytes_max));
+        }
+        if end > REQUEST_BYTES_MAX {
+            return Err(format!("a request has at most {} MiB; split it", REQUEST_BYTES_MAX >> 20).into());
         }
         if end > bytes.len() {
             return Ok(Split::Incomplete(if progress.left == 1 { end } else { end.max(unknown()) }));

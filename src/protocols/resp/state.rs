@@ -18,7 +18,7 @@ use crate::replica::permissions::Permissions;
 use crate::service::cluster::SentinelPort;
 use crate::service::fault::Fault;
 use crate::service::format::{ReplyFormat, ReplySummary};
-use crate::service::limits::{QUEUED_BYTES_MAX, QUEUED_COMMANDS_MAX, timeout_ms};
+use crate::service::limits::{QUEUE_BYTES_MIN, timeout_ms};
 use crate::service::memory::Reservation;
 use crate::service::pubsub::{Subscriptions, TopicKind};
 use crate::service::reply::Reply;
@@ -182,11 +182,11 @@ impl MultiQueue {
                     bytes += script.text.len();
                 }
             }
-            if commands.len() >= QUEUED_COMMANDS_MAX || self.memory.bytes() + bytes > QUEUED_BYTES_MAX {
-                let mib = QUEUED_BYTES_MAX >> 20;
-                return Err(Stop::Abort(
-                    format!("a transaction has at most {QUEUED_COMMANDS_MAX} commands and {mib} MiB; split it").into(),
-                ));
+            let share = self.memory.share().limit();
+            let bytes_max = QUEUE_BYTES_MIN.clamp(share / 2, share);
+            if self.memory.bytes() + bytes > bytes_max {
+                let mib = bytes_max >> 20;
+                return Err(Stop::Abort(format!("a transaction has at most {mib} MiB on this node; split it").into()));
             }
             if !self.memory.try_grow(bytes) {
                 return Err(Stop::Abort(Fault::overload(
@@ -360,3 +360,6 @@ pub(super) fn require_admin(context: &Context<'_>) -> Result<(), Fault> {
         Err(Fault::coded("NOPERM only admins may run this command"))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -16,8 +16,11 @@ use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{LocalCommand, RespState};
+use crate::replica::event::Slot as SlotId;
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
+use crate::service::limits::SENTINEL_SESSION_BYTES;
+use crate::service::memory::Share;
 use crate::service::pubsub::keyspace::need_to_subscribe;
 use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, Subscriptions, TopicKind};
 use crate::service::reply::Reply;
@@ -82,8 +85,8 @@ pub(super) fn run(
     client.pipeline.wait_for_replies()?;
     if command.ends_with("unsubscribe") {
         let reply = unsubscribe(state.subscriptions.as_mut(), kind, names, format, &command);
-        state.publish();
-        client.reply(format, reply);
+        let slot = client.session.replies.reserve_slot();
+        confirm(state, client, slot, &reply);
         return Ok(Flow::Continue);
     }
     let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared).into());
@@ -133,12 +136,22 @@ pub(super) fn run(
             (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue)
         }
     };
+    confirm(state, client, slot, &reply);
+    Ok(flow)
+}
+
+/// Sends the reply to a change of subscriptions. It counts as a message, because a client like Celery subscribes to
+/// the results of all its tasks before it reads anything.
+fn confirm(state: &RespState, client: &mut ConnectedClient, slot: SlotId, reply: &Reply<'_>) {
     state.publish();
     let mut encoded = Encoded::default();
-    encoded.push(format, &reply);
-    client.session.replies.with(|slots| slots.fill(slot, encoded));
+    encoded.push(state.format(), reply);
+    if state.subscriptions.is_some() && state.sentinel.is_none() {
+        client.session.replies.fill_as_message(slot, encoded);
+    } else {
+        client.session.replies.with(|slots| slots.fill(slot, encoded));
+    }
     client.pipeline.note_output();
-    Ok(flow)
 }
 
 /// Returns where a new subscription begins, or `None` on timeout. It takes a linearizable read: this node may lag, and
@@ -183,8 +196,8 @@ fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8
     if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
 }
 
-/// Returns the empty subscriptions of a client. On the Sentinel port, they have channels of their own and need no
-/// permissions.
+/// Returns the empty subscriptions of a client. On the Sentinel port, they have channels and memory of their own,
+/// and need no permissions.
 fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> Subscriptions {
     let node = client.node();
     let (channels, caller) = match sentinel {
@@ -192,7 +205,11 @@ fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> S
         None => (&node.shared.channels, Some(Arc::clone(&client.session.caller))),
     };
     let subscriber = Subscriber { replies: Arc::clone(&client.session.replies), caller };
-    Subscriptions::new(Arc::clone(channels), subscriber, node.outlet.memory.session.reservation())
+    let memory = match sentinel {
+        Some(_) => Share::new(SENTINEL_SESSION_BYTES, Arc::default()).reservation(),
+        None => node.outlet.memory.session.reservation(),
+    };
+    Subscriptions::new(Arc::clone(channels), subscriber, memory)
 }
 
 /// Replies with an error and closes. Libraries resubscribe after a disconnect, but few do after an error.

@@ -16,7 +16,7 @@ use crate::service::limits::{WATCHED_BYTES_MAX, WATCHED_KEYS_MAX};
 use crate::service::reply::{PENDING_VERSION, Reply};
 use crate::service::reply_queue::Closed;
 use apexkv_client::protocol::Status;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 pub(super) fn multi(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
@@ -92,11 +92,19 @@ pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_
     Ok(Reply::Silent)
 }
 
-/// Returns the distinct keys of a WATCH that are not watched yet.
-fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> Vec<&'a [u8]> {
-    let mut known: HashSet<&[u8]> =
-        watched.iter().filter(|watched| watched.database == args.database).map(|watched| &*watched.key).collect();
-    args.from(1).filter(|key| known.insert(key)).take(WATCHED_KEYS_MAX + 1).collect()
+/// Returns the distinct keys of a WATCH that are not watched yet, or enough of them to exceed the limit.
+fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> BTreeSet<&'a [u8]> {
+    let mut keys = BTreeSet::new();
+    for key in args.from(1) {
+        keys.insert(key);
+        if keys.len() > WATCHED_KEYS_MAX {
+            return keys;
+        }
+    }
+    for watched in watched.iter().filter(|watched| watched.database == args.database) {
+        keys.remove(&*watched.key);
+    }
+    keys
 }
 
 fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &Args<'_>) -> Result<(), Stop> {
@@ -107,12 +115,12 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
     let count = transaction.watched.len() + keys.len();
     let bytes: usize = keys.iter().map(|key| key.len()).sum();
     if count > WATCHED_KEYS_MAX {
-        return Err(format!("a connection watches at most {WATCHED_KEYS_MAX} keys").into());
+        return Err(format!("a connection watches at most {WATCHED_KEYS_MAX} keys; use a script instead").into());
     }
-    if count > 1
-        && transaction.watched.iter().map(|watched| watched.key.len()).sum::<usize>() + bytes > WATCHED_BYTES_MAX
-    {
-        return Err(format!("the keys that a connection watches have at most {WATCHED_BYTES_MAX} bytes").into());
+    if transaction.watched.iter().map(|watched| watched.key.len()).sum::<usize>() + bytes > WATCHED_BYTES_MAX {
+        return Err(
+            format!("a connection watches at most {WATCHED_BYTES_MAX} bytes of keys; use a script instead").into()
+        );
     }
     let memory = transaction.watched_memory.get_or_insert_with(|| context.session_memory.reservation());
     if !memory.try_grow(bytes + keys.len() * 2 * size_of::<WatchedKey>()) {

@@ -143,3 +143,52 @@ fn a_new_leader_accepts_no_entries_for_which_the_others_may_have_no_space() {
         assert!(!node.is_obstructed(false));
     }
 }
+
+/// Entries that each get an allowance of 100 ticks.
+struct LargeSizes;
+
+impl EntrySizes for LargeSizes {
+    fn fit(&self, _: u64, _: u64, _: u64) -> (u64, u64) {
+        (1, (4 << 20) + 1_000_000)
+    }
+}
+
+#[test]
+fn a_large_entry_gets_more_time_before_it_is_resent_or_its_leader_gives_up() {
+    let mut node = leader(10, 10);
+    for peer in [2, 3] {
+        receive(&mut node, peer, Message::Appended { matched: 1, round: 0 });
+    }
+    node.propose(1).expect("it leads");
+    let mut sent_at = Vec::new();
+    let mut now = 0;
+    while node.accepts_proposals() && now < 1_000 {
+        for envelope in node.ready(&LargeSizes).send {
+            if envelope.to == NodeId(2) && matches!(envelope.message, Message::Append { .. }) {
+                sent_at.push(now);
+            }
+        }
+        for peer in [2, 3] {
+            receive(&mut node, peer, Message::HeartbeatReply { round: 0, verified: 1, able: true, short: false });
+        }
+        node.tick(1);
+        now += 1;
+    }
+    assert_eq!(sent_at, [0, node.settings.resend_ticks + 100]);
+    assert_eq!(now, node.settings.stall_ticks + 100);
+}
+
+#[test]
+fn a_large_probe_that_is_dropped_gets_no_more_time() {
+    let mut node = leader(10, 10);
+    node.link_up(NodeId(2), true);
+    node.propose(1).expect("it leads");
+    node.ready(&LargeSizes);
+    node.dropped(NodeId(2));
+    for _ in 0..node.settings.resend_ticks {
+        assert!(appends(&mut node).is_empty());
+        receive(&mut node, 2, Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false });
+        node.tick(1);
+    }
+    assert_eq!(appends(&mut node).len(), 1);
+}

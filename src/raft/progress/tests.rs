@@ -47,10 +47,10 @@ fn appends_that_arrive_slowly_are_not_sent_again() {
         assert_eq!(progress.next, 16, "the append counted as lost while it was arriving");
     }
     progress.tick(600, 600);
-    progress.tick(600, 600);
+    progress.tick(600 + allowance_ticks(5_000_000), 600);
     assert_eq!(progress.mode, ProgressMode::Probe, "nothing arrives any more");
     assert_eq!(progress.next, 11, "nothing arrives any more");
-    progress.sent(5, 5_000_000, 600);
+    progress.sent(5, 4_000_000, 600);
     progress.note_arriving(600);
     progress.tick(599, 600);
     assert!(!progress.may_send(15, 16 << 20), "a probe that still arrives is sent again");

@@ -5,16 +5,14 @@ use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
 use crate::replica::hold::{HeldBatch, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause, Outcome};
-use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::replica::time::HANDOVER;
 use crate::replica::waiting::PendingRequests;
 use crate::replica::{PERMISSIONS_CHANGED, Replica, bound, listed};
 use crate::storage::files::origin::fence_in;
-use crate::storage::files::record;
-use crate::storage::log::LogSpace;
-use crate::storage::log::spare::Purpose;
+use crate::storage::files::{record, summary};
 
 const OTHER_TERM: &str = "the leader has changed since the request was sent; try again";
+const BEHIND_LARGE_ENTRY: &str = "the transaction waits for an earlier one that changes many keys; try again";
 const FIRST_UPGRADE: &str = "this new cluster is waiting for all its members to connect; try again";
 
 impl<C: Clone> Replica<C> {
@@ -47,7 +45,9 @@ impl<C: Clone> Replica<C> {
 
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
-        for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.now) {
+        for HeldBatch { batch, refusal, .. } in
+            self.held.take_expired(self.now.saturating_sub(self.grace.timeouts_ms()))
+        {
             self.refuse(&batch, refusal, true);
         }
     }
@@ -103,6 +103,10 @@ impl<C: Clone> Replica<C> {
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
         }
+        // A bound record is validated against the keys of the pending entries, and those of a large one are unknown.
+        if self.applier.has_large_pending() && bound::has_bound_record(&batch.records) {
+            return Err(WriteRefusal::new(RefusalReason::Backlog, BEHIND_LARGE_ENTRY.into()));
+        }
         let clock =
             self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
@@ -118,34 +122,30 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER))
                 .counted(|all| &all.busy_no_leader));
         };
-        let mut records = std::mem::take(&mut batch.records);
+        self.charge_removals(&batch.records);
+        let records = std::mem::take(&mut batch.records);
         if let Some(fence) = fence_in(&records) {
             self.fences.raise(fence);
         }
         if let Some(clock) = clock {
-            records.splice(..0, clock);
+            self.stage_proposals(clock, EntryId { term, index }, 1);
             self.clock.note_record();
         }
-        self.stage_proposals(records, EntryId { term, index }, clocks + writes);
+        let first = EntryId { term, index: index + clocks };
+        self.stage_proposals(records, first, writes);
         let is_patient = bound_term.is_some() && self.admission_control;
-        self.waiting.add_writes(batch, EntryId { term, index: index + clocks }, deadline, is_patient);
+        self.waiting.add_writes(batch, first, deadline, is_patient);
         Ok(())
     }
 
     /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before
     /// them.
     fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), WriteRefusal> {
-        // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
-        if self.applier.index_bytes() >= self.limits.index_bytes && record::may_grow_index(records) {
-            let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a \
-                        higher limit";
-            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text))
-                .counted(|all| &all.busy_index));
-        }
+        self.check_headroom(records)?;
         let backlog = self.check_backlog(bytes);
         // Check the space even if there is a backlog: a batch must not be held only to fail afterwards.
         if backlog.is_ok() || self.admission_control {
-            self.check_space(records, bytes, || !record::may_add_values(records))?;
+            self.check_space(records, bytes, || !summary::may_add_values(records))?;
         }
         backlog
     }
@@ -158,6 +158,7 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.check_backlog(records.len())?;
         }
+        self.pace_removals(records)?;
         self.check_space(records, records.len(), || true)
     }
 
@@ -185,29 +186,5 @@ impl<C: Clone> Replica<C> {
             return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_quorum));
         }
         Ok(())
-    }
-
-    /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only
-    /// delete keys, which is allowed on a full disk.
-    fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), WriteRefusal> {
-        if let Err(busy) = self.check_cluster_space(records, &removes) {
-            let reason = if self.node.has_full_voter() { RefusalReason::Persistent } else { RefusalReason::Backlog };
-            return Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_nodes));
-        }
-        let space = self.log.room(bytes);
-        self.preparing.note_space(space);
-        let may_remove = self.preparing.is_disk_full() && removes();
-        let fits =
-            if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
-        if fits {
-            return Ok(());
-        }
-        let reason = if self.preparing.has_failed(space, self.now) {
-            RefusalReason::Persistent
-        } else {
-            RefusalReason::NoSegment
-        };
-        let busy = if may_remove { Busy::new(Cause::Disk, TOO_MANY_DELETES) } else { self.preparing.refuse(space) };
-        Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_room))
     }
 }

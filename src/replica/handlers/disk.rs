@@ -1,5 +1,6 @@
 //! Issues the log writer's jobs, handles their completions, and reports the disk's health to the core.
 
+use crate::raft::allowance_ticks;
 use crate::replica::Replica;
 use crate::storage::files::feature::Feature;
 use crate::storage::log::jobs::{Completion, Job};
@@ -17,7 +18,9 @@ impl<C: Clone> Replica<C> {
         if let Some((job, last)) = self.log.next_job(self.node.commit()) {
             self.disk.sequence = if last > 0 { Some(self.node.issue_write(last)) } else { None };
             self.disk.write_since = Some(self.now);
+            self.disk.write_allowance = 0;
             if let Job::Batch(batch) = &job {
+                self.disk.write_allowance = allowance_ticks(batch.bytes()).into();
                 self.preparing.bulk_load.note_batch(batch.bytes());
             }
             self.actions.jobs.push(job);
@@ -37,6 +40,7 @@ impl<C: Clone> Replica<C> {
             Completion::Listed(segment) => {
                 self.log.add_prepared(segment);
                 self.preparing.succeeded();
+                self.maintenance.progress_at = self.now;
                 // Expiry records get the new segment before held batches can fill it.
                 self.clock.retry_now();
             }
@@ -83,8 +87,9 @@ impl<C: Clone> Replica<C> {
     }
 
     pub(crate) fn report_disk_health(&mut self) {
-        let since = [self.disk.hard_state_since, self.disk.write_since].into_iter().flatten().min();
-        let waited = since.map_or(0, |since| self.now - since);
+        let write_due = self.disk.write_since.map(|since| since + self.disk.write_allowance);
+        let since = [self.disk.hard_state_since, write_due].into_iter().flatten().min();
+        let waited = since.map_or(0, |since| self.now.saturating_sub(since));
         let has_space = self.has_space_to_lead(SPACE_TO_LEAD);
         let full = !has_space && self.preparing.is_disk_full();
         let stall = self.limits.disk_stall_ms;

@@ -7,8 +7,11 @@ use crate::replica::Replica;
 use crate::replica::admission::AdmissionState;
 use crate::replica::handover::HandoverPhase;
 
-/// Maximum duration of a drain in milliseconds, enough for the longest script.
+/// Maximum duration of a drain in milliseconds. No request is admitted meanwhile, so a longer run is left to the next
+/// leader.
 const DRAIN_MS: u64 = 600;
+/// A drain takes up to this much longer for a large entry, without which no follower could take over.
+const LARGE_ENTRY_MS: u64 = 3_000;
 /// How long a stopping leader waits for its leadership transfer, and then to learn who the next leader is.
 const STOP_WAIT_MS: u64 = 1_000;
 
@@ -79,6 +82,8 @@ impl<C: Clone> Replica<C> {
     /// Advances the handover when a phase has finished or timed out.
     pub(crate) fn tick_handover(&mut self) {
         match self.handover.phase {
+            HandoverPhase::Draining { until, .. }
+                if self.applier.has_large_pending() && self.now < until + LARGE_ENTRY_MS => {}
             HandoverPhase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
             // A stopping node does not reopen admission: it could not complete the requests.
             HandoverPhase::Transferring { .. } if self.handover.stopping => {

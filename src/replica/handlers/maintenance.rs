@@ -19,6 +19,8 @@ const QUIET_GAIN_DIVISOR: u64 = 2;
 /// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted
 /// none for this many ticks. The member may be restarting or freeing space, and has no space for a snapshot.
 const RESTART_TICKS: u32 = 60_000;
+/// The next step towards free space follows the last within this many times `Limits::merge_look_ms`, if there is one.
+const PROGRESS_INTERVALS: u64 = 3;
 /// The history may keep the inputs of a merge on the disk for this long, for the previous values in them.
 const HISTORY_PIN_MS: u64 = 600_000;
 /// It keeps none while the disk has less free space than this many segments.
@@ -43,13 +45,18 @@ impl<C: Clone> Replica<C> {
 
     /// Handles the completion of a maintenance job by the log writer.
     pub(crate) fn on_maintenance_done(&mut self, completion: Completion) {
+        if matches!(completion, Completion::Hinted(_) | Completion::Retired(_) | Completion::Merged(_)) {
+            self.maintenance.progress_at = self.now;
+        }
         match completion {
             Completion::Hinted(_) => {
                 self.maintenance.hint.running = false;
                 self.maintenance.quiet_at = self.now + QUIET_INTERVALS * self.limits.merge_look_ms;
                 if self.may_gain_space() {
-                    // Merges can do more now.
                     self.maintenance.reclaiming_space = true;
+                }
+                if self.maintenance.reclaiming_space || self.is_disk_low() {
+                    // Merges can do more now.
                     self.maintenance.check_at = self.now;
                     self.maintenance.merge.retry_at = self.now;
                 }
@@ -133,13 +140,15 @@ impl<C: Clone> Replica<C> {
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
         self.request_scrub();
         (self.maintenance.file_bytes, self.maintenance.live_bytes) = self.log.file_bytes();
-        self.maintenance.disk_bytes = self.log.disk_bytes();
+        let disk_bytes = self.log.disk_bytes();
+        self.credit_removals(self.maintenance.disk_bytes.saturating_sub(disk_bytes));
+        self.maintenance.disk_bytes = disk_bytes;
         self.actions.discard.add(self.log.take_unpinned());
         self.reclaim_space();
         self.seal_if_quiet();
         self.request_retirement();
         if self.maintenance.merge.may_begin(self.now)
-            && let Some(job) = self.log.next_merge(self.preparing.is_disk_full()).or_else(|| self.tombstone_merge())
+            && let Some(job) = self.log.next_merge(self.is_disk_low()).or_else(|| self.tombstone_merge())
         {
             self.maintenance.merge.running = true;
             self.actions.merge = Some(job);
@@ -166,9 +175,9 @@ impl<C: Clone> Replica<C> {
     /// Compacts the history past the changes that pin the inputs of old merges, or of all merges if the disk is low.
     /// Returns false while chunks are left to free.
     fn release_dropped_files(&mut self) -> bool {
-        let is_low = self.preparing.is_disk_full()
+        let is_low = self.is_disk_low()
             || self.log.merges_lack_room()
-            || self.maintenance.free_bytes.is_some_and(|free| free < LOW_DISK_SEGMENTS * self.log.usual_bytes());
+            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes();
         let history = self.applier.store().history();
         while let Some(release) =
             self.maintenance.history_releases.pop_front_if(|release| is_low || release.due_at <= self.now)
@@ -206,10 +215,26 @@ impl<C: Clone> Replica<C> {
         if self.is_quiet() { self.log.next_tombstone_merge(&mut self.maintenance.tombstones) } else { None }
     }
 
+    /// Whether any free space is worth a merge.
+    pub(super) fn is_disk_low(&self) -> bool {
+        self.preparing.is_disk_full() || self.is_in_headroom()
+    }
+
+    /// Whether work goes on that may free space in a moment.
+    pub(super) fn is_freeing_space(&self) -> bool {
+        !self.maintenance.is_idle()
+            || self.disk.write_since.is_some()
+            || self.preparing.expects_spare(self.log.spares())
+            || self.now < self.maintenance.progress_at + PROGRESS_INTERVALS * self.limits.merge_look_ms
+    }
+
     /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values
     /// until the deletes are hinted.
     fn may_gain_space(&self) -> bool {
-        (self.preparing.is_disk_full() || self.log.merges_lack_room())
+        // In the headroom an early seal costs a regular segment, so it waits until nothing else frees space.
+        let has_settled =
+            self.maintenance.is_idle() && self.now >= self.maintenance.progress_at + self.limits.merge_look_ms;
+        (self.preparing.is_disk_full() || self.log.merges_lack_room() || (has_settled && self.is_in_headroom()))
             && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR
     }
 
@@ -218,8 +243,8 @@ impl<C: Clone> Replica<C> {
         if self.may_gain_space() {
             self.seal_early();
         }
-        self.maintenance.reclaiming_space =
-            self.preparing.is_disk_full() && (self.maintenance.reclaiming_space || self.log.has_many_spares());
+        let has_deletes = self.maintenance.reclaiming_space || self.log.has_many_spares();
+        self.maintenance.reclaiming_space = self.is_in_headroom() || (self.preparing.is_disk_full() && has_deletes);
     }
 
     /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node

@@ -8,6 +8,7 @@
 //! | `read_lease.rs` | asks, grants and the setting of read leases |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
+//! | `headroom.rs` | which writes may use the last space |
 //! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | the drain before a planned handover, and shutdown |
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
@@ -25,6 +26,7 @@ mod controller;
 mod direct_rounds;
 mod disk;
 mod handover;
+mod headroom;
 mod lateness;
 mod maintenance;
 mod orphans;

@@ -4,17 +4,18 @@
 //! checks its head.
 
 use crate::replica::Replica;
+use crate::replica::collector::OrphanRemovals;
 use crate::replica::handlers::time::RETRY_AFTER;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::index::sweep::SMALL_ORPHAN_ELEMENTS_MAX;
 
-/// Maximum number of elements in one entry. Applying them delays the clients' writes by about a millisecond.
-const ELEMENTS_MAX: usize = 1024;
 /// Maximum size of the entry's operations. It is also limited to a quarter of a segment, so that it needs no oversized
 /// one.
 const BYTES_MAX: u64 = 256 << 10;
 /// The limit on full disks, where the log continues in small segments.
 const BYTES_MAX_DISK_FULL: u64 = 16 << 10;
+/// A generous estimate of the disk space that the removal of an element takes until it is merged away.
+const REMOVAL_BYTES: u64 = 512;
 
 impl<C: Clone> Replica<C> {
     /// Whether [`Replica::collect_orphans`] has work to do. One entry is in flight at a time, and takes turns with the
@@ -35,27 +36,42 @@ impl<C: Clone> Replica<C> {
         if !self.may_collect_orphans() {
             return;
         }
-        let bytes_max = if self.are_disks_full() { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
-        let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
-        let mut keys: Vec<Box<[u8]>> = Vec::new();
-        let mut bytes = 0;
-        self.applier.store().visit_orphaned_elements(|key| {
-            bytes += Operation::Remove { key }.bytes() as u64;
-            let fits = keys.is_empty() || (keys.len() < ELEMENTS_MAX && bytes <= bytes_max);
-            if fits {
-                keys.push(key.into());
-            }
-            fits
-        });
-        let mut record = Vec::new();
-        let removals: Vec<_> = keys.iter().map(|key| Operation::Remove { key }).collect();
-        encode_operations(&mut record, &removals);
-        match self.propose_own(record, 1) {
+        let Some(removals) = self.next_removals() else { return };
+        match self.propose_own(removals.record(), 1) {
             Ok(entry) => {
                 self.collector.last_entry = entry.index;
                 self.held.note_overtaken();
             }
-            Err(_) => self.collector.retry_at = self.now + RETRY_AFTER,
+            Err(_) => {
+                self.collector.retry_at = self.now + RETRY_AFTER;
+                self.collector.end_pass();
+            }
         }
+    }
+
+    /// While disks are low, small orphans go first, and large ones are swept no faster than merges free their space.
+    fn next_removals(&mut self) -> Option<OrphanRemovals> {
+        let is_full = self.are_disks_full();
+        let is_low = is_full || self.is_in_headroom() || self.headroom.live_bytes_max.is_some();
+        let bytes_max = if is_full { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
+        let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
+        let free = self.headroom.own.free.min(self.headroom.majority.free);
+        let fits_all = !is_low && self.applier.store().orphaned_elements() * REMOVAL_BYTES < free;
+        if fits_all {
+            self.collector.end_pass();
+        }
+        let len_max = if fits_all { u64::MAX } else { SMALL_ORPHAN_ELEMENTS_MAX };
+        let mut removals = OrphanRemovals::default();
+        self.applier.store().visit_orphaned_elements(len_max, |key| removals.add(key, bytes_max));
+        if !removals.is_empty() {
+            return Some(removals);
+        }
+        // Clients get the last of the credit.
+        let lacks_credit = self.merges_set_the_pace() && self.headroom.removal_credit < self.log.usual_bytes() / 4;
+        if lacks_credit || (is_full && !self.maintenance.is_idle()) {
+            self.collector.retry_at = self.now + RETRY_AFTER;
+            return None;
+        }
+        self.collector.sweep(self.applier.store(), bytes_max)
     }
 }

@@ -15,8 +15,10 @@ impl<C: Clone> Replica<C> {
             Message::Append { prev, commit, .. } => (prev.index + 1, Some(*commit)),
             _ => (0, None),
         };
-        let has_space =
-            records.is_empty() || (!self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records));
+        let has_space = records.is_empty()
+            || (!self.snapshots.is_installing()
+                && !self.must_apply_first()
+                && self.has_space_for_append(first_sent, &records));
         let is_campaigning = matches!(envelope.message, Message::PreVote { .. } | Message::Vote { .. });
         let plan = self.node.step(envelope, has_space);
         if term == self.node.term() && !is_campaigning {
@@ -37,6 +39,11 @@ impl<C: Clone> Replica<C> {
         records.drain(..skip);
         self.clock.time.appended(term);
         self.stage(records);
+    }
+
+    /// Whether large entries fill the memory because they arrive faster than this node applies them.
+    fn must_apply_first(&self) -> bool {
+        self.applier.large_bytes() > self.limits.stage_bytes && self.applier.applied() < self.node.commit()
     }
 
     /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it.

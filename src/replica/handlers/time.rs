@@ -4,17 +4,15 @@ use crate::raft::{EntryId, NodeId};
 use crate::replica::Replica;
 use crate::replica::event::ReplicaMessage;
 use crate::replica::outcome::{Busy, Cause};
-use crate::replica::time::{HANDOVER, LeaderClock, TIME_UNKNOWN};
+use crate::replica::time::{EXPIRY_GROUP_MAX, HANDOVER, LeaderClock, TIME_UNKNOWN};
 use crate::storage::files::record::{Operation, encode_operation, encode_operations};
-use crate::storage::files::reserved::{CLOCK, lease_key};
+use crate::storage::files::reserved::{CLOCK, LEASES, lease_key};
 use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
 const BROADCAST_INTERVAL_MS: u64 = 50;
-/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous
-/// one, so with smaller groups clients could write keys faster than they expire.
-const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
-/// The limit on full disks, where the log continues in small segments. Longer keys expire once there is space again.
+/// [`EXPIRY_GROUP_MAX`] on full disks, where the log continues in small segments. Longer keys expire once there is
+/// space again.
 const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
 /// Delay before clock and expiry records are retried if the log had no space for them, in milliseconds.
 pub(super) const RETRY_AFTER: u64 = 100;
@@ -132,6 +130,8 @@ impl<C: Clone> Replica<C> {
         let postponed = store.postponed_expiry.lock().clone();
         orphans.retain(|of_lease| !of_lease.keys.iter().any(|(key, _)| postponed.covers(key)));
         expired.retain(|(key, _)| !postponed.covers(key));
+        let lease_time = time.saturating_sub(self.grace.leases.as_millis() as u64);
+        expired.retain(|(key, _)| !key.starts_with(LEASES) || self.applier.expires_at(key) <= lease_time);
         let groups = [orphan_records(&orphans), expiry_records(&expired)];
         let mut has_proposed = false;
         for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {
@@ -179,6 +179,7 @@ impl<C: Clone> Replica<C> {
     pub(super) fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
         self.admit_own(&records).map_err(|refusal| refusal.busy)?;
         let first = self.node.propose(count).ok_or_else(|| Busy::new(Cause::Leader, HANDOVER))?;
+        self.charge_removals(&records);
         self.stage_proposals(records, first, count);
         Ok(first)
     }

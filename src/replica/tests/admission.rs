@@ -28,6 +28,8 @@ struct TestLeader {
     followers_lag: bool,
     /// The followers report full disks.
     followers_full: bool,
+    /// Only the second node does.
+    second_full: bool,
     /// The followers report disks that do not respond.
     followers_stall: bool,
     /// The nodes that were sent `TimeoutNow`.
@@ -47,6 +49,7 @@ impl TestLeader {
             outcomes: BTreeMap::new(),
             followers_lag: false,
             followers_full: false,
+            second_full: false,
             followers_stall: false,
             successors: Vec::new(),
         };
@@ -89,7 +92,7 @@ impl TestLeader {
                     round,
                     verified: 0,
                     able: !self.followers_full && !self.followers_stall,
-                    short: self.followers_full,
+                    short: self.followers_full || (self.second_full && to == SECOND),
                 },
                 Message::TimeoutNow => {
                     self.successors.push(to);
@@ -268,7 +271,15 @@ fn a_full_index_or_a_lost_majority_fails_immediately_despite_a_backlog() {
 
 #[test]
 fn a_write_waits_while_the_disks_of_a_majority_stall() {
-    let mut leader = TestLeader::new(3, Limits::default());
+    write_during_a_stall(TestLeader::new(3, Limits::default()));
+}
+
+#[test]
+fn a_write_waits_while_one_voter_is_full_and_another_stalls() {
+    write_during_a_stall(TestLeader { second_full: true, ..TestLeader::new(3, Limits::default()) });
+}
+
+fn write_during_a_stall(mut leader: TestLeader) {
     leader.followers_lag = true;
     leader.followers_stall = true;
     leader.send(ClientBatch { deadline_ms: 5_000, ..set(1, 50) });
@@ -425,6 +436,22 @@ fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
         follower.turn();
     }
     assert!(follower.replica.has_space_for_append(1, &large));
+}
+
+#[test]
+fn long_work_puts_off_the_timeouts_of_held_and_patient_writes() {
+    let mut leader = TestLeader::with_small_backlog();
+    leader.followers_lag = true;
+    leader.replica().grace.timeouts = std::time::Duration::from_millis(100);
+    for slot in [1, 2] {
+        let mut batch = ClientBatch { deadline_ms: 50, ..set(slot, 600) };
+        bind_term(&mut batch.records, leader.replica().node().term());
+        leader.send(batch);
+    }
+    leader.pass(149);
+    assert!(leader.outcomes.is_empty(), "{:?}", leader.outcomes);
+    leader.pass(1);
+    assert_eq!(leader.outcomes.len(), 2);
 }
 
 // ---- the drain ----

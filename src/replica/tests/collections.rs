@@ -1,11 +1,15 @@
 //! Tests of garbage collection and of large entries, on a sole voter at feature level 3.
 
 use super::*;
+use crate::replica::headroom::DiskSpace;
 use crate::storage::files::record::{MAX_OPERATIONS_LEVEL_2, Op, TypedPut, bind_index, encode_ops};
-use crate::storage::files::reserved::element_prefix;
+use crate::storage::files::reserved::{NEVER, element_prefix};
 use crate::storage::files::value_type::{ValueKind, ValueType};
 
-fn upgraded(limits: Limits) -> Alone {
+/// More operations than feature level 2 allows.
+const MANY: u32 = MAX_OPERATIONS_LEVEL_2 as u32 + 100;
+
+pub(super) fn upgraded(limits: Limits) -> Alone {
     let mut alone = Alone::new(limits);
     alone.replica.enable_upgrades(Arc::default());
     alone.replica.enable_admission_control();
@@ -14,13 +18,13 @@ fn upgraded(limits: Limits) -> Alone {
     alone
 }
 
-fn record(ops: &[Op<'_>]) -> Vec<u8> {
+pub(super) fn record(ops: &[Op<'_>]) -> Vec<u8> {
     let mut record = Vec::new();
     encode_ops(&mut record, ops);
     record
 }
 
-fn head(key: &[u8], collection: u64, shrinks: bool) -> Op<'_> {
+pub(super) fn head(key: &[u8], collection: u64, shrinks: bool) -> Op<'_> {
     Op::Typed(TypedPut {
         key,
         value: b"",
@@ -111,9 +115,9 @@ fn a_full_disk_accepts_puts_that_shrink_and_collects_orphans() {
 }
 
 #[test]
-fn the_largest_entry_waits_for_its_segment_and_is_applied_in_short_turns() {
+fn an_entry_of_level_3_waits_for_its_segment_and_is_applied_in_short_turns() {
     let mut alone = upgraded(Limits::default());
-    let record = collection(b"k", 1, MAX_OPERATIONS_LEVEL_2 as u32 - 1);
+    let record = collection(b"k", 1, MANY - 1);
     assert!(record.len() > 2 << 20, "it is larger than a segment");
     alone.request(vec![Request::Write { slot: 0 }], record);
     let mut turns_within = 0;
@@ -132,7 +136,9 @@ fn the_largest_entry_waits_for_its_segment_and_is_applied_in_short_turns() {
     }
     let reply = reply.expect("it is answered");
     assert!(matches!(reply.outcome, Outcome::Written { .. }), "{reply:?}");
-    assert_eq!(turns_within, 2 * MAX_OPERATIONS_LEVEL_2 as u64 / Limits::default().apply_turn);
+    assert_eq!(turns_within, 2 * u64::from(MANY) / Limits::default().apply_turn);
+    let alone = alone.restart();
+    assert_eq!(alone.replica.applier.store().index().range(0..u64::MAX).count(), MANY as usize);
 }
 
 /// Proposes a large entry that removes the key `old` first. A lookup comes before it, and its reply has the key before
@@ -176,7 +182,7 @@ fn the_raft_thread_keeps_working_within_an_entry() {
         replies.extend(alone.turn().replies);
     }
     let outcomes: Vec<_> = replies.iter().map(|reply| (reply.slot, &reply.outcome)).collect();
-    let [(0, Outcome::Found(found)), (2, Outcome::Refused { .. }), (1, Outcome::Transacted(transacted))] = outcomes[..]
+    let [(0, Outcome::Found(found)), (1, Outcome::Transacted(transacted)), (2, Outcome::Refused { .. })] = outcomes[..]
     else {
         panic!("{outcomes:?}");
     };
@@ -196,4 +202,59 @@ fn a_write_that_times_out_within_its_entry_is_answered_once() {
     let outcomes: Vec<_> = replies.iter().map(|reply| (reply.slot, &reply.outcome)).collect();
     assert!(matches!(outcomes[..], [(0, Outcome::Found(_)), (1, Outcome::Unknown(_))]), "{outcomes:?}");
     assert!(!alone.has(b"old"));
+}
+
+#[test]
+fn the_position_of_a_failed_condition_saturates() {
+    let mut alone = upgraded(Limits { apply_turn: u64::MAX, ..Limits::default() });
+    let mut ops = vec![Op::from(Operation::Check { key: b"k", version: 0 }); MANY as usize];
+    ops.push(Operation::Present { key: b"k" }.into());
+    assert!(matches!(alone.write_record(record(&ops)), Outcome::Refused { operation: u16::MAX, current: 0 }));
+}
+
+#[test]
+fn a_watched_key_is_validated_against_a_large_record_of_the_same_batch() {
+    let mut alone = upgraded(Limits::default());
+    let absent = Op::from(Operation::Check { key: b"k", version: 0 });
+    let mut large = vec![absent; 5_000];
+    large.push(Operation::End { key: b"k", version: 0 }.into());
+    let mut records = record(&large);
+    let separator = Op::from(Operation::Check { key: NEVER, version: 0 });
+    for ops in [[absent, separator], [separator, absent]] {
+        let mut bound = record(&ops);
+        bind_index(&mut bound, alone.replica.applier.applied());
+        records.extend(bound);
+    }
+    alone.request((0..3).map(|slot| Request::Write { slot }).collect(), records);
+    let replies = alone.replies_of_turns(30);
+    let is_written = |reply: &Reply<()>| (reply.slot, matches!(reply.outcome, Outcome::Written { .. }));
+    assert_eq!(Vec::from_iter(replies.iter().map(is_written)), [(1, false), (0, true), (2, true)]);
+}
+
+#[test]
+fn a_large_write_gets_more_time_before_the_disk_counts_as_slow() {
+    let mut alone = upgraded(Limits::default());
+    let value = vec![0; 6 << 20];
+    alone.request(vec![Request::Write { slot: 0 }], record(&[Operation::Set { key: b"k", value: &value }.into()]));
+    // Its segment is prepared, and the previous one sealed. Then the log writer takes the batch and never ends.
+    alone.turn();
+    alone.turn();
+    assert!(matches!(alone.replica.flush().jobs[..], [Job::Batch(_)]));
+    alone.replica.tick(Limits::default().disk_slow_ms + 200);
+    assert!(alone.replica.node().may_campaign());
+    alone.replica.tick(20);
+    assert!(!alone.replica.node().may_campaign());
+}
+
+#[test]
+fn only_an_entry_of_level_3_needs_four_times_its_size_free_on_the_leader_and_a_majority() {
+    let mut alone = upgraded(Limits { apply_turn: u64::MAX, ..Limits::default() });
+    let ops = vec![Op::from(Operation::Present { key: b"k" }); MAX_OPERATIONS_LEVEL_2 + 1];
+    let enough = DiskSpace { free: 4 * record(&ops).len() as u64, size: 16 << 20 };
+    let low = DiskSpace { free: enough.free - 100, ..enough };
+    for (own, majority, is_refused) in [(enough, enough, false), (low, enough, true), (enough, low, true)] {
+        alone.replica.set_disk_space(own, majority);
+        assert_eq!(matches!(alone.write_record(record(&ops)), Outcome::Busy(_)), is_refused);
+    }
+    assert!(matches!(alone.write_record(record(&ops[1..])), Outcome::Refused { .. }));
 }

@@ -100,7 +100,7 @@ fn pass(node: &mut Fixture, ms: u64) {
 fn the_history_gives_up_merged_files_after_ten_minutes_or_when_the_disk_is_low() {
     let releases: [fn(&mut Fixture); 3] = [
         |node| pass(node, 600_000),
-        |node| node.replica.maintenance.free_bytes = Some(10 << 20),
+        |node| node.replica.headroom.own.free = 10 << 20,
         |node| node.replica.preparing.failed("no space".to_owned(), node.replica.now, 60_000),
     ];
     for release in releases {

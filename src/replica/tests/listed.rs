@@ -1,8 +1,8 @@
-//! Records of transactions that have listed keys.
+//! Records of transactions that have listed keys, and expiry that waits for transactions.
 
 use super::*;
 use crate::storage::files::record::bind_index;
-use crate::storage::files::reserved::LISTED;
+use crate::storage::files::reserved::{LISTED, lease_key};
 use crate::storage::index::prefixes::Prefixes;
 
 #[test]
@@ -45,4 +45,18 @@ fn only_the_expiry_of_contested_prefixes_is_postponed() {
     *alone.replica.applier.store().postponed_expiry.lock() = Prefixes::default();
     alone.pass(200);
     assert!(!alone.has(b"slot:a"));
+}
+
+#[test]
+fn long_work_puts_off_only_the_expiry_of_leases() {
+    let mut alone = Alone::new(Limits::default());
+    alone.lead();
+    let term = alone.replica.node().term();
+    alone.set_with_ttl(&lease_key(7), 10, term);
+    alone.set_with_ttl(b"other", 20, term);
+    alone.replica.grace.leases = std::time::Duration::from_millis(300);
+    alone.pass(250);
+    assert!(alone.has(&lease_key(7)) && !alone.has(b"other"));
+    alone.pass(250);
+    assert!(!alone.has(&lease_key(7)));
 }

@@ -2,17 +2,21 @@
 
 use crate::raft::NodeId;
 use crate::service::format::ReplyFormat;
-use crate::service::glob::{Glob, literal_prefix};
+use crate::service::glob::Glob;
 use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::pubsub::keyspace::are_events_enabled;
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
+use crate::service::pubsub::patterns::{PatternTail, visit_candidates};
 use crate::service::values::Values;
 use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+
+/// The memory of a name in a reply, besides its bytes.
+const LISTED_NAME_OVERHEAD: usize = 100;
 
 /// Whether a subscription names a channel or a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +41,9 @@ pub(crate) trait Voter: Send + Sync {
 
 #[derive(Clone, Default)]
 struct Topic {
-    pattern: Option<Arc<Glob>>,
-    /// The subscribers on this node, by connection id.
-    local: BTreeMap<u64, LocalSubscription>,
+    pattern: Option<Arc<PatternTail>>,
+    /// The subscribers on this node, by connection id. Boxed, because a tree with one value has space for eleven.
+    local: BTreeMap<u64, Box<LocalSubscription>>,
     /// The subscriber counts of other nodes, by link id.
     remote: BTreeMap<u64, (Arc<dyn RemoteNode>, usize)>,
 }
@@ -67,7 +71,7 @@ impl Tables {
     fn change(&mut self, kind: TopicKind, name: &[u8], change: impl FnOnce(&mut Topic)) -> usize {
         let topics = Arc::make_mut(&mut self.topics[kind as usize]);
         let new = || {
-            let pattern = (kind == TopicKind::Pattern).then(|| Arc::new(Glob::new(name)));
+            let pattern = (kind == TopicKind::Pattern).then(|| Arc::new(PatternTail::of(name)));
             Arc::new(Topic { pattern, ..Topic::default() })
         };
         let topic = Arc::make_mut(topics.entry(name.into()).or_insert_with(new));
@@ -109,13 +113,11 @@ impl Channels {
         if let Some(topic) = named {
             matches.push((None, topic));
         }
-        for (name, topic) in patterns.iter() {
-            if channel.starts_with(literal_prefix(name))
-                && topic.pattern.as_ref().is_some_and(|glob| glob.matches(channel))
-            {
-                matches.push((Some(name.clone()), Arc::clone(topic)));
+        visit_candidates(&patterns, channel, |name, topic, rest| {
+            if topic.pattern.as_ref().is_some_and(|tail| tail.matches(rest)) {
+                matches.push((Some(name.into()), Arc::clone(topic)));
             }
-        }
+        });
         matches
     }
 
@@ -210,20 +212,24 @@ impl Channels {
         self.feed.interrupt(node);
     }
 
-    /// Returns the channels that have subscribers and match `pattern`, or `None` if their names exceed `bytes_max`.
-    pub(crate) fn names(&self, pattern: &[u8], bytes_max: usize) -> Option<Vec<Box<[u8]>>> {
+    /// Returns the channels that have subscribers and match `pattern`. `charge` gets the bytes that each channel adds
+    /// to the list, and may stop it.
+    pub(crate) fn names<E>(
+        &self,
+        pattern: &[u8],
+        mut charge: impl FnMut(usize) -> Result<(), E>,
+    ) -> Result<Vec<Box<[u8]>>, E> {
         let channels = Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]);
         let pattern = Glob::new(pattern);
         let mut names = Vec::new();
-        let mut bytes = 0;
-        for name in channels.keys().filter(|name| pattern.matches(name)) {
-            bytes += size_of::<Box<[u8]>>() + name.len();
-            if bytes > bytes_max {
-                return None;
+        for name in channels.keys() {
+            let is_listed = pattern.matches(name);
+            charge(if is_listed { LISTED_NAME_OVERHEAD + name.len() } else { 0 })?;
+            if is_listed {
+                names.push(name.clone());
             }
-            names.push(name.clone());
         }
-        Some(names)
+        Ok(names)
     }
 
     /// Returns the number of subscribers of a channel, not counting pattern subscriptions.
@@ -243,7 +249,7 @@ impl Channels {
     pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscription: LocalSubscription) {
         self.local_count.fetch_add(1, SeqCst);
         self.tables.lock().change_local(kind, name, |topic| {
-            topic.local.insert(subscription.subscriber.replies.id(), subscription);
+            topic.local.insert(subscription.subscriber.replies.id(), Box::new(subscription));
         });
     }
 

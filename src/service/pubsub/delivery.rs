@@ -5,11 +5,12 @@ use crate::service::pubsub::feed::Subscriber;
 use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::reply::Reply;
+use crate::service::unsent_messages::SharedMessage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How much is collected for one subscriber, and for all.
-const SUBSCRIBER_BYTES_MAX: usize = 16 << 10;
+/// How much memory is collected for one subscriber, and for all.
+const SUBSCRIBER_BYTES_MAX: usize = 64 << 10;
 const COLLECTED_BYTES_MAX: usize = 4 << 20;
 
 /// A published message.
@@ -49,11 +50,18 @@ impl LocalSubscription {
     }
 }
 
+/// The messages for one subscriber.
+struct CollectedMessages {
+    subscriber: Arc<Subscriber>,
+    messages: Vec<Arc<SharedMessage>>,
+    bytes: usize,
+}
+
 /// Messages on their way to the subscribers. Dropping it sends the rest.
 #[derive(Default)]
 pub(super) struct Delivery {
     /// By connection id.
-    collected: BTreeMap<u64, (Arc<Subscriber>, Vec<u8>)>,
+    collected: BTreeMap<u64, CollectedMessages>,
     bytes: usize,
     closed: BTreeSet<u64>,
 }
@@ -62,7 +70,7 @@ impl Delivery {
     /// Adds a message for those subscribers of a channel or pattern that still have permission to receive it.
     pub(super) fn add(
         &mut self,
-        subscriptions: &BTreeMap<u64, LocalSubscription>,
+        subscriptions: &BTreeMap<u64, Box<LocalSubscription>>,
         pattern: Option<&[u8]>,
         ChannelMessage { channel, payload }: ChannelMessage<'_>,
         carrier: Carrier,
@@ -74,9 +82,9 @@ impl Delivery {
         };
         let message = Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect());
         // The message may be large: it is encoded once for each protocol version.
-        let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
+        let mut encoded = BTreeMap::new();
         for (id, subscription) in subscriptions {
-            let LocalSubscription { subscriber, format, .. } = subscription;
+            let LocalSubscription { subscriber, format, .. } = &**subscription;
             let is_allowed = || subscriber.caller.as_ref().is_none_or(|caller| caller.permissions().include(need));
             if self.closed.contains(id) || subscription.is_newer_than(carrier) || !is_allowed() {
                 continue;
@@ -85,34 +93,36 @@ impl Delivery {
                 subscriber.close();
                 continue;
             }
-            let bytes = encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message));
+            let encode = || subscriber.replies.new_message(format.to_bytes(&message));
+            let shared = Arc::clone(encoded.entry(format.tag).or_insert_with(encode));
             match carrier {
                 // Its messages come one by one.
-                Carrier::Feed => self.send(subscriber, bytes),
-                Carrier::Log(_) => self.collect(subscriber, bytes),
+                Carrier::Feed => self.send(subscriber, [shared]),
+                Carrier::Log(_) => self.collect(subscriber, shared),
             }
         }
     }
 
-    fn collect(&mut self, subscriber: &Arc<Subscriber>, message: &[u8]) {
-        let id = subscriber.replies.id();
-        let (_, bytes) = self.collected.entry(id).or_insert_with(|| (Arc::clone(subscriber), Vec::new()));
-        bytes.extend_from_slice(message);
-        self.bytes += message.len();
-        if bytes.len() >= SUBSCRIBER_BYTES_MAX || self.bytes >= COLLECTED_BYTES_MAX {
+    fn collect(&mut self, subscriber: &Arc<Subscriber>, message: Arc<SharedMessage>) {
+        let empty = || CollectedMessages { subscriber: Arc::clone(subscriber), messages: Vec::new(), bytes: 0 };
+        let collected = self.collected.entry(subscriber.replies.id()).or_insert_with(empty);
+        self.bytes += message.memory();
+        collected.bytes += message.memory();
+        collected.messages.push(message);
+        if collected.bytes >= SUBSCRIBER_BYTES_MAX || self.bytes >= COLLECTED_BYTES_MAX {
             self.flush();
         }
     }
 
     fn flush(&mut self) {
-        for (subscriber, bytes) in std::mem::take(&mut self.collected).into_values() {
-            self.send(&subscriber, &bytes);
+        for collected in std::mem::take(&mut self.collected).into_values() {
+            self.send(&collected.subscriber, collected.messages);
         }
         self.bytes = 0;
     }
 
-    fn send(&mut self, subscriber: &Subscriber, bytes: &[u8]) {
-        let is_open = subscriber.replies.push_message(bytes);
+    fn send(&mut self, subscriber: &Subscriber, messages: impl IntoIterator<Item = Arc<SharedMessage>>) {
+        let is_open = subscriber.replies.push_messages(messages);
         if !is_open {
             self.closed.insert(subscriber.replies.id());
         }

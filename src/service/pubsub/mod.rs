@@ -9,6 +9,7 @@
 //! | `feed` | which leader sends the feed, and which subscribers survive a leader change |
 //! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
 //! | `path` | whether messages take the log or the feed |
+//! | `patterns` | which patterns match a channel |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;
@@ -16,6 +17,7 @@ mod delivery;
 mod feed;
 pub(crate) mod keyspace;
 mod path;
+mod patterns;
 mod subscriptions;
 
 pub(crate) use channels::{Channels, RemoteNode, TopicKind, Voter};

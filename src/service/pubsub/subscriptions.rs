@@ -2,20 +2,19 @@
 
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
-use crate::service::limits::{
-    CHANNEL_BYTES_MAX, CHANNEL_PATTERN_BYTES_MAX, CHANNEL_PATTERNS_MAX, SENTINEL_SUBSCRIPTIONS_MAX,
-    SUBSCRIPTION_OVERHEAD, SUBSCRIPTIONS_BYTES_MAX,
-};
+use crate::service::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTION_OVERHEAD};
 use crate::service::memory::Reservation;
 use crate::service::pubsub::channels::{Channels, TopicKind};
 use crate::service::pubsub::delivery::LocalSubscription;
 use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
 use crate::service::pubsub::keyspace::may_match_events;
 use crate::service::pubsub::path::StreamPosition;
+use crate::service::pubsub::patterns::PatternTail;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-const TOO_MANY: &str = "there are too many subscriptions";
+const NO_MEMORY: &str =
+    "there are too many subscriptions for the memory of this node; unsubscribe from some, or use another node";
 
 /// The subscriptions of one connection. Dropping this unsubscribes from all.
 pub(crate) struct Subscriptions {
@@ -30,6 +29,7 @@ pub(crate) struct Subscriptions {
 
 impl Subscriptions {
     pub(crate) fn new(channels: Arc<Channels>, subscriber: Subscriber, memory: Reservation) -> Subscriptions {
+        subscriber.replies.expect_messages();
         Subscriptions {
             channels,
             subscriber: Arc::new(subscriber),
@@ -60,24 +60,7 @@ impl Subscriptions {
         format: ReplyFormat,
         start: StreamPosition,
     ) -> Result<Vec<usize>, Fault> {
-        let longest = if kind == TopicKind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
-        if let Some(name) = names.iter().find(|name| name.len() > longest) {
-            return Err(format!("the name has {} bytes; the limit is {longest}", name.len()).into());
-        }
-        let new: BTreeSet<&[u8]> =
-            names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
-        let bytes = new.iter().map(|name| SUBSCRIPTION_OVERHEAD + name.len()).sum();
-        let too_many_patterns =
-            kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX;
-        let too_many_for_sentinel =
-            self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX;
-        let too_many_bytes = self.memory.bytes() + bytes > SUBSCRIPTIONS_BYTES_MAX;
-        if too_many_patterns || too_many_for_sentinel || too_many_bytes {
-            return Err(TOO_MANY.into());
-        }
-        if !self.memory.try_grow(bytes) {
-            return Err(TOO_MANY.into());
-        }
+        self.reserve(kind, names)?;
         let mut counts = Vec::with_capacity(names.len());
         for name in names {
             let is_new = self.names[kind as usize].insert(name.clone());
@@ -92,6 +75,31 @@ impl Subscriptions {
             counts.push(self.count());
         }
         Ok(counts)
+    }
+
+    /// Reserves memory for the new ones of `names`. A connection gets at most half of the share, so that one that never
+    /// unsubscribes does not stop the transactions of all others.
+    fn reserve(&mut self, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
+        let bytes_max = self.memory.share().limit() / 2;
+        let mut seen = BTreeSet::new();
+        let mut bytes = 0;
+        for name in names.iter().filter(|name| !self.names[kind as usize].contains(*name)) {
+            if name.len() > CHANNEL_BYTES_MAX {
+                return Err(format!("the name has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into());
+            }
+            let is_new = seen.insert(name);
+            if is_new {
+                bytes += memory_of(kind, name);
+            }
+            if self.memory.bytes() + bytes > bytes_max {
+                return Err(format!(
+                    "there are too many subscriptions for the {bytes_max} bytes of one connection; unsubscribe from \
+                     some, or use another connection"
+                )
+                .into());
+            }
+        }
+        if self.memory.try_grow(bytes) { Ok(()) } else { Err(NO_MEMORY.into()) }
     }
 
     /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed
@@ -128,7 +136,7 @@ impl Subscriptions {
 
     pub(crate) fn remove(&mut self, kind: TopicKind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
-            self.memory.resize(self.memory.bytes() - SUBSCRIPTION_OVERHEAD - name.len());
+            self.memory.resize(self.memory.bytes() - memory_of(kind, name));
             self.channels.remove(kind, name, &self.subscriber);
             if self.count() == 0 {
                 self.channels.feed.forget(&self.subscriber);
@@ -145,6 +153,11 @@ impl Subscriptions {
         }
         self.wait_for_delivery();
     }
+}
+
+fn memory_of(kind: TopicKind, name: &[u8]) -> usize {
+    let compiled = if kind == TopicKind::Pattern { PatternTail::of(name).memory() } else { 0 };
+    SUBSCRIPTION_OVERHEAD + name.len() + compiled
 }
 
 fn feed_use(kind: TopicKind, name: &[u8], start: StreamPosition) -> FeedUse {

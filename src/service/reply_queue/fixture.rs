@@ -58,9 +58,12 @@ impl NodeView for NoCluster {
 }
 
 pub(crate) fn queue(id: u64) -> (Arc<ReplyQueue>, Arc<Collected>) {
+    queue_in(id, &ClientMemory::new(1 << 30))
+}
+
+pub(crate) fn queue_in(id: u64, memory: &ClientMemory) -> (Arc<ReplyQueue>, Arc<Collected>) {
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet =
-        Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher };
+    let outlet = Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: memory.clone(), flusher };
     let sink = Arc::new(Collected::default());
     (Arc::new(ReplyQueue::new(id, sink.clone(), Arc::new(outlet))), sink)
 }

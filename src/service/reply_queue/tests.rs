@@ -1,8 +1,9 @@
 //! Replies are sent in request order, whichever thread completes them.
 
-use super::fixture::{FORMAT, queue};
+use super::fixture::{Collected, FORMAT, queue, queue_in};
 use super::*;
 use crate::runtime::slow::KeyPrefix;
+use crate::service::chunks::fixture::scripted;
 use crate::service::reply::WriteResult;
 use crate::service::slots::PendingRequest;
 
@@ -38,7 +39,7 @@ fn a_thread_that_finds_the_queue_locked_does_not_wait_and_the_holder_sends() {
 fn a_message_leaves_after_the_replies_to_earlier_requests_and_before_later_ones() {
     let (queue, sink) = queue(1);
     queue.push([write(&queue)], |_| ());
-    assert!(queue.push_message(b"message;"));
+    assert!(queue.push_messages([queue.new_message(b"message;".to_vec())]));
     queue.push_reply(FORMAT, &Reply::Nil);
     assert_eq!(sink.text(), "");
     queue.complete([(0, Outcome::Written { version: 7 })]);
@@ -86,4 +87,143 @@ fn the_flusher_finds_no_bytes_of_a_watcher_in_the_output_share() {
     assert_eq!(Arc::clone(&queue).unsent(), "Nil;".len());
     queue.dedicate_to_watches();
     assert_eq!(queue.unsent(), 0);
+}
+
+fn paused_subscriber(memory: &ClientMemory) -> (Arc<ReplyQueue>, Arc<Collected>) {
+    let (queue, sink) = queue_in(1, memory);
+    queue.expect_messages();
+    sink.accept_only(0);
+    (queue, sink)
+}
+
+/// Returns whether all subscribers are still open.
+fn publish(subscribers: &[Arc<ReplyQueue>], count: usize, bytes: usize) -> bool {
+    for _ in 0..count {
+        let message = subscribers[0].new_message(vec![b'm'; bytes]);
+        for subscriber in subscribers {
+            subscriber.push_messages([Arc::clone(&message)]);
+        }
+    }
+    subscribers.iter().all(|subscriber| !subscriber.with(|slots| slots.is_closed()))
+}
+
+#[test]
+fn messages_and_replies_keep_their_order_however_slowly_they_are_read() {
+    for step in [7, 1_000, 30_000] {
+        let memory = ClientMemory::new(1 << 30);
+        let (queue, sink) = paused_subscriber(&memory);
+        let mut expected = String::new();
+        for (number, width) in [1, 200, 300, 20_000, 256, 257, 5].into_iter().cycle().take(40).enumerate() {
+            let message = format!("{number:width$}");
+            let slot = queue.reserve_slot();
+            queue.push_messages([queue.new_message(message.clone().into())]);
+            let reply = Encoded { bytes: b"the reply;".to_vec(), ..Encoded::default() };
+            if number % 3 == 0 {
+                queue.with(|slots| slots.fill(slot, reply));
+            } else {
+                queue.fill_as_message(slot, reply);
+            }
+            expected.extend(["the reply;", &message]);
+            if number % 4 == 0 {
+                queue.push_reply(FORMAT, &Reply::Nil);
+                expected.push_str("Nil;");
+            }
+            sink.accept_only(step);
+            queue.resume();
+        }
+        while !queue.with(|slots| slots.satisfies(Wait::Drained)) {
+            sink.accept_only(step);
+            queue.resume();
+        }
+        assert!(sink.text() == expected, "in steps of {step}");
+        assert!(!memory.message.is_above(usize::MAX) && !memory.output.is_above(usize::MAX));
+    }
+}
+
+#[test]
+fn unread_messages_take_at_most_twice_their_length_and_hold_up_no_request() {
+    for bytes in [32, 256, 257, 10_000] {
+        let memory = ClientMemory::new(1 << 20);
+        let subscribers = [paused_subscriber(&memory).0];
+        assert!(publish(&subscribers, memory.message.limit() / 2 / bytes, bytes));
+        assert!(subscribers[0].with(|slots| slots.satisfies(Wait::Capacity { unsent: 1, slots: 1, cost: 1 })));
+        assert!(!memory.output.is_above(usize::MAX));
+        assert!(!publish(&subscribers, memory.message.limit() / bytes, bytes));
+        assert!(!memory.message.is_above(usize::MAX));
+    }
+}
+
+#[test]
+fn subscribers_share_their_messages_and_those_furthest_behind_are_evicted() {
+    let memory = ClientMemory::new(4 << 20);
+    let tenth = memory.message.limit() / 10;
+    let behind = [(); 5].map(|()| paused_subscriber(&memory).0);
+    let other = [paused_subscriber(&memory).0];
+    assert!(publish(&behind, 7, tenth));
+    assert!(publish(&other, 5, tenth));
+    assert!(behind.iter().all(|subscriber| subscriber.with(|slots| slots.is_closed())));
+}
+
+#[test]
+fn a_message_may_be_larger_than_the_share() {
+    let memory = ClientMemory::new(1 << 20);
+    assert!(publish(&[(); 2].map(|()| paused_subscriber(&memory).0), 1, 1 << 20));
+}
+
+#[test]
+fn only_a_subscriber_without_a_large_reply_may_pause() {
+    assert!(!queue(1).0.may_pause());
+    let (queue, _) = paused_subscriber(&ClientMemory::new(1 << 30));
+    queue.push_reply(FORMAT, &Reply::OK);
+    queue.push_messages([queue.new_message(vec![0; 1 << 20])]);
+    assert!(queue.may_pause());
+    queue.push_reply(FORMAT, &Reply::bytes(vec![0; PAUSED_REPLY_BYTES]));
+    queue.push_messages([queue.new_message(vec![0])]);
+    assert!(!queue.may_pause());
+}
+
+fn push_large(queue: &Arc<ReplyQueue>, chunks: &[&'static str]) {
+    let encoded = Encoded { large: vec![(0, scripted(chunks))], ..Encoded::default() };
+    queue.push([ReplySlot::Ready(Box::new(encoded))], |_| ());
+}
+
+#[test]
+fn large_replies_keep_their_places_however_the_client_reads() {
+    let expected = "Nil;first;second;message;Nil;third;";
+    for step in 1..=expected.len() {
+        let (queue, sink) = queue(1);
+        sink.accept_only(0);
+        queue.push_reply(FORMAT, &Reply::Nil);
+        push_large(&queue, &["fir", "st;"]);
+        push_large(&queue, &["second;"]);
+        assert!(queue.push_messages([queue.new_message(b"message;".to_vec())]));
+        queue.push_reply(FORMAT, &Reply::Nil);
+        push_large(&queue, &["t", "hird", ";"]);
+        for _ in 0..expected.len().div_ceil(step) {
+            assert!(!queue.with(|slots| slots.satisfies(Wait::Drained)));
+            sink.accept_only(step);
+            queue.resume();
+        }
+        assert_eq!(sink.text(), expected);
+        assert!(queue.with(|slots| slots.satisfies(Wait::Drained) && slots.unsent() == 0));
+    }
+}
+
+#[test]
+fn a_large_reply_that_fails_closes_the_client() {
+    let (queue, sink) = queue(1);
+    push_large(&queue, &["begun", "", "rest"]);
+    queue.push_reply(FORMAT, &Reply::Nil);
+    assert_eq!(sink.text(), "begun");
+    assert!(queue.with(|slots| slots.is_closed()));
+}
+
+#[test]
+fn messages_behind_a_large_reply_are_bounded_by_the_output_share() {
+    let memory = ClientMemory::new(16 << 20);
+    let subscribers = [paused_subscriber(&memory).0];
+    push_large(&subscribers[0], &["large"]);
+    assert!(!subscribers[0].may_pause());
+    assert!(publish(&subscribers, 5, memory.output.limit() / 10));
+    assert!(!publish(&subscribers, 7, memory.output.limit() / 10));
 }

@@ -29,7 +29,7 @@ pub struct StateAt {
 }
 
 impl StateAt {
-    /// Returns an upper estimate of the number of bytes that a reader will read.
+    /// Returns an upper estimate of the number of bytes that a reader will read from the disk.
     pub fn bytes(&self) -> u64 {
         self.snapshot.as_ref().map_or(0, Snapshot::bytes) + self.slices.iter().map(LogSlice::bytes).sum::<u64>()
     }
@@ -69,6 +69,8 @@ impl SnapshotMaker {
             slices: state.slices.into_iter(),
             effects: state.effects.into_iter(),
             entries: Vec::new(),
+            entry_start: 0,
+            payload_read: 0,
         }
     }
 }
@@ -81,15 +83,17 @@ pub struct StateReader {
     effects: std::vec::IntoIter<bool>,
     /// Buffer for the entries of one log slice.
     entries: Vec<u8>,
+    /// Where the next entry starts in it, and how much of its payload is read.
+    entry_start: usize,
+    payload_read: usize,
 }
 
 impl StateReader {
     /// Appends records to `out` and returns their number, or 0 at the end.
     ///
-    /// The records take about `budget` bytes. A single record can be larger, and log entries come in slices of a
-    /// megabyte. Each record holds one operation that took effect, with the index and term of its entry. A key can
-    /// occur several times: the highest index wins, and within one index the last record. A corruption error names the
-    /// file and offset.
+    /// The records take about `budget` bytes, but a single one can be larger. Each record holds one operation that took
+    /// effect, with the index and term of its entry, and a call may end within an entry. A key can occur several times:
+    /// the highest index wins, and within one index the last record. A corruption error names the file and offset.
     pub fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
         let start = out.len();
         let mut count = 0;
@@ -100,8 +104,12 @@ impl StateReader {
                     Some((_, records)) => count += records,
                     None => self.snapshot = None,
                 }
+            } else if self.entry_start < self.entries.len() {
+                count += self.continue_entry(start.saturating_add(budget), out);
             } else if let Some(slice) = self.slices.next() {
-                count += self.append_effective_ops(&slice, out)?;
+                self.entries.clear();
+                self.entry_start = 0;
+                slice.write_to(&mut self.entries)?;
             } else {
                 break;
             }
@@ -109,24 +117,24 @@ impl StateReader {
         Ok(count)
     }
 
-    fn append_effective_ops(&mut self, slice: &LogSlice, out: &mut Vec<u8>) -> Result<u32> {
-        self.entries.clear();
-        slice.write_to(&mut self.entries)?;
-        let mut rest = &self.entries[..];
+    /// Appends the effects of the next entry until `out` has `enough` bytes, and returns their number.
+    fn continue_entry(&mut self, enough: usize, out: &mut Vec<u8>) -> u32 {
+        let (entry, bytes) = record::view(&self.entries[self.entry_start..]);
+        let took_effect = self.effects.as_slice()[0];
+        let unread = if took_effect { &entry.payload[self.payload_read..] } else { &[] };
         let mut count = 0;
-        while !rest.is_empty() {
-            let (entry, bytes) = record::view(rest);
-            rest = &rest[bytes..];
-            let took_effect =
-                self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
-            if !took_effect {
-                continue;
-            }
-            for op in record::ops(entry.payload).filter_map(|op| op?.effect()) {
-                data_file::encode_record(out, entry.id, op);
-                count += 1;
+        for op in record::ops(unread).flatten() {
+            self.payload_read += op.bytes();
+            let Some(op) = op.effect() else { continue };
+            data_file::encode_record(out, entry.id, op);
+            count += 1;
+            if out.len() >= enough {
+                return count;
             }
         }
-        Ok(count)
+        self.effects.next();
+        self.entry_start += bytes;
+        self.payload_read = 0;
+        count
     }
 }

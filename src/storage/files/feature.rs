@@ -19,12 +19,16 @@ pub(crate) enum Feature {
     /// Records with typed operations, and with more operations than a native transaction may have.
     BulkRecords,
     SegmentsWithoutFill,
+    /// The default of `--headroom-bytes`, which refuses writes that earlier releases accept.
+    Headroom,
     /// Entries that name forwarded requests.
     Origins,
     /// Entries with pub/sub messages.
     Messages,
     /// Receipts that hold the time of their pop.
     TimedReceipts,
+    /// Records with any number of operations.
+    LargeEntries,
 }
 
 impl Feature {
@@ -39,7 +43,11 @@ impl Feature {
             | Feature::Receipts
             | Feature::BulkRecords
             | Feature::SegmentsWithoutFill => 2,
-            Feature::Origins | Feature::Messages | Feature::TimedReceipts => 3,
+            Feature::Headroom
+            | Feature::Origins
+            | Feature::Messages
+            | Feature::TimedReceipts
+            | Feature::LargeEntries => 3,
         }
     }
 
@@ -55,9 +63,11 @@ impl Feature {
             Feature::Receipts => "redelivery needs",
             Feature::BulkRecords => "large transactions need",
             Feature::SegmentsWithoutFill => "segments without fill need",
+            Feature::Headroom => "the headroom of a disk needs",
             Feature::Origins => "exactly-once forwarding needs",
             Feature::Messages => "replicated messages need",
             Feature::TimedReceipts => "receipts with a time need",
+            Feature::LargeEntries => "larger transactions need",
         }
     }
 

@@ -48,6 +48,13 @@ impl OriginReplies {
         LE::write_u32(&mut self.value[header + 5..], if is_omitted { OMITTED } else { length as u32 });
     }
 
+    /// Names a request whose reply is known to be too long.
+    pub(crate) fn omit(&mut self, id: RequestId) {
+        self.push(id, 0, |_| 0);
+        let length_at = self.value.len() - size_of::<u32>();
+        LE::write_u32(&mut self.value[length_at..], OMITTED);
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.value.len()
     }
@@ -81,12 +88,6 @@ pub(crate) fn fence_in(records: &[u8]) -> Option<RequestId> {
         return None;
     }
     if let Op::Origin { key, value: [FENCE] } = ops.next()? { Some(RequestId::from_key(key)) } else { None }
-}
-
-/// Returns the keys of a record's origins.
-pub(crate) fn origins_of(record: &[u8]) -> impl Iterator<Item = RequestId> {
-    let ops = record::ops(record::view(record).0.payload).flatten();
-    ops.filter_map(|op| if let Op::Origin { key, .. } = op { Some(RequestId::from_key(key)) } else { None })
 }
 
 #[cfg(test)]

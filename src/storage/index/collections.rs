@@ -78,9 +78,9 @@ impl Collections {
         self.by_slot.get(&slot).copied().unwrap_or(0)
     }
 
-    /// The ids of the orphans.
-    pub(super) fn orphans(&self) -> impl Iterator<Item = u64> {
-        self.orphans.iter().copied()
+    /// The ids of the orphans, and the numbers of their elements.
+    pub(super) fn orphans(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.orphans.iter().map(|id| (*id, self.counts[id].orphaned_elements()))
     }
 
     /// Number of elements of all orphans.

@@ -26,7 +26,7 @@ const FREED_CHUNKS_MAX: usize = 1024;
 const CHUNKS_PER_LOCK: usize = 16;
 /// What the allocator and the list of chunks need for a chunk, in addition to its contents.
 const CHUNK_OVERHEAD: usize = 80;
-/// The recorder keeps a buffer of at most this size between slices.
+/// Up to this many bytes of changes are copied, and the recorder keeps its buffer. More are moved.
 const KEPT_BYTES: usize = 256 << 10;
 
 /// The history no longer reaches back to the revision that a read needs.
@@ -127,7 +127,7 @@ pub(super) struct Recorder {
     /// The revisions of the first and the last change, if there is any.
     revisions: Option<(u64, u64)>,
     changes: Vec<u8>,
-    /// The numbers of the files that the changes point into, with duplicates.
+    /// The numbers of the files that the changes point into, in order.
     files: Vec<u32>,
     /// The leader time, or 0 if it is unknown.
     pub(super) time: u64,
@@ -142,9 +142,8 @@ impl Recorder {
             return;
         }
         for (value, _) in before.iter().chain(&after) {
-            // Most slices point into very few files.
-            if !self.files.iter().rev().take(4).any(|file| *file == value.location.segment) {
-                self.files.push(value.location.segment);
+            if let Err(position) = self.files.binary_search(&value.location.segment) {
+                self.files.insert(position, value.location.segment);
             }
         }
         if after.is_none() && before.is_some_and(|(_, expires_at)| (1..=self.time).contains(&expires_at)) {
@@ -163,14 +162,19 @@ impl Recorder {
             history.expired.fetch_add(self.expired, Relaxed);
             self.expired = 0;
         }
-        self.files.sort_unstable();
-        self.files.dedup();
         let files = self.files.drain(..).map(|file| state.pin_for_history(file, last)).collect();
-        let chunk = Arc::new(Chunk { first, changes: self.changes[..].into(), files });
-        self.changes.clear();
-        self.changes.shrink_to(KEPT_BYTES);
+        let chunk = Arc::new(Chunk { first, changes: self.take_changes(), files });
         history.bytes.fetch_add(chunk.bytes(), Relaxed);
         history.chunks.write().list.push_back((last, chunk));
+    }
+
+    fn take_changes(&mut self) -> Box<[u8]> {
+        if self.changes.len() > KEPT_BYTES {
+            return std::mem::take(&mut self.changes).into();
+        }
+        let copy = self.changes[..].into();
+        self.changes.clear();
+        copy
     }
 }
 

@@ -65,7 +65,9 @@ impl OwnOrigins {
 
     pub(super) fn stage(&mut self, index: u64, id: RequestId, value: &[u8]) {
         if self.source == Some(id.source) {
-            self.staged.push_back(StagedOrigin { index, number: id.number, value: value.into() });
+            // The origins of a large entry are found only when it is applied.
+            let position = self.staged.partition_point(|origin| origin.index <= index);
+            self.staged.insert(position, StagedOrigin { index, number: id.number, value: value.into() });
         }
     }
 

@@ -372,7 +372,11 @@ fn load_hints(
     for file in &mut sorted.files {
         let hint = file.hint(disk)?;
         let tombstone_bytes = hint.tombstone_bytes();
-        file.tombstone_bytes = if file.segment.header().data { tombstone_bytes } else { 0 };
+        if file.segment.header().data {
+            file.tombstone_bytes = tombstone_bytes;
+        } else if tombstone_bytes > 0 {
+            file.removal_bytes = hint::removal_bytes(hint.keys());
+        }
         file.segment.publish_written(batch::align(file.end));
         loaded.last_batch = loaded.last_batch.max(hint.log.last_batch);
         loader.add(&file.segment, hint);

@@ -5,7 +5,7 @@ use super::*;
 use crate::runtime::fixture::{rounds, seed};
 use crate::storage::disk::simulated::CrashPolicy;
 use crate::storage::files::data_file::{only_op, record_bytes};
-use crate::storage::files::record::{MAX_OPERATIONS_LEVEL_2, Op, TypedPut};
+use crate::storage::files::record::{Op, TypedPut};
 use crate::storage::files::reserved::{database_key, element_prefix, split_database, split_element};
 use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
 use crate::storage::index::history_range::{KeyRange, RangeAt};
@@ -68,7 +68,7 @@ impl Engine {
     fn append(&mut self, ops: &[Op<'_>]) -> u64 {
         let mut bytes = Vec::new();
         let index = self.last().index + 1;
-        assert!(record::encode_ops_if_valid(&mut bytes, ops, MAX_OPERATIONS_LEVEL_2));
+        assert!(record::encode_ops_if_valid(&mut bytes, ops, usize::MAX));
         record::seal(&mut bytes, EntryId { term: self.hard_state.term, index });
         self.stage(&bytes).expect("staged");
         self.flush().expect("written");
@@ -140,7 +140,7 @@ impl Engine {
         let named: BTreeSet<u64> = model.values().map(|stored| stored.kind.collection).collect();
         let orphaned = model.keys().filter(|key| split_element(key).is_some_and(|(id, _)| !named.contains(&id)));
         let mut found = BTreeSet::new();
-        self.store.visit_orphaned_elements(|key| found.insert(key.to_vec()));
+        self.store.visit_orphaned_elements(u64::MAX, |key| found.insert(key.to_vec()));
         assert!(found.iter().eq(orphaned) && self.store.orphaned_elements() == found.len() as u64);
     }
 
@@ -249,7 +249,7 @@ fn a_rename_makes_no_orphan_in_either_order() {
     engine.write(&[put(&item, b"item", ValueType::String, 0), put(b"a", b"", ValueType::List, 7)]);
     engine.write(&[Operation::Remove { key: b"a" }.into(), put(b"b", b"", ValueType::List, 7)]);
     assert_eq!(engine.store.orphaned_elements(), 0);
-    engine.store.visit_orphaned_elements(|key| panic!("{key:?} would be collected"));
+    engine.store.visit_orphaned_elements(u64::MAX, |key| panic!("{key:?} would be collected"));
     engine.write(&[put(b"c", b"", ValueType::List, 7), Operation::Remove { key: b"b" }.into()]);
     assert_eq!(engine.store.orphaned_elements(), 0);
     engine.write(&[Operation::Set { key: b"c", value: b"string" }.into()]);
@@ -499,4 +499,35 @@ fn a_range_count_counts_the_keys_of_clients_and_is_evaluated_again_after_a_resta
     let hash = engine.applier.hash();
     let engine = restart(&device, engine);
     assert_eq!((engine.applier.hash(), engine.store.lookup(b"a").expect("it stays").version), (hash, last_written));
+}
+
+/// Returns the number of records in a backup, which must come in small parts.
+fn records_in_backup(engine: &Engine) -> u32 {
+    let mut reader = engine.snapshots.read_state(engine.log.state_at(&engine.applier));
+    let mut total = 0;
+    loop {
+        let mut part = Vec::new();
+        let count = reader.read(100_000, &mut part).expect("intact");
+        assert!(part.len() < 105_000, "a part of {} bytes", part.len());
+        if count == 0 {
+            return total;
+        }
+        total += count;
+    }
+}
+
+#[test]
+fn many_removals_of_one_entry_are_backed_up_and_forgotten_in_parts() {
+    let mut engine = open(&SimulatedDisk::new(1));
+    let keys: Vec<[u8; 4]> = (0..70_000_u32).map(u32::to_le_bytes).collect();
+    let index = engine.write(&Vec::from_iter(keys.iter().map(|key| Operation::End { key, version: 0 }.into())));
+    assert_eq!(records_in_backup(&engine), 70_000);
+    {
+        let mut state = engine.store.write();
+        state.hinted(index);
+        assert!(state.sweep_deletions());
+        assert!(!state.sweep_deletions());
+    }
+    engine.retire_all();
+    assert!(records_in_backup(&engine) > 70_000);
 }

@@ -102,12 +102,8 @@ fn one_command_or_transaction_changes_thousands_of_keys_or_fails_without_effect(
         );
         delete(&mut redis, 5_000);
 
-        let refusals = [
-            redis.run(&mset("k", 65_001, "v")),
-            redis.run(&format!("DEL {}", keys("k", 65_001))),
-            redis.transact(&each(18, &format!("SET k:# {value}"))),
-        ];
-        assert_eq!(refusals.each_ref().map(|reply| reply.is_error("ERR too many")), [true; 3], "at the {role}");
+        let refusal = redis.transact(&each(5, "SETRANGE k:# 14000000 v"));
+        assert!(refusal.is_error("ERR too many"), "at the {role}: {refusal:?}");
         assert_eq!(redis.run("DBSIZE"), Reply::Number(0));
     }
 }

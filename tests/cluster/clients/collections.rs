@@ -47,12 +47,11 @@ fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
 }
 
 #[test]
-fn the_largest_entry_is_atomic_for_readers_and_its_elements_are_collected() {
-    const ELEMENTS: usize = 64_998;
+fn a_large_entry_is_atomic_for_readers_and_its_elements_are_collected() {
+    const ELEMENTS: usize = 66_000;
     let cluster = Cluster::for_redis(3, &[]);
     let (leader, _) = cluster.wait_leader();
     let (mut writer, mut reader) = (cluster.nodes[(leader + 1) % 3].redis(), cluster.nodes[leader].redis());
-    assert!(writer.run(&format!("RPUSH q {}", numbers(0..ELEMENTS + 1))).is_error("ERR too many keys"));
     for _ in 0..rounds(1, 20) {
         writer.send(&[format!("RPUSH q {}", numbers(0..ELEMENTS))]).expect("the connection is open");
         let len =

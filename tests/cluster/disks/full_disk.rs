@@ -260,7 +260,7 @@ fn a_queue_can_be_drained_on_a_full_disk() {
         assert_eq!(redis.run(removal), Reply::Number(1), "{removal}");
     }
     for number in 0..written / 2 {
-        // Pops can outrun the preparation of the next spare segment.
+        // A pop waits for space only while the node makes progress, which a busy host can interrupt.
         let is_early = |reply: &Reply| matches!(reply, Reply::Error(text) if text.contains("try again soon"));
         let popped = wait_for("room for a pop", TIMEOUT, || Some(redis.run("LPOP queue")).filter(|it| !is_early(it)));
         assert_eq!(popped, Reply::Text(item(number)), "item {number} of {written}");

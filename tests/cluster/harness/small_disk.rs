@@ -21,8 +21,10 @@ pub(crate) enum SmallDisk {
 }
 
 impl SmallDisk {
-    /// Gives a node that has not been started a disk of `bytes` at `path`.
+    /// Gives a node that has not been started a disk of `bytes` at `path`. The node keeps no headroom, so that its
+    /// writes can fill the disk.
     pub(crate) fn new(node: &mut Node, path: &Path, bytes: u64) -> SmallDisk {
+        node.flags.extend(["--headroom-bytes", "0"].map(str::to_owned));
         std::fs::create_dir(path).expect("the scratch directory is writable");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &format!("size={bytes}"), "apexkv-test"]).arg(path);

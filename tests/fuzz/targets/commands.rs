@@ -32,8 +32,7 @@ use std::time::{Duration, Instant};
 const INPUTS_MAX: u32 = 20;
 /// The timeout for all replies to an input, which may run many slow scripts.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// A script may use 64 MiB, and so may its result, which is copied into the reply. A reply may also have two million
-/// elements.
+/// Twice the default of `--command-memory`, because a result is copied into the reply.
 const MEMORY_MAX: usize = 768 << 20;
 /// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is
 /// also valid.

@@ -153,6 +153,10 @@ pub(crate) struct Counts {
     pub(crate) segments_without_fill: u64,
     /// Deaths while a batch was written to such a segment.
     pub(crate) marked_batches_interrupted: u64,
+    /// Rounds of a Raft thread that ended within an entry, and the backups and power cuts at such a moment.
+    pub(crate) partial_rounds: u64,
+    pub(crate) partial_backups: u64,
+    pub(crate) partial_power_cuts: u64,
     pub(crate) watch_events: u64,
     /// States that were sent because the history had left a watch behind.
     pub(crate) watch_resyncs: u64,
@@ -195,7 +199,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 106] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 109] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -280,6 +284,9 @@ pub(crate) const COUNTERS: [(&str, CounterField); 106] = [
     ("of these with data", |all| &mut all.upgrades_with_data),
     ("segments without fill", |all| &mut all.segments_without_fill),
     ("their batches interrupted", |all| &mut all.marked_batches_interrupted),
+    ("rounds within an entry", |all| &mut all.partial_rounds),
+    ("backups within an entry", |all| &mut all.partial_backups),
+    ("power cuts within an entry", |all| &mut all.partial_power_cuts),
     ("events of watches", |all| &mut all.watch_events),
     ("watches resynchronized", |all| &mut all.watch_resyncs),
     ("pages of earlier states", |all| &mut all.watch_pages_undone),

@@ -106,6 +106,11 @@ impl SwarmProgress {
         if self.counts.lease_reads == 0 { vec!["reads confirmed by a read lease"] } else { Vec::new() }
     }
 
+    pub(crate) fn missing_within_entries(&self) -> Vec<&'static str> {
+        let counted = [("backups", self.counts.partial_backups), ("power cuts", self.counts.partial_power_cuts)];
+        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+    }
+
     /// Prints the statistics, and the verdict as the last line.
     pub(crate) fn end(mut self, violations: usize) {
         if let Some(bar) = &self.bar {

@@ -14,8 +14,9 @@ const SEEDS: u64 = 80;
 const SEEDS_WITH_CHANGES: u64 = 200;
 /// The number of seeds with read leases, usually and with `APEXKV_THOROUGH=1`.
 const SEEDS_WITH_READ_LEASES: (u64, u64) = (30, 200);
-/// The same for seeds with pipelines.
+/// The same for seeds with pipelines, and with large entries.
 const SEEDS_WITH_PIPELINES: (u64, u64) = (12, 200);
+const SEEDS_WITH_LARGE_ENTRIES: (u64, u64) = (12, 200);
 /// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
 /// The test stops after this many failing seeds, because the others would likely fail for the same reason.
@@ -26,6 +27,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
+        Plan { large_above: Some(_), .. } => "no_large_entry",
         Plan { pipelines: Some(_), .. } => "no_pipeline",
         Plan { read_leases: true, .. } => "no_read_lease",
         Plan { changes: true, .. } => "no_change",
@@ -98,6 +100,15 @@ fn no_read_lease_violates_anything() {
 fn no_pipeline_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_PIPELINES;
     try_seeds(rounds(usual, thorough), Plan::with_pipelines, |_, _| Vec::new());
+}
+
+/// Entries are applied in tiny parts, and the power fails between them.
+#[test]
+fn no_large_entry_violates_anything() {
+    let (usual, thorough) = SEEDS_WITH_LARGE_ENTRIES;
+    try_seeds(rounds(usual, thorough), Plan::with_large_entries, |progress, seeds| {
+        if seeds >= SEEDS_WITH_LARGE_ENTRIES.0 { progress.missing_within_entries() } else { Vec::new() }
+    });
 }
 
 /// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.

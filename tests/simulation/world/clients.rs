@@ -387,6 +387,17 @@ impl World {
 
     /// Handles a node's reply to a request.
     pub(crate) fn answer(&mut self, node: usize, reply: Reply<u64>) {
+        let reads_state = matches!(reply.client, EXECUTOR | DIRECT | SCHEDULER | PIPELINES);
+        // A reply must not overtake one that is blocked.
+        if reads_state && (self.is_partial(node) || !self.blocked.is_empty()) {
+            let incarnation = self.members[node].incarnations;
+            self.blocked.push(SimEvent::Answer { node, incarnation, reply: Box::new(reply) });
+        } else {
+            self.take_reply(node, reply);
+        }
+    }
+
+    pub(super) fn take_reply(&mut self, node: usize, reply: Reply<u64>) {
         if reply.client == EXECUTOR {
             return self.answer_executor(node, reply.slot, &reply.outcome);
         }

@@ -79,6 +79,9 @@ impl World {
         }
         self.dispatch(node, records, count, 0);
         self.send_counted(node);
+        if self.plan.large_above.is_some() {
+            self.send_wide(node);
+        }
     }
 
     /// Stores or removes one of a few keys, provided that their number is still what this node sees.
@@ -97,7 +100,7 @@ impl World {
         self.dispatch(node, records, 1, 0);
     }
 
-    fn dispatch(&mut self, node: usize, records: Vec<u8>, count: u64, timed: u64) {
+    pub(super) fn dispatch(&mut self, node: usize, records: Vec<u8>, count: u64, timed: u64) {
         let slots = self.dispatch.last + 1..=self.dispatch.last + count;
         self.dispatch.last += count;
         let Some(process) = self.members[node].process.as_mut().filter(|_| count > 0) else { return };

@@ -16,6 +16,7 @@
 //! | `counters` | commands through the executor |
 //! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
+//! | `large_entries` | entries that are applied in parts, and the threads that wait for their end |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
 //! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
@@ -28,6 +29,7 @@ pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
+mod large_entries;
 pub(crate) mod leases;
 mod listings;
 pub(crate) mod log_repair;
@@ -51,6 +53,7 @@ use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
 use apexkv::peers::wire::handshake::{Hello, LinkClass};
+use apexkv::replica::outcome::Reply;
 use apexkv::replica::reads::EarlyRead;
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
 use apexkv::storage::index::state::Located;
@@ -109,6 +112,12 @@ pub(crate) enum SimEvent {
         incarnation: u64,
         client: u64,
         slot: u64,
+    },
+    /// A thread that was blocked takes a reply of the Raft thread.
+    Answer {
+        node: usize,
+        incarnation: u64,
+        reply: Box<Reply<u64>>,
     },
     /// The scrubber has read a file.
     Scrubbed {
@@ -268,6 +277,8 @@ pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) now: Time,
     queue: EventQueue,
+    /// The events that wait for the end of a large entry, oldest first.
+    blocked: Vec<SimEvent>,
     pub(crate) random: Random,
     pub(crate) bootstrap: Arc<BootstrapRecord>,
     pub(crate) members: Vec<SimulatedNode>,
@@ -338,6 +349,7 @@ impl World {
         let mut world = World {
             now: 0,
             queue: EventQueue::default(),
+            blocked: Vec::new(),
             random: Random::new(plan.seed, 3),
             bootstrap,
             members,
@@ -405,6 +417,9 @@ impl World {
             self.now = self.now.max(at);
             self.oracle.now = self.now;
             self.handle(event);
+            for blocked in std::mem::take(&mut self.blocked) {
+                self.handle(blocked);
+            }
         }
         self.now = self.now.max(until);
     }
@@ -455,7 +470,13 @@ impl World {
                 return self.schedule(until, event);
             }
         }
+        if self.must_block(&event) {
+            return self.blocked.push(event);
+        }
         match event {
+            SimEvent::Answer { node, incarnation, reply } if self.alive(node, incarnation) => {
+                self.take_reply(node, *reply)
+            }
             SimEvent::Wake { node, incarnation } => self.wake(node, incarnation),
             SimEvent::JobDone { node, incarnation } => self.job_done(node, incarnation),
             SimEvent::Prepared { node, incarnation } => self.prepared(node, incarnation),
@@ -499,7 +520,7 @@ impl World {
             SimEvent::Pipeline { node, incarnation, step } if self.alive(node, incarnation) => {
                 self.pipeline_step(node, step)
             }
-            SimEvent::PollLeasedKeys { .. } | SimEvent::Pipeline { .. } => {}
+            SimEvent::Answer { .. } | SimEvent::PollLeasedKeys { .. } | SimEvent::Pipeline { .. } => {}
             SimEvent::Watcher(number) => self.watcher_turn(number),
             SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
             SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),

@@ -400,6 +400,9 @@ pub(crate) fn assemble(
         replica.enable_upgrades(Arc::clone(&registry.levels));
         replica.support_read_leases(writer.promise_ms, 0);
     }
+    if let Some(operations) = plan.large_above {
+        replica.applier.staged_operations_max = operations;
+    }
     let pipelines = NodePipelines::new(seed);
     replica.applier.origins.collect(pipelines.outcomes.source());
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));

@@ -121,6 +121,7 @@ impl World {
         if self.end_repair(node, death, down) || self.members[node].process.is_none() {
             return;
         }
+        self.counts.partial_power_cuts += u64::from(death != Death::Kill && self.is_partial(node));
         self.interrupt_disk_work(node);
         self.failing.remove(&node);
         self.members[node].disk.clear_faults();
@@ -275,7 +276,7 @@ impl World {
         self.show_records(node);
         let Some(process) = &self.members[node].process else { return };
         if self.members[node].rolled_back.is_none() {
-            let state = (!process.replica.is_without_state()).then_some(&*process.store);
+            let state = (!process.replica.is_without_state() && !self.is_partial(node)).then_some(&*process.store);
             self.oracle.observe(node, process.replica.node(), state, self.members[node].is_corrupt());
             self.oracle.observe_level(node, process.replica.node().commit(), process.read_queue.level());
             if state.is_some() {
@@ -285,6 +286,9 @@ impl World {
         let position = process.replica.node();
         let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
         self.trace.note(&facts);
+        if self.is_partial(node) {
+            self.check_partial(node);
+        }
         self.publish_to_watches(node);
         self.report_origins(node);
         // This comes after the observations, because the end of a drain may stage a clock record that only the next
@@ -297,6 +301,7 @@ impl World {
         self.carry_out(node, actions);
         self.note_full_sender(node);
         self.stop_if_asked(node);
+        self.maybe_cut_power_within_entry(node);
         if more {
             self.wake_soon(node);
         } else {

@@ -380,6 +380,9 @@ impl World {
 
     /// Lets a scheduler notice deadlines and the end of a term. A deposed leader does not answer its entries at once.
     pub(crate) fn wake_scheduler(&mut self, node: usize) {
+        if self.is_partial(node) {
+            return;
+        }
         if self.members[node].process.as_ref().is_some_and(|process| !process.coordination.scheduler.is_idle()) {
             self.run_scheduler(node, Vec::new());
         }

@@ -2,6 +2,7 @@
 
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::protocols::etcd::status::Status;
+use crate::service::chunks::Streamer;
 use crate::service::memory::Share;
 use crate::service::values::Values;
 use std::time::Instant;
@@ -16,6 +17,8 @@ pub(in crate::protocols::etcd) struct Context<'a> {
     pub(in crate::protocols::etcd) deadline: Instant,
     /// Whether the thread has other calls to serve, and so can spend only little work on this one.
     pub(in crate::protocols::etcd) is_brief: bool,
+    /// Without one, all values are copied into the reply.
+    pub(in crate::protocols::etcd) streamer: Option<Streamer>,
 }
 
 /// Why there is no reply.

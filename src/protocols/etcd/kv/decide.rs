@@ -7,9 +7,9 @@ use crate::protocols::etcd::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion,
 };
 use crate::protocols::etcd::status::Status;
-use crate::service::limits::ETCD_VALUE_BYTES_MAX;
+use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VALUE_BYTES_MAX};
 use crate::storage::files::record::{Op, Operation, TypedPut};
-use crate::storage::files::reserved::{IdKey, LEASED, lease_key};
+use crate::storage::files::reserved::{IdKey, LEASED, is_reserved, lease_key};
 use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::state::Located;
@@ -17,6 +17,13 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+
+/// Beyond this many keys, compares get no condition for each. The entry is then void after any change under the prefix
+/// of their range, like that of a script that lists keys.
+pub(super) const COMPARED_KEYS_MAX: usize = 8 << 10;
+/// The executor's memory for each key of an entry, besides some copies of the key.
+const KEY_OVERHEAD: usize = 512;
+const KEY_COPIES: usize = 4;
 
 /// What the reply needs to know. Both lists are in the order of execution.
 #[derive(Debug, Default)]
@@ -44,6 +51,8 @@ pub(super) struct Changes<'r> {
     keys: BTreeMap<Box<[u8]>, (u64, Effect<'r>)>,
     /// Each span with the number of its keys.
     counts: Vec<(KeyRange, u64)>,
+    /// Whether a span has keys that are not in `keys`.
+    has_unnamed_keys: bool,
     leases: BTreeSet<IdKey>,
     /// The version of the compact revision, if a range names a revision.
     compaction: Option<u64>,
@@ -68,6 +77,12 @@ impl<'r> Changes<'r> {
         }
     }
 
+    /// Returns the prefixes under which nothing may change before the entry. They take the place of the counts.
+    pub(super) fn listed(&self) -> impl Iterator<Item = &[u8]> {
+        let spans = if self.has_unnamed_keys { &self.counts[..] } else { &[] };
+        spans.iter().map(|(span, _)| span.prefix()).filter(|prefix| !is_reserved(prefix))
+    }
+
     /// Returns the operations of the entry, or `None` if the request changes nothing.
     pub(super) fn ops(&self) -> Option<Vec<Op<'_>>> {
         if self.keys.values().all(|(_, effect)| matches!(effect, Effect::None)) {
@@ -78,7 +93,8 @@ impl<'r> Changes<'r> {
             ops.push(Operation::Check { key: &COMPACT_KEY, version }.into());
         }
         ops.extend(self.leases.iter().map(|key| Op::from(Operation::Present { key })));
-        for (range, count) in &self.counts {
+        let counts = if self.has_unnamed_keys { &[] } else { &self.counts[..] };
+        for (range, count) in counts {
             let KeyRange::Span { start, end } = range else { unreachable!("only spans are counted") };
             ops.push(Op::RangeCount { start, end: end.as_deref().unwrap_or_default(), count: *count });
         }
@@ -116,7 +132,8 @@ fn decide<'r>(
 ) -> Result<(Decision, Changes<'r>), Halt> {
     let revision = scanner.values.store.applied();
     let decision = Decision { revision, ..Decision::default() };
-    let mut decider = Decider { moment: Moment::at(revision), may_write, decision, changes: Changes::default() };
+    let mut decider =
+        Decider { moment: Moment::at(revision), may_write, decision, changes: Changes::default(), previous_bytes: 0 };
     decider.request(scanner, request)?;
     Ok((decider.decision, decider.changes))
 }
@@ -127,6 +144,8 @@ struct Decider<'r> {
     may_write: bool,
     decision: Decision,
     changes: Changes<'r>,
+    /// The bytes of the deleted keys and values that the reply will have.
+    previous_bytes: usize,
 }
 
 impl<'r> Decider<'r> {
@@ -160,18 +179,23 @@ impl<'r> Decider<'r> {
     fn compare(&mut self, scanner: &mut Scanner<'_>, compare: &Compare) -> Result<bool, Halt> {
         let range = key_range(&compare.key, &compare.range_end);
         let mut count = 0;
+        let mut has_unnamed_keys = false;
         let flow = scanner.scan(&range, &self.moment, usize::MAX, |scanner, key, found| {
             let holds = satisfies(compare, order_of(scanner, compare, &key, &found)?);
             count += 1;
-            if self.may_write {
+            let is_named = !holds || count == 1 || self.changes.keys.len() < COMPARED_KEYS_MAX;
+            if self.may_write && is_named && !self.changes.keys.contains_key(&key) {
+                scanner.hold(memory_of(&key))?;
                 self.changes.rely_on(key, Some(&found));
             }
+            has_unnamed_keys |= !is_named;
             Ok(if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })?;
         // One key that fails decides, whatever else the range holds.
         if flow.is_break() {
             return Ok(false);
         }
+        self.changes.has_unnamed_keys |= has_unnamed_keys;
         self.changes.rely_on_count(range, count);
         // An empty range counts as one key whose numbers are 0. It has no value to compare.
         Ok(count > 0 || compare.target() != CompareTarget::Value && satisfies(compare, 0.cmp(&operand(compare))))
@@ -219,12 +243,23 @@ impl<'r> Decider<'r> {
 
     fn delete(&mut self, scanner: &mut Scanner<'_>, delete: &DeleteRangeRequest) -> Result<(), Halt> {
         let range = key_range(&delete.key, &delete.range_end);
+        if let KeyRange::Span { start, end } = &range {
+            // Counting is cheap, so a range that is far too large is refused at once.
+            let memory = scanner.count(start, end.as_deref(), &self.moment)? as usize * KEY_OVERHEAD;
+            scanner.hold(memory)?;
+            scanner.release(memory);
+        }
         let mut count = 0;
         let mut deleted = 0;
-        _ = scanner.scan(&range, &self.moment, usize::MAX, |_, key, found| {
+        let mut deleted_bytes = 0;
+        _ = scanner.scan(&range, &self.moment, usize::MAX, |scanner, key, found| {
+            let memory = memory_of(&key);
+            let bytes = key.len() + found.value_bytes as usize;
             let effect = self.changes.rely_on(key, Some(&found));
             if matches!(effect, Effect::None) {
                 deleted += 1;
+                deleted_bytes += bytes;
+                scanner.hold(memory)?;
             }
             *effect = Effect::Delete;
             count += 1;
@@ -232,8 +267,18 @@ impl<'r> Decider<'r> {
         })?;
         self.changes.rely_on_count(range, count);
         self.decision.deleted.push(deleted);
+        if delete.prev_kv {
+            self.previous_bytes += deleted_bytes;
+        }
+        if self.previous_bytes > ETCD_REPLY_BYTES_MAX {
+            return Err(Status::REPLY_TOO_LONG.into());
+        }
         Ok(())
     }
+}
+
+fn memory_of(key: &[u8]) -> usize {
+    KEY_OVERHEAD + KEY_COPIES * key.len()
 }
 
 /// Returns the number that a compare has for its target. As in etcd, one for another target counts as 0.

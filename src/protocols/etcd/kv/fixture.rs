@@ -61,7 +61,7 @@ impl Node {
     pub(super) fn context(&self, is_brief: bool) -> Context<'_> {
         let header = ResponseHeader { cluster_id: CLUSTER, ..Default::default() };
         let deadline = Instant::now() + Duration::from_secs(600);
-        Context { values: &self.values, output: &self.output, header, deadline, is_brief }
+        Context { values: &self.values, output: &self.output, header, deadline, is_brief, streamer: None }
     }
 
     pub(super) fn submit(&mut self, plan: Plan) -> Pending {

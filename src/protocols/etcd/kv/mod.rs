@@ -43,7 +43,7 @@ pub(super) use self::write::{Executed, Write};
 use self::scan::Scanner;
 use self::write::WriteRequest;
 use super::call::{Method, ReplyMessage};
-use super::messages::{Request, decode};
+use super::messages::{Request, decode, decode_within, items_max};
 use super::status::{Code, Status, denial};
 use crate::service::limits::Limits;
 use crate::service::users::caller::Principal;
@@ -62,7 +62,7 @@ pub(super) fn plan(method: Method, message: &[u8], limits: &Limits) -> Result<Pl
         Method::Range => Request::RequestRange(decode(message)?),
         Method::Put => Request::RequestPut(decode(message)?),
         Method::DeleteRange => Request::RequestDeleteRange(decode(message)?),
-        Method::Txn => Request::RequestTxn(decode(message)?),
+        Method::Txn => Request::RequestTxn(decode_within(message, items_max(method, limits))?),
         Method::Compact => return Ok(Plan::Write(Write::new(WriteRequest::Compact(decode(message)?), message.len()))),
         other => return Err(Status::new(Code::Unimplemented, format!("{other:?} is not a method of the KV service"))),
     };
@@ -104,7 +104,7 @@ impl Read {
         }
         let mut scanner = Scanner::for_reply(context);
         let decision = decide::read(&mut scanner, &self.0)?;
-        let message = reply::encode(scanner, &self.0, &decision, None, &context.header)?;
+        let message = reply::encode(scanner, &self.0, &decision, None, context)?;
         // A value may have been written after the client lost its permission.
         if permissions.hold_in(&context.values.store) { Ok(message) } else { Err(Failure::Later) }
     }

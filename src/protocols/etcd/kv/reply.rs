@@ -1,19 +1,22 @@
 //! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is
-//! reserved.
+//! reserved. Those of a large reply are only verified, and leave gaps that are filled as the client reads.
 
+use super::context::Context;
 use super::decide::Decision;
 use super::scan::{Halt, Moment, Scanner, data_loss, lease_of, verified_bytes};
-use super::select::{Selection, select};
+use super::select::{Selected, Selection, select};
 use super::shape::{self, key_range};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     DeleteRangeResponse, KeyValue, PutResponse, RangeRequest, RangeResponse, Request, ResponseHeader, TxnResponse,
 };
 use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::ETCD_REPLY_BYTES_MAX;
+use crate::service::streamed::{Gap, PINNED_BYTES_MIN, Streamed};
 use crate::service::values::Values;
 use crate::storage::index::state::Located;
 use prost::Message as _;
-use prost::encoding::{WireType, encode_key, encode_varint, message};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 use std::slice;
 
 /// The tags of the fields that are appended to an encoded message.
@@ -21,6 +24,9 @@ const RANGE_KVS: u32 = 2;
 const PUT_PREV_KV: u32 = 2;
 const DELETE_PREV_KVS: u32 = 3;
 const TXN_RESPONSES: u32 = 3;
+const KV_VALUE: u32 = 5;
+/// Values are copied while the reply stays within this size.
+pub(super) const COPIED_BYTES_MAX: usize = 4 << 20;
 /// The most that an encoded `KeyValue` adds to its key and value: seven tags, three lengths and four numbers.
 const KEY_VALUE_OVERHEAD: usize = 7 + 3 * 4 + 4 * 10;
 /// A decision may come from another node.
@@ -52,7 +58,7 @@ pub(super) fn encode(
     request: &Request,
     decision: &Decision,
     entry: Option<u64>,
-    header: &ResponseHeader,
+    context: &Context<'_>,
 ) -> Result<ReplyMessage, Halt> {
     let moment = Moment::at(entry.map_or(decision.revision, |index| index - 1));
     let mut encoder = Encoder {
@@ -61,15 +67,26 @@ pub(super) fn encode(
         succeeded: decision.succeeded.iter(),
         deleted: decision.deleted.iter(),
         out: Vec::with_capacity(64),
+        gaps: Vec::new(),
+        gap_bytes: 0,
+        may_stream: context.streamer.is_some(),
     };
     encoder.response(
         request,
-        Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..header.clone() }),
+        Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..context.header.clone() }),
     )?;
-    let Encoder { scanner, mut out, .. } = encoder;
+    encoder.check_length(0)?;
+    let Encoder { scanner, mut out, gaps, .. } = encoder;
+    if let Some(streamer) = &context.streamer
+        && !gaps.is_empty()
+    {
+        let rest = streamer.chunks(Streamed::new(out, gaps));
+        let reservation = scanner.into_reservation(rest.memory()).map(|reservation| Box::new(reservation) as _);
+        return Ok(ReplyMessage { bytes: Vec::new(), rest: Some(rest), reservation });
+    }
     out.shrink_to(out.len() + out.len() / 8 + 256);
     let reservation = scanner.into_reservation(out.capacity()).map(|reservation| Box::new(reservation) as _);
-    Ok(ReplyMessage { bytes: out, reservation })
+    Ok(ReplyMessage { bytes: out, rest: None, reservation })
 }
 
 struct Encoder<'a> {
@@ -79,6 +96,9 @@ struct Encoder<'a> {
     succeeded: slice::Iter<'a, bool>,
     deleted: slice::Iter<'a, u64>,
     out: Vec<u8>,
+    gaps: Vec<Gap>,
+    gap_bytes: usize,
+    may_stream: bool,
 }
 
 impl Encoder<'_> {
@@ -124,9 +144,10 @@ impl Encoder<'_> {
                     .encode_raw(&mut self.out);
                 for nested in shape::requests(if succeeded { &txn.success } else { &txn.failure }) {
                     let start = self.out.len();
+                    let first_gap = self.gaps.len();
                     self.response(nested, None)?;
-                    self.wrap(start, response_tag(nested));
-                    self.wrap(start, TXN_RESPONSES);
+                    self.wrap(start, first_gap, response_tag(nested));
+                    self.wrap(start, first_gap, TXN_RESPONSES);
                 }
                 Ok(())
             }
@@ -145,14 +166,23 @@ impl Encoder<'_> {
         )
     }
 
+    /// Fails unless the reply can take `more` bytes.
+    fn check_length(&self, more: usize) -> Result<(), Status> {
+        if self.out.len() + self.gap_bytes + more > ETCD_REPLY_BYTES_MAX { Err(Status::REPLY_TOO_LONG) } else { Ok(()) }
+    }
+
     fn key_values(&mut self, tag: u32, Selection { keys, .. }: Selection, keys_only: bool) -> Result<(), Halt> {
+        let value_bytes = |selected: &Selected| if keys_only { 0 } else { selected.found.value_bytes as usize };
+        let all_value_bytes: usize = keys.iter().map(value_bytes).sum();
+        self.check_length(all_value_bytes)?;
+        let is_streamed = self.may_stream && self.out.len() + all_value_bytes > COPIED_BYTES_MAX;
+        let is_pinned = |selected: &Selected| is_streamed && value_bytes(selected) >= PINNED_BYTES_MIN;
         let mut bytes = 0;
         let mut verified = 0;
         let mut longest = 0;
         for selected in &keys {
-            let size = KEY_VALUE_OVERHEAD
-                + selected.key.len()
-                + if keys_only { 0 } else { selected.found.value_bytes as usize };
+            let value_memory = if is_pinned(selected) { size_of::<Gap>() } else { value_bytes(selected) };
+            let size = KEY_VALUE_OVERHEAD + selected.key.len() + value_memory;
             verified += verified_bytes(&selected.found, keys_only);
             bytes += size;
             longest = longest.max(size);
@@ -164,21 +194,51 @@ impl Encoder<'_> {
         let mut kv = KeyValue::default();
         for selected in keys {
             self.scanner.pace(verified_bytes(&selected.found, keys_only))?;
-            fill(&mut kv, self.scanner.values, &selected.key, &selected.found, keys_only)?;
-            message::encode(tag, &kv, &mut self.out);
+            if is_pinned(&selected) {
+                self.pinned_key_value(tag, &selected)?;
+            } else {
+                fill(&mut kv, self.scanner.values, &selected.key, &selected.found, keys_only)?;
+                message::encode(tag, &kv, &mut self.out);
+            }
             selected.release(&mut self.scanner);
         }
         self.scanner.release(longest);
         Ok(())
     }
 
-    /// Turns the bytes from `start` on into a field that holds a message.
-    fn wrap(&mut self, start: usize, tag: u32) {
-        let end = self.out.len();
+    /// Appends a `KeyValue` with a gap for its value.
+    fn pinned_key_value(&mut self, tag: u32, Selected { key, found, .. }: &Selected) -> Result<(), Status> {
+        let values = self.scanner.values;
+        let value = values.check(key, found, 0..found.value_bytes).map_err(data_loss)?;
+        let mut before = KeyValue::default();
+        fill(&mut before, values, key, found, true)?;
+        let after = KeyValue { lease: std::mem::take(&mut before.lease), ..KeyValue::default() };
+        let value_field = key_len(KV_VALUE) + encoded_len_varint(value.bytes.into()) + value.bytes as usize;
+        self.announce(tag, before.encoded_len() + value_field + after.encoded_len());
+        before.encode_raw(&mut self.out);
+        self.announce(KV_VALUE, value.bytes as usize);
+        self.gap_bytes += value.bytes as usize;
+        self.gaps.push(Gap::plain(self.out.len(), value));
+        after.encode_raw(&mut self.out);
+        Ok(())
+    }
+
+    /// Appends the start of a field of `length` bytes.
+    fn announce(&mut self, tag: u32, length: usize) {
         encode_key(tag, WireType::LengthDelimited, &mut self.out);
-        encode_varint((end - start) as u64, &mut self.out);
+        encode_varint(length as u64, &mut self.out);
+    }
+
+    /// Turns the bytes from `start` on, and the gaps from `first_gap` on, into a field that holds a message.
+    fn wrap(&mut self, start: usize, first_gap: usize, tag: u32) {
+        let end = self.out.len();
+        let gap_bytes: usize = self.gaps[first_gap..].iter().map(|gap| gap.length).sum();
+        self.announce(tag, end - start + gap_bytes);
         let prefix_bytes = self.out.len() - end;
         self.out[start..].rotate_right(prefix_bytes);
+        for gap in &mut self.gaps[first_gap..] {
+            gap.at += prefix_bytes;
+        }
     }
 }
 

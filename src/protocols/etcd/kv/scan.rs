@@ -4,7 +4,7 @@ use super::context::{Context, Failure};
 use crate::error::Error;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::format::unreadable;
-use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VISITED_KEYS_MAX, WORKING_BYTES_MAX};
+use crate::service::limits::Limits;
 use crate::service::memory::Reservation;
 use crate::service::values::Values;
 use crate::storage::files::reserved::lease_in;
@@ -22,7 +22,7 @@ const PAGE_BYTES: usize = 256 << 10;
 const BRIEF_KEYS_MAX: usize = 256;
 const BRIEF_BYTES_MAX: usize = 64 << 10;
 /// Passing over this many bytes of the history costs about as much as one key. Revisions are no measure: one may have
-/// 65,000 changes.
+/// 250,000 changes.
 const HISTORY_BYTES_PER_KEY: usize = 512;
 /// The deadline is checked whenever this many bytes of values have been read.
 const CLOCK_BYTES: usize = 256 << 10;
@@ -32,6 +32,7 @@ const CLOCK_BYTES: usize = 256 << 10;
 pub(super) enum Halt {
     Status(Status),
     OverBudget,
+    OutOfTime,
     NoMemory,
     /// The state at the revision is no longer known.
     Overtaken,
@@ -54,6 +55,7 @@ impl From<Halt> for Failure {
         match halt {
             Halt::Status(status) => Failure::Status(status),
             Halt::OverBudget => Failure::TooLong,
+            Halt::OutOfTime => Failure::Status(Status::TIMED_OUT),
             Halt::NoMemory | Halt::Overtaken => Failure::Later,
         }
     }
@@ -88,6 +90,12 @@ impl Moment {
     fn reader(&self) -> RangeAt {
         RangeAt::new(self.revision).with_ahead(self.written.clone())
     }
+
+    /// Like [`Moment::reader`] for one key, without a copy of all that a long Txn has written.
+    fn reader_of(&self, key: &[u8]) -> RangeAt {
+        let written = self.written.iter().find(|range| range.contains(key));
+        RangeAt::new(self.revision).with_ahead(Vec::from_iter(written.cloned()))
+    }
 }
 
 /// The store, and what one call may still spend on it.
@@ -99,8 +107,9 @@ pub(super) struct Scanner<'a> {
     deadline: Option<Instant>,
     /// The bytes of values that were read since the deadline was checked for them.
     unclocked: usize,
-    /// The reservation and its maximum. The executor has none: its budget bounds its memory.
-    memory: Option<(Reservation, usize)>,
+    /// The executor has none: it runs one call at a time.
+    reservation: Option<Reservation>,
+    memory_max: usize,
     /// The bytes in use. The reservation may be larger.
     held: usize,
 }
@@ -109,7 +118,6 @@ impl<'a> Scanner<'a> {
     pub(super) fn for_reply(context: &Context<'a>) -> Scanner<'a> {
         let (keys_left, bytes_left) =
             if context.is_brief { (BRIEF_KEYS_MAX, BRIEF_BYTES_MAX) } else { (usize::MAX, usize::MAX) };
-        let memory = Some((context.output.reservation(), context.output.limit().min(ETCD_REPLY_BYTES_MAX)));
         let deadline = (!context.is_brief).then_some(context.deadline);
         Scanner {
             values: context.values,
@@ -118,20 +126,22 @@ impl<'a> Scanner<'a> {
             is_brief: context.is_brief,
             deadline,
             unclocked: 0,
-            memory,
+            reservation: Some(context.output.reservation()),
+            memory_max: context.output.limit(),
             held: 0,
         }
     }
 
-    pub(super) fn for_executor(values: &'a Values) -> Scanner<'a> {
+    pub(super) fn for_executor(values: &'a Values, limits: &Limits) -> Scanner<'a> {
         Scanner {
             values,
-            keys_left: ETCD_VISITED_KEYS_MAX,
-            bytes_left: WORKING_BYTES_MAX,
+            keys_left: usize::MAX,
+            bytes_left: usize::MAX,
             is_brief: false,
-            deadline: None,
+            deadline: Some(Instant::now() + limits.command_time),
             unclocked: 0,
-            memory: None,
+            reservation: None,
+            memory_max: limits.command_memory,
             held: 0,
         }
     }
@@ -147,11 +157,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn check_deadline(&self) -> Result<(), Halt> {
-        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
-            Err(Status::TIMED_OUT.into())
-        } else {
-            Ok(())
-        }
+        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) { Err(Halt::OutOfTime) } else { Ok(()) }
     }
 
     /// Announces that `bytes` of a value are about to be verified, and fails if the call has run out of time.
@@ -167,13 +173,10 @@ impl<'a> Scanner<'a> {
     /// Reserves memory that is about to be used.
     pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Halt> {
         self.held += bytes;
-        let Some((reservation, maximum)) = &mut self.memory else { return Ok(()) };
-        if self.held > *maximum {
-            let text = format!(
-                "the reply needs more than {} MiB of memory; set a limit, and read the range in pages",
-                *maximum >> 20
-            );
-            return Err(Status::new(Code::ResourceExhausted, text).into());
+        let fits = self.held <= self.memory_max;
+        let Some(reservation) = &mut self.reservation else { return if fits { Ok(()) } else { Err(Halt::NoMemory) } };
+        if !fits {
+            return Err(Status::reply_exceeds(self.memory_max).into());
         }
         let missing = self.held.saturating_sub(reservation.bytes());
         if missing == 0 {
@@ -190,7 +193,7 @@ impl<'a> Scanner<'a> {
 
     /// Returns the reservation, cut to `bytes`.
     pub(super) fn into_reservation(self, bytes: usize) -> Option<Reservation> {
-        let (mut reservation, _) = self.memory?;
+        let mut reservation = self.reservation?;
         reservation.resize(bytes);
         Some(reservation)
     }
@@ -238,7 +241,8 @@ impl<'a> Scanner<'a> {
             None if store.applied() == moment.revision => Ok(None),
             _ => {
                 self.spend_on_history(moment)?;
-                let (mut page, _) = moment.reader().peek(store, &KeyRange::Key(key.into()), 1, PAGE_BYTES, true)?;
+                let (mut page, _) =
+                    moment.reader_of(key).peek(store, &KeyRange::Key(key.into()), 1, PAGE_BYTES, true)?;
                 Ok(page.entries.pop().map(|(_, found)| found))
             }
         }

@@ -5,9 +5,10 @@ use crate::protocols::etcd::messages::{
     Compare, CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest,
 };
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX, Limits};
+use crate::service::limits::{ETCD_VALUE_BYTES_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Returns the keys that a request names. An empty end means one key, and a zero byte means no end.
@@ -41,7 +42,8 @@ pub(super) fn list_bytes(request: &Request) -> usize {
 pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
     let Request::RequestTxn(txn) = request else { return check_fields(request, limits) };
     let longest_list = count_compares(txn).max(count_operations(&txn.success)).max(count_operations(&txn.failure));
-    if longest_list > ETCD_TXN_ITEMS_MAX {
+    // Release 0.2.0 had only this count, which is lower for some nested transactions.
+    if longest_list.min(count_as_etcd(txn)) > limits.txn_ops_max {
         return Err(Status::TOO_MANY_OPERATIONS);
     }
     check_fields(request, limits)?;
@@ -54,6 +56,12 @@ pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
 
 fn nested(branch: &[RequestOp]) -> impl Iterator<Item = &TxnRequest> {
     requests(branch).filter_map(|request| if let Request::RequestTxn(txn) = request { Some(txn) } else { None })
+}
+
+/// Adds up the longest list of each transaction, along the path of nested ones where that gives most.
+fn count_as_etcd(txn: &TxnRequest) -> usize {
+    let longest = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
+    longest + nested(&txn.success).chain(nested(&txn.failure)).map(count_as_etcd).max().unwrap_or(0)
 }
 
 fn count_compares(txn: &TxnRequest) -> usize {
@@ -135,7 +143,7 @@ fn list_puts<'a>(request: &'a Request, keys: &mut Vec<&'a [u8]>) {
 /// so a key is represented by its rank among those that are put.
 #[derive(Default)]
 struct Writes {
-    puts: Vec<usize>,
+    puts: BTreeSet<usize>,
     deletes: Vec<Range<usize>>,
 }
 
@@ -157,12 +165,14 @@ fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
     let mut all = Writes::default();
     match request {
         Request::RequestRange(_) => {}
-        Request::RequestPut(put) => all.puts.push(rank(&put.key)),
+        Request::RequestPut(put) => all.puts = BTreeSet::from([rank(&put.key)]),
         Request::RequestDeleteRange(delete) => {
             let range = key_range(&delete.key, &delete.range_end);
             let start = rank(&delete.key);
             let covered = puts[start..].partition_point(|put| range.contains(put));
-            all.deletes.push(start..start + covered);
+            if covered > 0 {
+                all.deletes.push(start..start + covered);
+            }
         }
         Request::RequestTxn(txn) => {
             for branch in [&txn.success, &txn.failure] {
@@ -170,7 +180,7 @@ fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
                 for request in requests(branch) {
                     let next = writes_of(request, puts)?;
                     if next.puts.iter().any(|rank| earlier.covers(rank))
-                        || earlier.puts.iter().any(|rank| next.covers(rank))
+                        || next.deletes.iter().any(|ranks| earlier.puts.range(ranks.clone()).next().is_some())
                     {
                         return Err(Status::DUPLICATE_KEY);
                     }

@@ -16,7 +16,6 @@ use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Re
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::mailbox::Sender;
 use crate::service::fault::Fault;
-use crate::service::limits::{BULK_OPERATIONS_MAX, WORKING_BYTES_MAX};
 use crate::service::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
@@ -108,6 +107,7 @@ impl<F> WriteProcedure<F> {
     fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
         let permissions = txn.permissions;
         let level = txn.level_for(Feature::Etcd)?;
+        let limits = &txn.shared.limits;
         let values = txn.applied_state()?;
         let is_allowed = match &*self.request {
             WriteRequest::Keys(request) => access::allows(permissions, request),
@@ -121,7 +121,7 @@ impl<F> WriteProcedure<F> {
         }
         match &*self.request {
             WriteRequest::Keys(request) => {
-                let decided = decide::write(&mut Scanner::for_executor(values), request);
+                let decided = decide::write(&mut Scanner::for_executor(values, limits), request);
                 propose(txn, decided)
             }
             WriteRequest::Compact(CompactionRequest { revision, .. }) => {
@@ -148,15 +148,18 @@ fn propose(
     match decided {
         Ok((decision, changes)) => {
             if let Some(ops) = changes.ops() {
+                for prefix in changes.listed() {
+                    txn.depend_on_prefix(prefix)?;
+                }
                 txn.write_alone(&ops)?;
             }
             Ok(Ok(decision))
         }
         Err(Halt::Status(status)) => Ok(Err(status)),
-        Err(Halt::OverBudget | Halt::NoMemory) => Err(Stop::beyond_limit(format_args!(
-            "one call may compare and delete {BULK_OPERATIONS_MAX} keys, and read {} MiB for that; use smaller ranges",
-            WORKING_BYTES_MAX >> 20
-        ))),
+        Err(Halt::OverBudget | Halt::OutOfTime) => {
+            Err(Stop::beyond_limit("the call takes longer than --command-time; use smaller ranges"))
+        }
+        Err(Halt::NoMemory) => Err(Stop::beyond_limit("the call needs more than --command-memory; use smaller ranges")),
         // This key is never busy, so the job runs again in the next batch.
         Err(Halt::Overtaken) => Err(Stop::KeyBusy(NEVER.into())),
     }
@@ -209,9 +212,13 @@ impl Executed {
         let decision = self.decision.as_ref().map_err(|status| Failure::Status(status.clone()))?;
         let WriteRequest::Keys(request) = &*self.request else {
             let header = Some(ResponseHeader { revision: self.entry.unwrap_or(0) as i64, ..context.header.clone() });
-            return Ok(ReplyMessage { bytes: CompactionResponse { header }.encode_to_vec(), reservation: None });
+            return Ok(ReplyMessage {
+                bytes: CompactionResponse { header }.encode_to_vec(),
+                rest: None,
+                reservation: None,
+            });
         };
-        reply::encode(Scanner::for_reply(context), request, decision, self.entry, &context.header).map_err(|halt| {
+        reply::encode(Scanner::for_reply(context), request, decision, self.entry, context).map_err(|halt| {
             match halt {
                 Halt::Status(_) if self.entry.is_some() => Failure::Status(Status::TIMED_OUT),
                 // Its revision is fixed, so another attempt would fail too.

@@ -7,7 +7,7 @@ use super::types::*;
 use super::wire::{Encoded, take_field, too_deep};
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_JSON_VALUES_MAX, ETCD_NESTING_MAX};
+use crate::service::limits::{ETCD_FIELDS_PER_ITEM, ETCD_NESTING_MAX};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -43,8 +43,8 @@ fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
 
 /// Translates one request to protobuf. As in etcd, an empty text is an empty request, and text after the request is
 /// ignored.
-pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, Status> {
-    if count_values(text) > ETCD_JSON_VALUES_MAX {
+pub(crate) fn request_from_json_within(method: Method, text: &[u8], items_max: usize) -> Result<Vec<u8>, Status> {
+    if count_values(text) > items_max * ETCD_FIELDS_PER_ITEM {
         return Err(Status::TOO_LARGE);
     }
     match serde_json::Deserializer::from_slice(text).into_iter::<Value>().next() {
@@ -53,6 +53,11 @@ pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, 
         Some(Ok(_)) => Err(Status::constant(Code::InvalidArgument, "the request must be a JSON object")),
         Some(Err(error)) => Err(Status::new(Code::InvalidArgument, format!("the request is not valid JSON: {error}"))),
     }
+}
+
+#[cfg(any(test, fuzzing))]
+pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, Status> {
+    request_from_json_within(method, text, crate::service::limits::ETCD_LIST_ITEMS_MAX)
 }
 
 /// An upper bound for the values that parsing allocates: each follows a bracket or a comma.

@@ -12,9 +12,11 @@ mod schema;
 mod types;
 mod wire;
 
-pub(crate) use json::{JsonReply, request_from_json};
+#[cfg(any(test, fuzzing))]
+pub(crate) use json::request_from_json;
+pub(crate) use json::{JsonReply, request_from_json_within};
 pub(crate) use types::*;
-pub(crate) use wire::decode;
+pub(crate) use wire::{decode, decode_within, items_max};
 
 #[cfg(test)]
 mod tests;

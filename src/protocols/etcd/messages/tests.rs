@@ -1,9 +1,11 @@
 use super::*;
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_FIELDS_MAX, ETCD_JSON_VALUES_MAX, ETCD_LIST_ITEMS_MAX};
+use crate::service::limits::{ETCD_FIELDS_PER_ITEM, ETCD_LIST_ITEMS_MAX};
 use proptest::prelude::*;
 use prost::Message;
+
+const FIELDS_MAX: usize = ETCD_LIST_ITEMS_MAX * ETCD_FIELDS_PER_ITEM;
 
 fn parse<M: Message + Default + schema::Described>(method: Method, text: &str) -> Result<M, Status> {
     decode(&request_from_json(method, text.as_bytes())?)
@@ -146,7 +148,7 @@ fn long_lists_are_refused_before_they_are_decoded() {
     let filters = WatchCreateRequest { filters: vec![0; ETCD_LIST_ITEMS_MAX + 1], ..WatchCreateRequest::default() };
     assert!(decode::<WatchCreateRequest>(&filters.encode_to_vec()).is_err());
 
-    let commas = "0,".repeat(ETCD_JSON_VALUES_MAX);
+    let commas = "0,".repeat(FIELDS_MAX);
     assert_eq!(
         request_from_json(Method::Put, format!(r#"{{"a":"\\","b":[{commas}0]}}"#).as_bytes()),
         Err(Status::TOO_LARGE)
@@ -157,9 +159,9 @@ fn long_lists_are_refused_before_they_are_decoded() {
 #[test]
 fn unknown_and_overwritten_fields_count_against_a_limit() {
     for field in [b"\x0a\x00", b"\x78\x00"] {
-        assert!(decode::<RangeRequest>(&field.repeat(ETCD_FIELDS_MAX)).is_ok());
+        assert!(decode::<RangeRequest>(&field.repeat(FIELDS_MAX)).is_ok());
         let mut nested = Vec::new();
-        prost::encoding::bytes::encode(1, &field.repeat(ETCD_FIELDS_MAX / 2), &mut nested);
+        prost::encoding::bytes::encode(1, &field.repeat(FIELDS_MAX / 2), &mut nested);
         assert_eq!(decode::<RequestOp>(&nested.repeat(2)), Err(Status::TOO_LARGE));
     }
 }

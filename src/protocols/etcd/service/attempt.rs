@@ -187,12 +187,14 @@ fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: 
     let (attached, headers) = job.member();
     let node = job.services.node();
     let header = job.header(term);
+    let output = &node.outlet.memory.output;
     let context = |header| kv::Context {
         values: &attached.values,
-        output: &node.outlet.memory.output,
+        output,
         header,
         deadline: job.deadline,
         is_brief,
+        streamer: (job.may_stream && !is_brief).then(|| node.shared.streamer(&attached.values, output)),
     };
     let answer = match (&job.operation, executed) {
         (_, Some(executed)) => executed.answer(&context(header)),

@@ -63,8 +63,8 @@ impl Service for Connection {
         if head.method == Method::Watch {
             return self.watch(principal, head);
         }
-        let Head { method, deadline, requires_leader, leaves_at, wake, .. } = head;
-        let origin = Origin::Client { deadline, requires_leader, leaves_at };
+        let Head { method, deadline, requires_leader, leaves_at, is_grpc, wake, .. } = head;
+        let origin = Origin::Client { deadline, requires_leader, leaves_at, is_grpc };
         let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake };
         if method == Method::LeaseKeepAlive {
             return Ok(Box::new(KeepAlives::new(sender)));

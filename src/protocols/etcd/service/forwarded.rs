@@ -15,10 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-fn reply(services: &Services, path: &ReturnPath, result: std::result::Result<ReplyMessage, Status>) {
+fn reply(services: &Services, path: &ReturnPath, mut result: std::result::Result<ReplyMessage, Status>) {
     let applied = services.member().map_or(0, |(attached, _)| attached.values.store.applied());
+    let rest = result.as_mut().ok().and_then(|message| message.rest.take());
     let (summary, bytes) = wire::write_reply(result, applied);
-    path.reply(summary, bytes);
+    path.reply(summary, bytes, rest);
 }
 
 /// The thread that runs the calls of other nodes. Dropping this stops it.

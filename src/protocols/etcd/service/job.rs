@@ -33,6 +33,8 @@ pub(super) struct Job {
     pub(super) peer: Option<NodeId>,
     /// Set if that node looks for the call in its log.
     pub(super) id: Option<RequestId>,
+    /// False for a client of the JSON gateway, which translates whole replies.
+    pub(super) may_stream: bool,
     pub(super) began: Instant,
     pub(super) deadline: Instant,
     pub(super) wake: Waker,
@@ -113,5 +115,5 @@ impl Job {
 
 /// Encodes a small reply.
 pub(super) fn message(reply: &impl prost::Message) -> ReplyMessage {
-    ReplyMessage { bytes: reply.encode_to_vec(), reservation: None }
+    ReplyMessage { bytes: reply.encode_to_vec(), rest: None, reservation: None }
 }

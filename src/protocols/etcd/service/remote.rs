@@ -7,6 +7,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
+use crate::service::chunks::ReplyChunks;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,8 @@ pub(super) enum RemoteStep {
     /// Poll again after a wake-up, and at this time at the latest.
     Pending(Instant),
     Ended(Outcome),
+    /// A long reply has begun; see [`RemoteAttempt::into_reply`].
+    Streaming,
     /// It has taken effect in the entry `index`, whose origin has this record.
     Logged {
         index: u64,
@@ -44,8 +47,8 @@ impl RemoteAttempt {
 
     pub(super) fn poll(&mut self, job: &Job, now: Instant) -> RemoteStep {
         let end = if self.is_lost { None } else { self.poll_link(job, now) };
-        match end.map(|end| outcome_of(end, job)) {
-            Some(Some(outcome)) => return RemoteStep::Ended(outcome),
+        match end.map(|end| step_after(end, job)) {
+            Some(Some(step)) => return step,
             Some(None) => self.is_lost = true,
             None if now < self.check_at => return RemoteStep::Pending(self.check_at),
             None => {}
@@ -63,8 +66,20 @@ impl RemoteAttempt {
         RemoteStep::Pending(self.check_at)
     }
 
+    /// Returns the long reply that has begun to arrive.
+    pub(super) fn into_reply(self, job: &Job) -> Outcome {
+        let output = &job.services.node().outlet.memory.output;
+        if !job.may_stream {
+            let status = if job.operation.writes() { Status::TIMED_OUT } else { Status::reply_exceeds(output.limit()) };
+            return Err(status.into());
+        }
+        let mut memory = output.reservation();
+        memory.resize(self.call.memory());
+        Ok(ReplyMessage { bytes: Vec::new(), rest: Some(Box::new(self.call)), reservation: Some(Box::new(memory)) })
+    }
+
     fn poll_link(&mut self, job: &Job, now: Instant) -> Option<CallEnd> {
-        match self.call.poll() {
+        match self.call.poll_end() {
             None if now >= self.check_at && self.is_in_vain(job, now) => Some(self.call.give_up()),
             end => end,
         }
@@ -102,22 +117,24 @@ impl RemoteAttempt {
 }
 
 /// Returns `None` if the link leaves open whether the call has run.
-fn outcome_of(end: CallEnd, job: &Job) -> Option<Outcome> {
-    match end {
-        CallEnd::Replied(summary, bytes, memory) => {
-            if let Some(headers) = job.services.headers.get() {
-                headers.note_forwarded(summary.index);
-            }
-            match wire::read_error(summary, &bytes) {
-                None => Some(Ok(ReplyMessage { bytes, reservation: Some(Box::new(memory)) })),
-                // The leader sends only a code and a text; see `wire`.
-                Some(status) if status == Status::TIMED_OUT => None,
-                Some(status) if status == Status::NO_LEADER => Some(Err(Setback::Passing(status))),
-                Some(status) => Some(Err(status.into())),
-            }
-        }
-        CallEnd::NotExecuted => Some(Err(Setback::Passing(Status::NO_LEADER))),
-        CallEnd::Congested => Some(Err(Setback::Congested)),
-        CallEnd::Lost => None,
+fn step_after(end: CallEnd, job: &Job) -> Option<RemoteStep> {
+    if let CallEnd::Replied(summary, ..) | CallEnd::Streaming(summary) = &end
+        && let Some(headers) = job.services.headers.get()
+    {
+        headers.note_forwarded(summary.index);
     }
+    let outcome = match end {
+        CallEnd::Replied(summary, bytes, memory) => match wire::read_error(summary, &bytes) {
+            None => Ok(ReplyMessage { bytes, rest: None, reservation: Some(Box::new(memory)) }),
+            // The leader sends only a code and a text; see `wire`.
+            Some(status) if status == Status::TIMED_OUT => return None,
+            Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
+            Some(status) => Err(status.into()),
+        },
+        CallEnd::Streaming(_) => return Some(RemoteStep::Streaming),
+        CallEnd::NotExecuted => Err(Setback::Passing(Status::NO_LEADER)),
+        CallEnd::Congested => Err(Setback::Congested),
+        CallEnd::Lost => return None,
+    };
+    Some(RemoteStep::Ended(outcome))
 }

@@ -30,7 +30,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false, leaves_at: Standing::Withdrawn };
+const CLIENT: Origin =
+    Origin::Client { is_grpc: true, deadline: None, requires_leader: false, leaves_at: Standing::Withdrawn };
 /// Longer than any test takes.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -89,6 +90,7 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
     let timeout = services.node().shared.limits.request_timeout;
     let began = Instant::now();
     let until = |deadline| Origin::Client {
+        is_grpc: true,
         deadline: Some(began + deadline),
         requires_leader: false,
         leaves_at: Standing::Withdrawn,
@@ -197,7 +199,7 @@ fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
     drop(abandoned);
     wait_for_waiters(1);
     assert!(reply(&mut waiting).is_none());
-    let ReplyMessage { bytes, reservation } = unsent;
+    let ReplyMessage { bytes, reservation, .. } = unsent;
     drop(reservation);
     assert_eq!(wait_for("the reply that has waited", TIMEOUT, || reply(&mut waiting)).bytes.len(), bytes.len());
     assert_eq!(services.waiting_readers.load(Relaxed), 0);

@@ -29,11 +29,14 @@ const CONGESTION_PAUSE: Duration = Duration::from_millis(100);
 /// longer.
 const GRACE: Duration = Duration::from_millis(200);
 
+/// A follower passes a longer reply on as it arrives. It can then no longer try again if the leader fails.
+const COLLECTED_BYTES_MAX: usize = 16 << 20;
+
 /// Where a call comes from.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
     /// A client of this node, with its own deadline.
-    Client { deadline: Option<Instant>, requires_leader: bool, leaves_at: Standing },
+    Client { deadline: Option<Instant>, requires_leader: bool, leaves_at: Standing, is_grpc: bool },
     /// Another node. The call runs only in this term, and is returned with "no leader" if it cannot.
     Peer { peer: NodeId, term: u64, id: Option<RequestId>, deadline: Instant },
 }
@@ -105,6 +108,7 @@ impl Unary {
             principal,
             peer,
             id,
+            may_stream: !matches!(origin, Origin::Client { is_grpc: false, .. }),
             began,
             deadline,
             wake,
@@ -153,6 +157,10 @@ impl Unary {
                 UnaryState::Forwarded(attempt) => match attempt.poll(&self.job, now) {
                     RemoteStep::Pending(time) => return UnaryStep::Pending(time),
                     RemoteStep::Ended(outcome) => outcome,
+                    RemoteStep::Streaming => match std::mem::replace(&mut self.state, UnaryState::Paused(now, None)) {
+                        UnaryState::Forwarded(attempt) => attempt.into_reply(&self.job),
+                        _ => unreachable!("it has just been polled"),
+                    },
                     RemoteStep::Logged { index, record } => {
                         let attempt = Attempt::from_log(&self.job, index, record);
                         self.state = UnaryState::Here { attempt, is_leader: false };
@@ -211,12 +219,14 @@ impl Unary {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
+                let output = &services.node().outlet.memory.output;
                 let request = CallRequest {
                     context: wire::context_of(self.method),
                     bytes: &self.message,
                     writes: job.operation.writes(),
+                    collected_max: if job.may_stream { COLLECTED_BYTES_MAX } else { output.limit() },
                 };
-                let memory = services.node().outlet.memory.output.reservation();
+                let memory = output.reservation();
                 let call =
                     ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
                 let call = call.ok_or(Setback::Passing(Status::NO_LEADER))?;

@@ -14,6 +14,7 @@ use super::wakeups::ExchangeId;
 use crate::protocols::etcd::call::{Head, Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::JsonReply;
 use crate::protocols::etcd::status::{Code, Status};
+use crate::service::chunks::{NextChunk, ReplyChunks};
 use crate::service::input_budget::FREE_BYTES;
 use crate::service::limits::{Limits, REQUEST_EXTRA_BYTES};
 use crate::service::memory::Reservation;
@@ -74,6 +75,8 @@ enum Form {
 enum Stage {
     Received(RequestHead),
     Running(Running),
+    /// The rest of a large reply follows the part that is being sent.
+    Streaming(Streaming),
     /// The status follows the reply that is being sent.
     Ending(Status),
     Answered,
@@ -92,6 +95,12 @@ struct Running {
     /// The length of a stream's last message. It stays charged until the call wants another one.
     delivered_bytes: usize,
     has_all_requests: bool,
+}
+
+struct Streaming {
+    rest: Box<dyn ReplyChunks>,
+    began: Instant,
+    _memory: Option<Box<dyn Send>>,
 }
 
 /// A part of the body, and the memory that it holds until it is sent.
@@ -199,7 +208,11 @@ impl Exchange {
                 }
             };
             if let Some(sending) = &mut self.sending {
-                let is_evicted = matches!(&self.stage, Stage::Running(running) if running.open.call.is_evicted());
+                let is_evicted = match &self.stage {
+                    Stage::Running(running) => running.open.call.is_evicted(),
+                    Stage::Streaming(streaming) => streaming.rest.is_evicted(),
+                    _ => false,
+                };
                 if is_evicted || sending.is_stalled(calls, now) {
                     self.cancel(calls);
                     return ExchangeStep::Abort;
@@ -220,6 +233,14 @@ impl Exchange {
                     }
                     Step::End(status) => self.finish(Stage::Ending(status.clone()), status.code, calls, now),
                 },
+                Stage::Streaming(Streaming { rest, .. }) if rest.remaining() == 0 => {
+                    self.stage = Stage::Ending(Status::OK)
+                }
+                Stage::Streaming(Streaming { rest, began, .. }) => {
+                    let chunk = rest.poll(&calls.wakeups.waker(self.id));
+                    let began = *began;
+                    return self.send_chunk(chunk, began, calls, now);
+                }
                 Stage::Answered => return ExchangeStep::Done,
                 stage => match std::mem::replace(stage, Stage::Answered) {
                     Stage::Received(head) => match self.route(head, calls, now) {
@@ -228,7 +249,7 @@ impl Exchange {
                         None => self.requests.discard(),
                     },
                     Stage::Ending(status) => return self.end_response(status, calls, now),
-                    Stage::Running(_) | Stage::Answered => {}
+                    Stage::Running(_) | Stage::Streaming(_) | Stage::Answered => {}
                 },
             }
         }
@@ -260,7 +281,7 @@ impl Exchange {
                 // The only field of a HealthCheckResponse is SERVING (1) or NOT_SERVING (2).
                 let bytes = vec![8, if calls.service.health(false).is_ok() { 1 } else { 2 }];
                 self.end_with(Stage::Ending(Status::OK), Code::Ok, calls);
-                return Body::grpc(bytes).map(|body| self.send(ResponseHead::GRPC, body, false, None, calls, now));
+                return Body::grpc(bytes, 0).map(|body| self.send(ResponseHead::GRPC, body, false, None, calls, now));
             }
             (None, Route::Unserved(remedy, _)) => {
                 Err(Status::new(Code::Unimplemented, format!("ApexKV does not serve this method: {remedy}")))
@@ -307,18 +328,22 @@ impl Exchange {
     fn reply(
         &mut self,
         method: Method,
-        ReplyMessage { bytes, reservation }: ReplyMessage,
+        ReplyMessage { bytes, rest, reservation }: ReplyMessage,
         calls: &mut Calls,
         now: Instant,
     ) -> ExchangeStep {
         let (head, body) = match self.form {
-            Form::Grpc => (ResponseHead::GRPC, Body::grpc(bytes)),
+            Form::Grpc => (ResponseHead::GRPC, Body::grpc(bytes, rest.as_ref().map_or(0, |rest| rest.remaining()))),
             Form::Json | Form::JsonStream => (ResponseHead::json(200), Some(Body::json(method, bytes))),
         };
         let Some(body) = body else {
             self.cancel(calls);
             return ExchangeStep::Abort;
         };
+        if let Some(rest) = rest {
+            self.finish(Stage::Streaming(Streaming { rest, began: now, _memory: reservation }), Code::Ok, calls, now);
+            return self.send(head, body, false, None, calls, now);
+        }
         if !method.is_streaming() {
             self.finish(
                 if self.form == Form::Grpc { Stage::Ending(Status::OK) } else { Stage::Answered },
@@ -328,6 +353,22 @@ impl Exchange {
             );
         }
         self.send(head, body, self.form == Form::Json, reservation, calls, now)
+    }
+
+    /// Continues the large reply that `began` at this time.
+    fn send_chunk(&mut self, chunk: NextChunk, began: Instant, calls: &mut Calls, now: Instant) -> ExchangeStep {
+        match chunk {
+            NextChunk::Ready(chunk) => {
+                let bytes = chunk.len();
+                self.sending = Some(Sending { began, ..Sending::new(Body::new(chunk), now) });
+                ExchangeStep::Body { head: None, bytes, is_last: false }
+            }
+            NextChunk::Pending => ExchangeStep::Wait(None),
+            NextChunk::Failed => {
+                self.cancel(calls);
+                ExchangeStep::Abort
+            }
+        }
     }
 
     fn end_response(&mut self, mut status: Status, calls: &mut Calls, now: Instant) -> ExchangeStep {
@@ -384,15 +425,7 @@ impl Exchange {
             charge.resize(if reserved.is_none() { bytes } else { bytes.min(JsonReply::BYTES) });
             own_memory = Some(charge);
         }
-        self.sending = Some(Sending {
-            body,
-            is_sent: false,
-            began: now,
-            progressed: now,
-            taken_bytes: 0,
-            _service_memory: reserved,
-            _own_memory: own_memory,
-        });
+        self.sending = Some(Sending { _service_memory: reserved, _own_memory: own_memory, ..Sending::new(body, now) });
         ExchangeStep::Body { head: self.first(head), bytes, is_last }
     }
 }
@@ -515,7 +548,7 @@ impl Running {
                     if is_streaming && !self.open.call.wants_request() {
                         return Ok((true, None));
                     }
-                    self.open.call.receive(requests.take(length, self.encoding, self.open.method)?);
+                    self.open.call.receive(requests.take(length, self.encoding, self.open.method, limits)?);
                     if !is_streaming {
                         // The message stays charged while the service works on it.
                         break;
@@ -562,6 +595,18 @@ impl Running {
 }
 
 impl Sending {
+    fn new(body: Body, now: Instant) -> Sending {
+        Sending {
+            body,
+            is_sent: false,
+            began: now,
+            progressed: now,
+            taken_bytes: 0,
+            _service_memory: None,
+            _own_memory: None,
+        }
+    }
+
     /// Whether the client has taken nothing for too long. While other clients wait for output memory, taking a little
     /// is not enough.
     fn is_stalled(&mut self, calls: &Calls, now: Instant) -> bool {

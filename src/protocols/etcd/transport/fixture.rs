@@ -56,7 +56,7 @@ pub(crate) struct ScriptedCall {
 
 impl ScriptedCall {
     pub(crate) fn reply(&mut self, bytes: impl Into<Vec<u8>>) {
-        self.steps.push_back(Step::Message(ReplyMessage { bytes: bytes.into(), reservation: None }));
+        self.steps.push_back(Step::Message(ReplyMessage { bytes: bytes.into(), rest: None, reservation: None }));
     }
 }
 

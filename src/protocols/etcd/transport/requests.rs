@@ -3,8 +3,9 @@
 
 use super::routes::Encoding;
 use crate::protocols::etcd::call::Method;
-use crate::protocols::etcd::messages::request_from_json;
+use crate::protocols::etcd::messages::{items_max, request_from_json_within};
 use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::Limits;
 
 /// A gRPC message begins with a flag for compression, and its length in four bytes.
 pub(super) const PREFIX_BYTES: usize = 5;
@@ -96,9 +97,17 @@ impl Requests {
     }
 
     /// Removes the message of `length` bytes that [`Requests::peek`] has found, and returns it as protobuf.
-    pub(super) fn take(&mut self, length: usize, encoding: Encoding, method: Method) -> Result<Vec<u8>, Status> {
+    pub(super) fn take(
+        &mut self,
+        length: usize,
+        encoding: Encoding,
+        method: Method,
+        limits: &Limits,
+    ) -> Result<Vec<u8>, Status> {
         let message = match encoding {
-            Encoding::Json => request_from_json(method, &self.bytes[self.start..][..length]),
+            Encoding::Json => {
+                request_from_json_within(method, &self.bytes[self.start..][..length], items_max(method, limits))
+            }
             Encoding::Grpc if length == self.bytes.len() => {
                 self.bytes.drain(..PREFIX_BYTES);
                 return Ok(std::mem::take(&mut self.bytes));

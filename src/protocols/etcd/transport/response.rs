@@ -50,10 +50,10 @@ impl Body {
         Body { length: bytes.len(), bytes, ..Body::default() }
     }
 
-    /// Returns `None` if gRPC cannot express the length.
+    /// `following` more bytes of the message come later. Returns `None` if gRPC cannot express the length.
     #[expect(clippy::big_endian_bytes, reason = "gRPC's prefix")]
-    pub(super) fn grpc(message: Vec<u8>) -> Option<Body> {
-        let [a, b, c, d] = u32::try_from(message.len()).ok()?.to_be_bytes();
+    pub(super) fn grpc(message: Vec<u8>, following: usize) -> Option<Body> {
+        let [a, b, c, d] = u32::try_from(message.len() + following).ok()?.to_be_bytes();
         Some(Body {
             prefix: Some([0, a, b, c, d]),
             start: PREFIX_BYTES,

@@ -148,11 +148,11 @@ impl Call for WatchCall {
                 Step::Pending(until.map(|until| instant + Duration::from_millis(until.saturating_sub(now))))
             }
             Next::End(status) => Step::End(status),
-            Next::Send(bytes, None) => Step::Message(ReplyMessage { bytes, reservation: None }),
+            Next::Send(bytes, None) => Step::Message(ReplyMessage { bytes, rest: None, reservation: None }),
             Next::Send(bytes, Some(memory)) => {
                 self.signals.queued_at.store(now, SeqCst);
                 let unsent = Unsent { signals: Arc::clone(&self.signals), _memory: memory };
-                Step::Message(ReplyMessage { bytes, reservation: Some(Box::new(unsent)) })
+                Step::Message(ReplyMessage { bytes, rest: None, reservation: Some(Box::new(unsent)) })
             }
         }
     }

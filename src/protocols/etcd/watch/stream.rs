@@ -10,7 +10,6 @@ use crate::protocols::etcd::messages::{
     Event, RequestUnion, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, decode,
 };
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::ETCD_WATCHES_PER_STREAM_MAX;
 use crate::service::memory::Reservation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
@@ -352,11 +351,6 @@ impl<V: Viewer> WatchStream<V> {
         }
         if request.watch_id == NO_WATCH {
             return Err("the watch id -1 stands for all watches of a stream; use another id".to_owned());
-        }
-        if self.open.len() >= ETCD_WATCHES_PER_STREAM_MAX {
-            return Err(format!(
-                "a stream may have {ETCD_WATCHES_PER_STREAM_MAX} watches; open another stream, or watch wider ranges"
-            ));
         }
         let mut id = request.watch_id;
         if id == 0 {

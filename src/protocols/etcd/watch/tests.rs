@@ -6,7 +6,6 @@ use crate::protocols::etcd::messages::*;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::fixture::{rounds, seed};
 use crate::runtime::wake::Wake;
-use crate::service::limits::ETCD_WATCHES_PER_STREAM_MAX;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{setting_key, user_key};
 use crate::storage::index::history_range::KeyRange;
@@ -230,14 +229,14 @@ fn ids_refusals_and_cancellation() {
 }
 
 #[test]
-fn a_stream_has_a_limited_number_of_watches() {
+fn only_memory_limits_the_watches_of_a_stream() {
     let node = Node::with_memory(WatchLimits::default(), 16 << 20);
     let mut client = Client::new(&node, false);
-    for _ in 0..ETCD_WATCHES_PER_STREAM_MAX {
+    for _ in 0..11_000 {
         let reply = client.create(range("a", "", 0)).next().expect("a reply");
         assert!(!reply.canceled);
     }
-    assert!(client.create(range("a", "", 0)).replies()[0].contains("open another stream"));
+    assert!((0..11_000).any(|_| client.create(range("a", "", 0)).replies()[0].contains("no memory left")));
 }
 
 #[test]

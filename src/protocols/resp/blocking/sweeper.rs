@@ -32,7 +32,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The pause between two rounds. Ages are sums of it, so the time in which this process does not run is left out.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -92,7 +92,9 @@ fn redeliver_overdue(
     }
     let now = values.time.moment().time;
     let stored_age = |key: &[u8]| now.checked_sub(popped_at(values, key)?).map(Duration::from_millis);
-    let mut overdue = ages.overdue(2 * node.shared.limits.longer_timeout(), stored_age);
+    // A long run holds up both the reply to a pop and the removal of its receipt.
+    let grace = node.shared.long_work.grace(Instant::now()).timeouts;
+    let mut overdue = ages.overdue(2 * node.shared.limits.longer_timeout() + grace, stored_age);
     // Undo the latest pop first, so that the items get their old order.
     overdue.sort_by_cached_key(|key| Reverse(values.store.lookup(key).map(|found| found.version)));
     let mut count = 0;

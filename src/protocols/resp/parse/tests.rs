@@ -59,7 +59,8 @@ fn protocol_errors_have_the_texts_of_redis() {
     let long = "x".repeat(LINE_BYTES_MAX);
     let cases = [
         ("*x\r\n".to_owned(), "invalid multibulk length"),
-        ("*1048577\r\n".to_owned(), "invalid multibulk length"),
+        ("*2147483648\r\n".to_owned(), "invalid multibulk length"),
+        ("*2097153\r\n".to_owned(), "invalid multibulk length: a request has at most 2097152 arguments; split it"),
         ("*1\r\n:1\r\n".to_owned(), "expected '$', got ':'"),
         ("*1\r\n$+1\r\n".to_owned(), "invalid bulk length"),
         ("*1\r\n$-1\r\n".to_owned(), "invalid bulk length"),
@@ -97,4 +98,12 @@ fn a_built_request_equals_the_parsed_one() {
     let args = request_of(parts.iter().map(Vec::as_slice));
     assert!(args.from(0).eq(&parts));
     assert_eq!(whole(args.wire()), Split::Args(args.clone(), args.wire().len()));
+}
+
+#[test]
+fn a_request_may_fill_a_log_entry() {
+    let announce = |mib: usize| format!("*2\r\n$1\r\nk\r\n${}\r\n", mib << 20).into_bytes();
+    assert!(matches!(split(&announce(79), &mut ParseProgress::default(), usize::MAX), Split::Incomplete(_)));
+    let refusal = Split::Fault("a request has at most 80 MiB; split it".into());
+    assert_eq!(split(&announce(80), &mut ParseProgress::default(), usize::MAX), refusal);
 }

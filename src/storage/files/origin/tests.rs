@@ -1,6 +1,7 @@
 use super::*;
 use crate::raft::EntryId;
 use crate::storage::files::origin_layout::RecordedReply;
+use crate::storage::files::summary::origins_of;
 
 const ID: RequestId = RequestId { source: 0x0807_0605_0403_0201, number: 9 };
 

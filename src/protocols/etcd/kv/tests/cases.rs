@@ -1,9 +1,12 @@
 //! Races, limits, permissions and compaction.
 
 use super::*;
+use crate::replica::listed::void_if_stale;
 use crate::replica::permissions::{Permissions, UserRecord};
+use crate::service::chunks::fixture::{collect, streamer};
 use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX};
 use crate::service::memory::Share;
+use crate::storage::files::record;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};
 use std::time::{Duration, Instant};
@@ -298,11 +301,15 @@ fn every_kind_of_long_read_ends_at_its_deadline() {
 }
 
 #[test]
-fn a_delete_of_too_many_keys_is_refused_and_not_split() {
+fn a_delete_of_too_many_keys_is_refused_and_not_split_until_level_3() {
     let mut node = Node::new();
     node.fill(BULK_OPERATIONS_MAX, b"");
     assert_eq!(node.call(&delete("k", "l")).map_err(|status| status.code), Err(Code::InvalidArgument));
     assert_eq!(node.values.store.keys(), BULK_OPERATIONS_MAX as u64);
+    node.level = 3;
+    let before = node.applied();
+    node.call(&delete("k", "l")).expect("it fits");
+    assert_eq!((node.values.store.keys(), node.applied()), (0, before + 1));
 }
 
 #[test]
@@ -360,6 +367,8 @@ fn invalid_shapes_get_the_errors_of_etcd() {
         (all(vec![txn(Vec::new(), vec![put("a")], vec![put("a")])]), None),
         (txn(Vec::new(), gets(ETCD_TXN_ITEMS_MAX), gets(ETCD_TXN_ITEMS_MAX)), None),
         (all(vec![all(gets(ETCD_TXN_ITEMS_MAX))]), Some(Status::TOO_MANY_OPERATIONS)),
+        (all(vec![all(gets(64)); 64]), None),
+        (all(vec![all(gets(65)); 64]), Some(Status::TOO_MANY_OPERATIONS)),
     ];
     for (request, expected) in cases {
         assert_eq!(plan_of(&request).err(), expected, "{request:?}");
@@ -441,4 +450,57 @@ fn a_permission_that_is_revoked_before_the_entry_stops_it_and_one_revoked_afterw
     assert_eq!(node.response(&request, &later), Err(Status::PERMISSION_DENIED));
     assert_eq!(node.values.store.lookup(b"a").map(|found| found.version), Some(version));
     assert_eq!(node.compact(1), Ok(()));
+}
+
+#[test]
+fn the_flag_raises_the_number_of_operations() {
+    let limits = Limits { txn_ops_max: 20_000, ..Limits::default() };
+    for (count, error) in [(20_000, None), (20_001, Some(Status::TOO_MANY_OPERATIONS))] {
+        let success = (0..count).map(|number| RequestOp { request: Some(put(&number.to_string())) }).collect();
+        let message = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
+        assert_eq!(plan(Method::Txn, &message, &limits).err(), error);
+    }
+}
+
+#[test]
+fn a_streamed_reply_equals_the_copied_one_and_needs_no_memory_for_its_values() {
+    let mut node = Node::new();
+    let half = reply::COPIED_BYTES_MAX / 2;
+    for (key, length, lease) in [("a", half, 1), ("b", 3, 0), ("c", 1, 0), ("c", half, 0), ("d", 0, 2), ("e", 200, 0)] {
+        let value = key.repeat(length).into_bytes();
+        node.call(&put_with(key, PutRequest { value, lease, ..Default::default() })).expect("it fits");
+    }
+    let all = |requests| txn(Vec::new(), requests, Vec::new());
+    let request = all(vec![get("a", "z"), all(vec![get("b", ""), get("a", "d")]), get("e", "")]);
+    let Ok(Plan::Read(read)) = plan_of(&request) else { unreachable!() };
+    let copied = read.answer(&node.principal, &node.context(false)).expect("it fits");
+    node.output = Share::new(1 << 20, Arc::default());
+    let context = Context { streamer: Some(streamer()), ..node.context(false) };
+    let streamed = read.answer(&node.principal, &context).expect("it fits");
+    node.call(&delete("a", "z")).expect("it fits");
+    assert!(collect(streamed.rest.expect("it is streamed")) == copied.bytes);
+}
+
+#[test]
+fn a_compare_of_many_keys_names_only_some_and_any_change_of_them_voids_its_entry() {
+    let mut node = Node::new();
+    let count = decide::COMPARED_KEYS_MAX + 100;
+    node.fill(count, b"");
+    // It must not wait for an overdue key, whose expiry may be postponed for its sake.
+    node.direct(&[Operation::SetWithLife { key: b"k", value: b"", life: 1 }]);
+    node.expired_at = 1;
+    let have_no_lease = Compare { target: CompareTarget::Lease as i32, ..is_absent("k", "l").remove(0) };
+    node.start(&txn(vec![have_no_lease], vec![put("a")], Vec::new()));
+    node.batch();
+    let (_, entry) = node.in_flight.pop_front().expect("it has run");
+    let entry = entry.expect("it writes");
+    assert!(record::ops(record::view(&entry).0.payload).count() < count);
+    for (key, is_void) in [("other".to_owned(), false), (format!("k{:05}", count - 1), true)] {
+        node.set(&key, "new");
+        let mut proposed = entry.clone();
+        void_if_stale(&mut proposed, &node.storage.applier);
+        assert_eq!(proposed != entry, is_void, "{key}");
+    }
+    assert_eq!(fixture::apply(&mut node.storage, &entry).effect, crate::storage::index::applier::Effect::Written);
+    assert!(node.values.store.lookup(b"a").is_some());
 }

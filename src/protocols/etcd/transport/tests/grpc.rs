@@ -2,7 +2,9 @@
 
 use super::client::WINDOW;
 use super::*;
+use crate::protocols::etcd::call::ReplyMessage;
 use crate::runtime::metrics::MetricValue;
+use crate::service::chunks::fixture::scripted;
 
 #[test]
 fn calls_are_answered_in_any_order_however_their_bytes_arrive() {
@@ -340,4 +342,17 @@ fn denials_are_counted_whatever_their_code() {
         client.unary(PUT, b"");
     }
     assert_eq!(client.script().denials, denials.len());
+}
+
+#[test]
+fn a_reply_in_chunks_is_one_message_and_one_that_fails_is_reset() {
+    let mut client = Http2Client::new();
+    let [whole, broken] = [(); 2].map(|()| client.unary(PUT, b""));
+    for (number, chunks) in [["a", "bc", "d"], ["a", "", "d"]].iter().enumerate() {
+        let message = ReplyMessage { bytes: Vec::new(), rest: Some(scripted(chunks)), reservation: None };
+        client.call(number).steps.push_back(Step::Message(message));
+    }
+    client.wake();
+    assert_eq!((client.code(whole), &client.seen(whole).body), (Some(0), &prefixed(b"abcd")));
+    assert!(client.seen(broken).reset.is_some() && client.code(broken).is_none());
 }

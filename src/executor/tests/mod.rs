@@ -1,9 +1,12 @@
 //! Transactions that list keys or abort, while other entries are applied during and after their runs.
 
+mod long_runs;
+
 use crate::executor::contested::postponed_expiry;
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchStart, Scheduler};
 use crate::executor::thread::StoreSource;
+use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{Request, Slot};
 use crate::replica::listed::void_if_stale;
@@ -94,6 +97,7 @@ struct Leader {
     level: u32,
     scheduler: Scheduler<Transaction>,
     clients: u64,
+    has_long_runs: bool,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     in_flight: Vec<(Slot, Option<Vec<u8>>)>,
     finished: Finished<Transaction>,
@@ -108,6 +112,7 @@ impl Leader {
             level,
             scheduler: Scheduler::new(),
             clients: 0,
+            has_long_runs: false,
             in_flight: Vec::new(),
             finished: Vec::new(),
         }
@@ -120,7 +125,9 @@ impl Leader {
 
     /// Runs batches until every transaction waits.
     fn run(&mut self) {
-        let mut source = StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600) };
+        let long_after = self.has_long_runs.then(|| CpuBudget::new(Duration::ZERO));
+        let mut source =
+            StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600), long_after };
         let shared = SharedState::default();
         loop {
             let applied = self.values.store.applied();

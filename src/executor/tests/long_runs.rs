@@ -1,0 +1,156 @@
+//! Long runs: how often they are repeated, who waits for them, and when those time out.
+
+use super::*;
+
+fn leader() -> Leader {
+    Leader { has_long_runs: true, ..Leader::new(2) }
+}
+
+/// Adds a transaction that can also write directly, and returns the counter of its runs.
+fn add_counted(
+    leader: &mut Leader,
+    body: impl Fn(&mut Txn<'_>, &SharedLog) -> Result<u64, Stop> + 'static,
+) -> Rc<Cell<u32>> {
+    let runs = Rc::new(Cell::new(0));
+    let counted = Rc::clone(&runs);
+    let log = leader.log.clone();
+    leader.add(move |txn| {
+        counted.update(|runs| runs + 1);
+        assert!(counted.get() < 10, "it is repeated for ever");
+        body(txn, &log)
+    });
+    runs
+}
+
+fn exists(txn: &mut Txn<'_>) -> Result<u64, Stop> {
+    Ok(txn.get(b"slot:a")?.is_some().into())
+}
+
+#[test]
+fn a_long_run_that_has_read_one_state_and_writes_nothing_is_not_repeated() {
+    for observe in [exists, list, count] {
+        for result in [Some(1), None] {
+            let mut leader = leader();
+            let runs = add_counted(&mut leader, move |txn, log| {
+                log.set(b"slot:a");
+                assert_eq!(observe(txn)?, 1);
+                log.set(b"slot:a");
+                result.ok_or(Stop::beyond_limit("too long"))
+            });
+            assert_eq!(leader.results(), [result]);
+            assert_eq!(runs.get(), 1);
+        }
+    }
+}
+
+#[test]
+fn a_long_run_that_has_read_two_states_is_repeated() {
+    fn other_exists(txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        Ok(txn.get(b"other")?.is_some().into())
+    }
+    fn pairs(txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        Ok(count(txn)? / 2)
+    }
+    for first in [exists, list, pairs] {
+        for second in [other_exists, list, pairs] {
+            for (removes, expected) in [(false, 2), (true, 0)] {
+                let mut leader = leader();
+                let keys = [&b"slot:a"[..], b"other"];
+                for key in keys.iter().filter(|_| removes) {
+                    leader.log.set(key);
+                }
+                let unchanged = Cell::new(keys.to_vec());
+                add_counted(&mut leader, move |txn, log| {
+                    let seen = first(txn)?;
+                    for key in unchanged.take() {
+                        log.write(if removes { Operation::Remove { key } } else { Operation::Set { key, value: b"" } });
+                    }
+                    Ok(seen + second(txn)?)
+                });
+                assert_eq!(leader.results(), [Some(expected)]);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_long_run_that_aborts_is_repeated_at_most_once_and_no_write_waits_for_it() {
+    let mut leader = leader();
+    let runs = add_counted(&mut leader, |txn, log| {
+        count(txn)?;
+        log.set(b"slot:a");
+        count(txn)?;
+        Err(Stop::beyond_limit("too long"))
+    });
+    assert_eq!(leader.results(), [None]);
+    assert_eq!(runs.get(), 2);
+    assert!(!leader.scheduler.take_needs_barrier());
+}
+
+#[test]
+fn a_long_run_contests_its_keys_after_one_conflict_and_all_keys_after_two() {
+    let mut leader = leader();
+    leader.add(|txn| {
+        txn.put(b"written", Vec::new(), 0)?;
+        exists(txn)
+    });
+    for contests_all in [false, true] {
+        leader.run();
+        leader.log.set(b"slot:a");
+        leader.commit();
+        assert!(leader.scheduler.contested().contains(&b"slot:a"[..]));
+        assert!(leader.scheduler.repeats_long_run() && leader.scheduler.take_needs_barrier());
+        assert_eq!(leader.contests(b"other"), contests_all);
+    }
+    assert_eq!(leader.results(), [Some(1)]);
+    assert!(!leader.scheduler.repeats_long_run());
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Waiter {
+    Patient,
+    HungUp,
+    WithOwnDeadline,
+}
+
+impl Job for Waiter {
+    type Output = ();
+
+    fn run(&self, _: &mut Txn<'_>, _: u64) -> Result<(), Stop> {
+        Ok(())
+    }
+
+    fn permissions(&self) -> Permissions {
+        Permissions::Root
+    }
+
+    fn likely_key(&self) -> Option<&[u8]> {
+        None
+    }
+
+    fn memory((): &()) -> usize {
+        0
+    }
+
+    fn is_abandoned(&self) -> bool {
+        *self == Waiter::HungUp
+    }
+}
+
+#[test]
+fn only_redis_clients_that_are_still_there_wait_beyond_their_timeout() {
+    let mut scheduler = Scheduler::new();
+    scheduler.add(1, ScheduledJob::new(Waiter::Patient, 100, 100));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 100, 100));
+    scheduler.add(3, ScheduledJob::new(Waiter::WithOwnDeadline, 100, 0));
+    scheduler.set_grace(500);
+    let mut expired_at = |now| {
+        let mut finished = Vec::new();
+        scheduler.set_now(now);
+        scheduler.expire(&mut finished);
+        finished.into_iter().map(|(waiter, _)| waiter).collect::<Vec<_>>()
+    };
+    assert_eq!(expired_at(99), []);
+    assert_eq!(expired_at(599), [Waiter::HungUp, Waiter::WithOwnDeadline]);
+    assert_eq!(expired_at(600), [Waiter::Patient]);
+}

@@ -1,0 +1,67 @@
+//! Makes a reply outlast its command: its stored values are either copied, or verified and pinned.
+
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::fields::split_fields;
+use crate::service::format::{pin_fields, reply_too_long, unreadable};
+use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX};
+use crate::service::reply::{Reply, StoredShape, StoredValue};
+use crate::service::streamed::PINNED_BYTES_MIN;
+
+impl Txn<'_> {
+    /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
+    pub(crate) fn detach(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
+        self.briefly(|txn| {
+            txn.charge_items(0, reply.stored_bytes())?;
+            reply.into_owned(&mut |stored, shape| txn.copy(&stored, shape))
+        })
+    }
+
+    /// Prepares the final reply of a run. Its values stay in the store if they are too many for an entry to record.
+    /// They are verified now, so that a write whose reply cannot be sent has no effect.
+    pub(crate) fn keep(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
+        let reply = if reply.stored_bytes() > RECORDED_REPLY_BYTES_MAX {
+            check_length(&reply)?;
+            reply.into_owned(&mut |stored, shape| self.pin(&stored, shape))?
+        } else {
+            self.detach(reply)?
+        };
+        check_length(&reply)?;
+        Ok(reply)
+    }
+
+    fn copy(&mut self, stored: &StoredValue<'_>, shape: StoredShape) -> CommandResult<'static> {
+        let value = self.view.load(stored)?;
+        match shape {
+            StoredShape::Bytes => Ok(Reply::Bytes(value.into())),
+            StoredShape::Fields => self.fields_reply(&value),
+        }
+    }
+
+    /// Returns the array of the fields in a value.
+    pub(crate) fn fields_reply(&mut self, value: &[u8]) -> CommandResult<'static> {
+        let fields = split_fields(value).map_err(Stop::Abort)?;
+        self.charge(fields.len(), fields.len() * size_of::<Reply<'_>>())?;
+        Ok(Reply::Array(fields.into_iter().map(Reply::bytes).collect()))
+    }
+
+    fn pin(&mut self, stored: &StoredValue<'_>, shape: StoredShape) -> CommandResult<'static> {
+        // Verifying a KiB takes about as long as a visit.
+        self.charge(1 + (stored.located.verified_bytes() >> 10), 0)?;
+        let pinned = match (self.view.values(), shape) {
+            (Some(values), StoredShape::Fields) => {
+                pin_fields(values, stored).map(|(fields, _)| Reply::PinnedFields(fields))
+            }
+            (Some(values), StoredShape::Bytes) if stored.range.len() >= PINNED_BYTES_MIN => {
+                let checked = values.check(&stored.key, &stored.located, stored.range.clone());
+                checked.map(Reply::Pinned).map_err(|error| unreadable(&error))
+            }
+            _ => return self.copy(stored, shape),
+        };
+        pinned.map_err(Stop::Abort)
+    }
+}
+
+/// Apart from stored values, no encoding is longer than the reply in memory.
+fn check_length(reply: &Reply<'_>) -> Result<(), Stop> {
+    if reply.memory() + reply.stored_bytes() > REPLY_LENGTH_MAX { Err(Stop::Abort(reply_too_long())) } else { Ok(()) }
+}

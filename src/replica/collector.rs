@@ -1,0 +1,72 @@
+//! The state of the leader's garbage collection in its current term.
+
+use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::index::store::Store;
+use crate::storage::index::sweep::{SweepPass, SweepStop};
+
+/// Maximum number of elements in one entry. Applying them delays the clients' writes by about a millisecond.
+const ELEMENTS_MAX: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct Collector {
+    /// The index of the last entry that removes elements of orphans.
+    pub(super) last_entry: u64,
+    /// When to try again, after the log has refused an entry or merges have had to catch up.
+    pub(super) retry_at: u64,
+    pass: Option<SweepPass>,
+    /// What the pass has found for its next entry.
+    swept: OrphanRemovals,
+}
+
+impl Collector {
+    /// Takes a step of the sweep. Returns the keys for an entry once it has enough.
+    pub(super) fn sweep(&mut self, store: &Store, bytes_max: u64) -> Option<OrphanRemovals> {
+        let index = store.index();
+        let mut pass = self.pass.take().or_else(|| SweepPass::begin(&index))?;
+        let stop = pass.step(&index, |key| self.swept.add(key, bytes_max));
+        if stop != SweepStop::Finished {
+            self.pass = Some(pass);
+        }
+        if stop == SweepStop::Paused || self.swept.is_empty() {
+            return None;
+        }
+        Some(std::mem::take(&mut self.swept))
+    }
+
+    /// Makes the next step begin a new pass.
+    pub(super) fn end_pass(&mut self) {
+        self.pass = None;
+        self.swept = OrphanRemovals::default();
+    }
+}
+
+/// The keys that one entry removes.
+#[derive(Debug, Default)]
+pub(super) struct OrphanRemovals {
+    keys: Vec<Box<[u8]>>,
+    bytes: u64,
+}
+
+impl OrphanRemovals {
+    /// Adds the key if it fits, and returns whether it did.
+    pub(super) fn add(&mut self, key: &[u8], bytes_max: u64) -> bool {
+        let bytes = self.bytes + Operation::Remove { key }.bytes() as u64;
+        let fits = self.is_empty() || (self.keys.len() < ELEMENTS_MAX && bytes <= bytes_max);
+        if fits {
+            self.keys.push(key.into());
+            self.bytes = bytes;
+        }
+        fits
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    pub(super) fn record(&self) -> Vec<u8> {
+        let mut record = Vec::new();
+        let removals: Vec<_> = self.keys.iter().map(|key| Operation::Remove { key }).collect();
+        encode_operations(&mut record, &removals);
+        record
+    }
+}

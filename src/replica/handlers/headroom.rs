@@ -1,0 +1,141 @@
+//! Refuses producers before consumers while the disks or the index fill up.
+
+use crate::replica::Replica;
+use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
+use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::outcome::{Busy, Cause};
+use crate::storage::files::feature::Feature;
+use crate::storage::files::record::{self, MAX_OPERATIONS_LEVEL_2};
+use crate::storage::files::space_use::{SpaceUse, removal_cost};
+use crate::storage::files::summary;
+
+/// A record with very many operations needs so many times its size free.
+const FREE_BYTES_FACTOR: u64 = 4;
+
+const INDEX_FULL: &str =
+    "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
+const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
+                             of queues; delete keys or enlarge the disk, and writes resume automatically";
+const TOO_MANY_KEYS: &str = "the disk is too full for a command that changes so many keys or elements; work in steps \
+                             of 20,000, or enlarge the disk";
+const MERGES_BEHIND: &str = "the disk is nearly full, and deletes wait until merges have freed space; try again";
+
+/// The next merge begins within this time after the last, if there is one.
+const MERGE_GAP_MS: u64 = 20;
+/// Each look at the files grants removals `1 / CREDIT_DIVISOR` of a segment, so that none waits for a long merge.
+const CREDIT_DIVISOR: u64 = 256;
+
+impl<C: Clone> Replica<C> {
+    /// Takes the host's latest measurements. See [`DiskSpace::of_majority`].
+    pub(crate) fn set_disk_space(&mut self, own: DiskSpace, majority: DiskSpace) {
+        if own.free > self.headroom.own.free {
+            self.preparing.retry_now();
+        }
+        self.headroom.own = own;
+        self.headroom.majority = majority;
+        if !self.is_in_headroom() {
+            self.headroom.removal_credit = self.log.usual_bytes() / 2;
+        }
+        let bytes = self.headroom_of(majority);
+        if majority.free >= bytes {
+            self.headroom.live_bytes_max = None;
+        } else if self.headroom.live_bytes_max.is_none() {
+            let live = self.applier.store().live_bytes();
+            self.headroom.live_bytes_max = Some(live + share(SpaceUse::Bookkeeping, bytes));
+        }
+    }
+
+    fn headroom_of(&self, disk: DiskSpace) -> u64 {
+        match self.headroom.configured_bytes {
+            Some(bytes) => bytes,
+            None if Feature::Headroom.is_available_at(self.level()) => disk.default_headroom(self.log.usual_bytes()),
+            None => 0,
+        }
+    }
+
+    /// The size of the headroom on this node's disk.
+    pub(crate) fn headroom_bytes(&self) -> u64 {
+        self.headroom_of(self.headroom.own)
+    }
+
+    /// Whether this node's disk has no free space besides.
+    pub(super) fn is_in_headroom(&self) -> bool {
+        self.headroom.own.free < self.headroom_bytes()
+    }
+
+    /// Whether the admission of a record depends on what it adds and frees.
+    pub(crate) fn is_space_short(&self) -> bool {
+        self.headroom.live_bytes_max.is_some() || self.is_index_full() || self.lacks_space()
+    }
+
+    fn is_index_full(&self) -> bool {
+        self.applier.index_bytes() >= self.limits.index_bytes
+    }
+
+    /// Checks that these client records take no space that is kept for others.
+    pub(super) fn check_headroom(&self, records: &[u8]) -> Result<(), WriteRefusal> {
+        let refusal = |cause, text| WriteRefusal::new(RefusalReason::Persistent, Busy::new(cause, text));
+        if self.exceeds_index_share(records) {
+            return Err(refusal(Cause::Index, INDEX_FULL).counted(|all| &all.busy_index));
+        }
+        if self.exceeds_disk_share(records) {
+            return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
+        }
+        if self.lacks_space_for_many_keys(records) {
+            return Err(refusal(Cause::Disk, TOO_MANY_KEYS).counted(|all| &all.busy_room));
+        }
+        self.pace_removals(records)
+    }
+
+    /// The hint and the merge of a record beyond the limits of feature level 2 may exceed the reserve, and a hint that
+    /// does not fit blocks all later ones.
+    fn lacks_space_for_many_keys(&self, records: &[u8]) -> bool {
+        let free = self.headroom.own.free.min(self.headroom.majority.free);
+        let has_many = |bytes| record::ops(record::view(bytes).0.payload).nth(MAX_OPERATIONS_LEVEL_2).is_some();
+        free < FREE_BYTES_FACTOR * records.len() as u64 && record::split(records).any(has_many)
+    }
+
+    /// Holds these records if they remove keys while merges are behind.
+    pub(super) fn pace_removals(&self, records: &[u8]) -> Result<(), WriteRefusal> {
+        if self.headroom.removal_credit == 0 && self.merges_set_the_pace() && removal_cost(records) > 0 {
+            return Err(WriteRefusal::new(RefusalReason::Backlog, MERGES_BEHIND.into()).counted(|all| &all.busy_room));
+        }
+        Ok(())
+    }
+
+    pub(super) fn merges_set_the_pace(&self) -> bool {
+        let is_at_work = !self.maintenance.is_idle() || self.now < self.maintenance.progress_at + MERGE_GAP_MS;
+        is_at_work && self.is_in_headroom()
+    }
+
+    /// Counts the commands that this leader proposes against the credit for removals.
+    pub(super) fn charge_removals(&mut self, records: &[u8]) {
+        if self.is_in_headroom() {
+            self.headroom.removal_credit = self.headroom.removal_credit.saturating_sub(removal_cost(records));
+        }
+    }
+
+    /// Lets removals have the bytes that merges have `freed`.
+    pub(crate) fn credit_removals(&mut self, freed: u64) {
+        let segment = self.log.usual_bytes();
+        let credit = self.headroom.removal_credit + freed.max(segment / CREDIT_DIVISOR);
+        self.headroom.removal_credit = credit.min(segment / 2);
+    }
+
+    /// Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
+    fn exceeds_index_share(&self, records: &[u8]) -> bool {
+        self.is_index_full()
+            && summary::may_grow_index(records)
+            && self.applier.index_bytes() >= index_bytes_max(SpaceUse::of(records), self.limits.index_bytes)
+    }
+
+    fn exceeds_disk_share(&self, records: &[u8]) -> bool {
+        let Some(live_bytes_max) = self.headroom.live_bytes_max else { return false };
+        let is_used_up = match SpaceUse::of(records) {
+            SpaceUse::Consuming => false,
+            SpaceUse::Bookkeeping => self.applier.store().live_bytes() >= live_bytes_max,
+            SpaceUse::Producing => true,
+        };
+        is_used_up && summary::may_add_values(records)
+    }
+}

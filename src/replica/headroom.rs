@@ -1,0 +1,81 @@
+//! The headroom: the last space of a disk, and a little above the limit of the index. Producers get none of it, so that
+//! the workers of a queue can still drain the backlog that has filled the rest.
+
+use crate::storage::files::space_use::SpaceUse;
+
+/// By default, a disk's headroom is this many segments, but at most `1 / DISK_DIVISOR` of the disk.
+const SEGMENTS: u64 = 4;
+const DISK_DIVISOR: u64 = 16;
+/// The headroom of the index is `1 / INDEX_DIVISOR` of its limit.
+const INDEX_DIVISOR: u64 = 20;
+
+/// The bytes of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DiskSpace {
+    pub(crate) free: u64,
+    pub(crate) size: u64,
+}
+
+impl DiskSpace {
+    /// A disk that has not been measured counts as ample.
+    pub(crate) const UNKNOWN: DiskSpace = DiskSpace { free: u64::MAX, size: 0 };
+
+    /// A `size` of 0 means that there is no measurement.
+    pub(crate) fn measured(free: u64, size: u64) -> DiskSpace {
+        if size == 0 { DiskSpace::UNKNOWN } else { DiskSpace { free, size } }
+    }
+
+    /// The fullest disk in the majority of these voters that has the most space.
+    pub(crate) fn of_majority(mut voters: Vec<DiskSpace>) -> DiskSpace {
+        voters.sort_unstable();
+        voters.iter().rev().nth(voters.len() / 2).copied().unwrap_or(DiskSpace::UNKNOWN)
+    }
+
+    pub(super) fn default_headroom(self, segment_bytes: u64) -> u64 {
+        (SEGMENTS * segment_bytes).min(self.size / DISK_DIVISOR)
+    }
+}
+
+/// How full the disks are.
+#[derive(Debug)]
+pub(crate) struct Headroom {
+    /// `--headroom-bytes`, if it is set.
+    pub(crate) configured_bytes: Option<u64>,
+    pub(super) own: DiskSpace,
+    pub(super) majority: DiskSpace,
+    /// While the majority is in its headroom: the live bytes up to which bookkeeping is admitted. The free space would
+    /// be a poor measure for that, since merges make it swing by whole segments.
+    pub(super) live_bytes_max: Option<u64>,
+    /// The bytes that removals may take before they wait for merges. Short keys would otherwise be removed faster than
+    /// they are reclaimed, until no merge fits any more.
+    pub(super) removal_credit: u64,
+    /// Since when the log has taken only small deletes, in milliseconds since startup.
+    pub(super) full_since: Option<u64>,
+}
+
+impl Default for Headroom {
+    fn default() -> Headroom {
+        Headroom {
+            configured_bytes: None,
+            own: DiskSpace::UNKNOWN,
+            majority: DiskSpace::UNKNOWN,
+            live_bytes_max: None,
+            removal_credit: 0,
+            full_since: None,
+        }
+    }
+}
+
+/// The part of a headroom of `bytes` that such records may use.
+pub(super) fn share(space_use: SpaceUse, bytes: u64) -> u64 {
+    match space_use {
+        SpaceUse::Consuming => bytes,
+        SpaceUse::Bookkeeping => bytes / 2,
+        SpaceUse::Producing => 0,
+    }
+}
+
+/// The size of the index from which such records are refused. `limit` is `--max-index-bytes`.
+pub(super) fn index_bytes_max(space_use: SpaceUse, limit: u64) -> u64 {
+    limit.saturating_add(share(space_use, limit / INDEX_DIVISOR))
+}

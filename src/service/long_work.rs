@@ -1,0 +1,71 @@
+//! Waiting for work that advances is not a timeout. The executor reports its runs and its large entries here, and all
+//! who keep a deadline add the [`Grace`] that follows from them.
+//!
+//! The grace grows with the clock during long work, so timeouts stand still. Afterwards it shrinks at the same rate,
+//! so a request keeps half of the time that it had left, and needs no state of its own.
+
+use crate::replica::grace::Grace;
+use parking_lot::Mutex;
+use std::time::{Duration, Instant};
+
+/// Work is long from this duration on.
+pub(crate) const LONG_WORK: Duration = Duration::from_millis(50);
+/// The grace is at most this many times `--command-time`.
+const GRACE_RUNS: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct LongWork(Mutex<Option<WorkSpan>>);
+
+/// The current piece of work, or the last one.
+#[derive(Clone, Copy, Debug)]
+struct WorkSpan {
+    began: Instant,
+    /// When it has ended, or counts as stuck.
+    until: Instant,
+    /// The grace when it began.
+    inherited: Grace,
+    grace_max: Duration,
+}
+
+impl WorkSpan {
+    fn grace(&self, now: Instant) -> Grace {
+        let elapsed = now.saturating_duration_since(self.began);
+        let worked = elapsed.min(self.until.saturating_duration_since(self.began));
+        if worked < LONG_WORK {
+            return self.inherited.after(elapsed);
+        }
+        let at_end = Grace {
+            timeouts: (self.inherited.timeouts + worked).min(self.grace_max),
+            // Renewals get through between two pieces of work, so these do not add up.
+            leases: self.inherited.after(worked).leases.max(worked).min(self.grace_max),
+        };
+        at_end.after(elapsed - worked)
+    }
+}
+
+impl LongWork {
+    /// Notes that work goes on from `now` to `until` at most. It is a new piece if the last one has ended.
+    pub(crate) fn proceed(&self, now: Instant, until: Instant, command_time: Duration) {
+        let mut last = self.0.lock();
+        if let Some(span) = last.as_mut().filter(|span| span.until > now) {
+            span.until = until;
+            return;
+        }
+        let inherited = last.map_or(Grace::default(), |span| span.grace(now));
+        *last = Some(WorkSpan { began: now, until, inherited, grace_max: GRACE_RUNS * command_time });
+    }
+
+    pub(crate) fn end(&self, now: Instant) {
+        if let Some(span) = &mut *self.0.lock() {
+            span.until = span.until.min(now);
+        }
+    }
+
+    pub(crate) fn grace(&self, now: Instant) -> Grace {
+        let last = *self.0.lock();
+        last.map_or(Grace::default(), |span| span.grace(now))
+    }
+}
+
+#[cfg(test)]
+mod tests;

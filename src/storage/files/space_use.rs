@@ -1,0 +1,78 @@
+//! What a record needs space for, which decides how long it is admitted while a disk or the index fills up.
+//!
+//! The executor notes it in the unsealed header. Sealing overwrites the note, so it never reaches a log.
+
+use crate::storage::files::record::{self, Change, Op, Operation};
+use crate::storage::files::reserved::is_reserved;
+
+/// The note is in the last byte of the header's CRC.
+const NOTE_AT: usize = record::HEADER_BYTES - 1;
+/// A longer record holds data, and not just a lock or a lease.
+const LOCK_BYTES_MAX: usize = 1024;
+/// A removal is this much longer in a hint than in the log.
+const HINT_EXTRA_BYTES: usize = 15;
+
+/// The greatest is refused first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SpaceUse {
+    /// Takes something out of a queue, or adds nothing in all.
+    #[default]
+    Consuming = 1,
+    /// May be what a worker does besides: it registers, takes a lock, or stores a job that it has just popped.
+    Bookkeeping = 2,
+    /// Lengthens a backlog, or is a plain write.
+    Producing = 3,
+}
+
+impl SpaceUse {
+    /// Notes it in the unsealed record at the start of the slice.
+    pub(crate) fn note_in(self, record: &mut [u8]) {
+        record[NOTE_AT] = self as u8;
+    }
+
+    /// The greatest use among these unsealed records.
+    pub(crate) fn of(records: &[u8]) -> SpaceUse {
+        record::split(records).map(SpaceUse::of_one).max().unwrap_or_default()
+    }
+
+    fn of_one(bytes: &[u8]) -> SpaceUse {
+        let is_short = bytes.len() <= LOCK_BYTES_MAX;
+        match bytes[NOTE_AT] {
+            1 => SpaceUse::Consuming,
+            2 => SpaceUse::Bookkeeping,
+            0 if is_short && !record::may_grow_index(bytes) => SpaceUse::Consuming,
+            0 if is_short && takes_lock(bytes) => SpaceUse::Bookkeeping,
+            _ => SpaceUse::Producing,
+        }
+    }
+}
+
+fn ops(bytes: &[u8]) -> impl Iterator<Item = Op<'_>> {
+    record::ops(record::view(bytes).0.payload).flatten()
+}
+
+/// Whether it is a `SET` with `NX` and a TTL.
+fn takes_lock(bytes: &[u8]) -> bool {
+    ops(bytes).zip(ops(bytes).skip(1)).any(|(first, second)| match (first.untyped(), second.untyped()) {
+        (Operation::Check { key: absent, version: 0 }, Operation::SetWithLife { key, .. }) => {
+            absent == key && !is_reserved(key)
+        }
+        _ => false,
+    })
+}
+
+/// Whether these records hold messages, and change no key.
+pub(crate) fn only_publish(records: &[u8]) -> bool {
+    let all = || record::split(records).flat_map(ops);
+    all().all(|op| op.effect().is_none()) && all().any(|op| matches!(op, Op::Message { .. }))
+}
+
+/// About the bytes that the removals in these records take, in the log and in a hint.
+pub(crate) fn removal_cost(records: &[u8]) -> u64 {
+    let mut all = record::split(records).flat_map(ops);
+    let first = all.by_ref().take(record::MAX_OPERATIONS);
+    let removals = first.filter(|op| op.untyped().change() == Some(Change::Removed));
+    let cost: usize = removals.map(|op| 2 * op.bytes() + HINT_EXTRA_BYTES).sum();
+    // The Raft thread has no time for the others.
+    if all.next().is_some() { 2 * records.len() as u64 } else { cost as u64 }
+}

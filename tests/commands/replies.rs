@@ -1,0 +1,68 @@
+//! A reply takes memory for its items, not for their bytes.
+
+use super::node::MemoryNode;
+use crate::service::limits::Limits;
+use apexkv_kit::redis::Reply;
+
+fn items(reply: Reply) -> Vec<Reply> {
+    if let Reply::List(items) = reply { items } else { panic!("{reply:?} is no list") }
+}
+
+#[test]
+fn every_family_returns_more_bytes_than_a_command_may_hold() {
+    let node = MemoryNode::with(Limits { command_memory: 1 << 20, ..Limits::default() });
+    let mut redis = node.redis();
+    let mut values = Vec::new();
+    let mut entries = Vec::new();
+    for (number, length) in (1..).zip([100_000, 99_999, 1, 64].repeat(6)) {
+        let value = format!("{number}{}", "v".repeat(length - 1));
+        let id = format!("0-{number}");
+        for command in ["RPUSH list", "SADD set", &format!("ZADD sorted {number}"), &format!("HSET hash {number}")] {
+            assert!(matches!(redis.run(&format!("{command} {value}")), Reply::Number(_)), "{command}");
+        }
+        redis.call(&["XADD", "stream", &id, "field", &value, "", "0123456789"]).expect("a reply");
+        values.push(Reply::text(&value));
+        entries.push(Reply::List(vec![Reply::text(&id), Reply::texts(&["field", &value, "", "0123456789"])]));
+    }
+    for (command, expected, is_ordered) in [
+        ("LRANGE list 0 -1", &values, true),
+        ("ZRANGE sorted 0 -1", &values, true),
+        ("XRANGE stream - +", &entries, true),
+        ("HVALS hash", &values, false),
+        ("SMEMBERS set", &values, false),
+    ] {
+        for reply in [redis.run(command), items(redis.transact(&[command])).remove(0)] {
+            let found = items(reply);
+            assert!(found.len() == expected.len() && expected.iter().all(|item| found.contains(item)), "{command}");
+            assert!(!is_ordered || found == *expected, "{command}");
+        }
+    }
+    assert!(items(redis.run("XRANGE stream - + COUNT 4")) == entries[..4]);
+    let replies = redis.pipeline(&["INCR n", "LPOP list 100", "XRANGE stream - +", "DEL stream"]);
+    assert!(replies == [Reply::Number(1), Reply::List(values), Reply::List(entries), Reply::Number(1)]);
+}
+
+#[test]
+fn a_reply_above_four_gib_is_refused_and_its_transaction_has_no_effect() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    redis.run("SETRANGE k 1048575 v");
+    let mget = format!("MGET{}", " k".repeat(4_096));
+    for reply in [redis.run(&mget), redis.transact(&["SET other 1", &mget])] {
+        assert!(matches!(&reply, Reply::Error(text) if text.contains("4 GiB")), "{reply:?}");
+    }
+    assert_eq!(redis.run("GET other"), Reply::Nil);
+}
+
+#[test]
+fn only_a_group_read_without_count_ends_after_sixteen_mib() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    // The node has space for only 16 MiB, so the last entry is read before it is stored.
+    let add = format!("XADD s * f {}", "v".repeat(6 << 20));
+    redis.pipeline(&["XGROUP CREATE s one 0 MKSTREAM", "XGROUP CREATE s two 0", &add, &add]);
+    let reads = ["XREADGROUP GROUP one c STREAMS s >", "XREADGROUP GROUP two c COUNT 9 STREAMS s >"];
+    let replies = items(redis.transact(&[&add, "XADD s * f v", reads[0], reads[0], reads[1], "DEL s"]));
+    let count = |reply| items(items(items(reply).remove(0)).remove(1)).len();
+    assert_eq!(replies.into_iter().skip(2).take(3).map(count).collect::<Vec<_>>(), [3, 1, 4]);
+}
