@@ -2,12 +2,14 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::library::reply_table;
+use crate::commands::lua::lists::{STRINGS_PER_CALL, set_strings};
 use crate::commands::lua::watchdog::{Watchdog, no_memory};
 use crate::commands::numbers::double_text;
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_DEPTH_MAX;
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
+use smallvec::SmallVec;
 
 /// The memory of a value in a reply, besides its bytes.
 const VALUE_OVERHEAD: usize = size_of::<Reply<'_>>() + 16;
@@ -66,11 +68,7 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
         Reply::Encoded(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Verbatim(text) => Ok(LuaValue::String(lua.create_string(text)?)),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
-            let list = lua.create_table_with_capacity(items.len(), 0)?;
-            for (number, item) in (1..).zip(items) {
-                list.raw_set(number, to_lua(lua, watchdog, item, resp3)?)?;
-            }
-            Ok(LuaValue::Table(list))
+            list_table(lua, watchdog, items, resp3).map(LuaValue::Table)
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) if !resp3 => {
             let items = pairs.into_iter().flat_map(|(name, value)| [name, value]);
@@ -84,6 +82,32 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
             unreachable!("a script gets detached replies")
         }
     }
+}
+
+/// Converts the items of a reply, and frees them as it goes.
+fn list_table(lua: &Lua, watchdog: &Watchdog, items: Vec<Reply<'_>>, resp3: bool) -> mlua::Result<Table> {
+    let list = lua.create_table_with_capacity(items.len(), 0)?;
+    let mut rest = items.into_iter();
+    let mut converted = 0;
+    loop {
+        let strings = leading_strings(rest.as_slice());
+        let count = strings.len();
+        set_strings(lua, watchdog, &list, converted, &strings)?;
+        drop(strings);
+        if count > 0 {
+            rest.nth(count - 1);
+            converted += count;
+            continue;
+        }
+        let Some(item) = rest.next() else { return Ok(list) };
+        converted += 1;
+        list.raw_set(converted, to_lua(lua, watchdog, item, resp3)?)?;
+    }
+}
+
+fn leading_strings<'a>(items: &'a [Reply<'_>]) -> SmallVec<[&'a [u8]; STRINGS_PER_CALL]> {
+    let bytes = |item: &'a Reply<'_>| if let Reply::Bytes(bytes) = item { Some(&**bytes) } else { None };
+    items.iter().take(STRINGS_PER_CALL).map_while(bytes).collect()
 }
 
 /// Converts a RESP3 map or set to a table whose only field, `kind`, holds the pairs.

@@ -6,6 +6,7 @@ use crate::commands::errors::error_line;
 use crate::commands::lua::convert::{ResultReader, arguments, string_bytes, to_lua};
 use crate::commands::lua::frame::{Library, PRELUDE_NAME, SCRIPT_NAME, script_line};
 use crate::commands::lua::library::{self, Lrand48, message, reply_error};
+use crate::commands::lua::lists::set_strings;
 use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
 use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -311,11 +312,7 @@ impl LuaEngine {
     /// Builds the table `KEYS` or `ARGV`.
     fn list(&self, items: &[&[u8]]) -> mlua::Result<Table> {
         let list = self.lua.create_table_with_capacity(items.len(), 0)?;
-        for item in items {
-            self.watchdog.check(&self.lua)?;
-            // Push one at a time: Lua's stack holds only 8,000 values.
-            list.raw_push(self.lua.create_string(item)?)?;
-        }
+        set_strings(&self.lua, &self.watchdog, &list, 0, items)?;
         Ok(list)
     }
 }

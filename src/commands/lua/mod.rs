@@ -1,5 +1,6 @@
-//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `convert` translates values, and `prelude.lua` is
-//! their sandbox. The other modules are the library functions that are written in Rust, on top of `frame`.
+//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `convert` and `lists` translate values, and
+//! `prelude.lua` is their sandbox. The other modules are the library functions that are written in Rust, on top of
+//! `frame`.
 
 mod bit;
 mod cjson;
@@ -8,6 +9,7 @@ mod convert;
 mod engine;
 mod frame;
 mod library;
+mod lists;
 mod pattern;
 mod string;
 mod structs;
