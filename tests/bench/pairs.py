@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from paired import duration_text, in_pairs, new_parser, parse, ready_cluster, run_load
 from processes import HOST, Failure, require_programs, run_main, scratch_in
-from rounds import Sample, Spread, folder, select, table
+from rounds import Sample, count, folder, median_interval, order, select, table
 from stores import ApexKV, Redis, Store, call
 
 LOG_BYTES = "log bytes : old"
@@ -43,13 +43,13 @@ def all_rows() -> Iterator[Row]:
         for request in ("SET", "GET", "SET NX PX", "DEL"):
             for connections, depth in ((1, 1), (64, 1), (8, 64)):
                 name = f"{protocol_name} {request} {connections}x{depth} : old"
-                yield Row(name, protocol, request.lower().replace(" ", "-"), connections, depth, "old", 0.98)
+                yield Row(name, protocol, request.lower().replace(" ", "-"), connections, depth, "old", 0.97)
     for request in ("SET", "GET", "INCR"):
         yield Row(f"follower {request} 64x1 : leader", "redis", request.lower(), 64, 1, "new", 0.85, at_follower=True)
     yield Row("INCR+GET 1x1000 : Redis", "redis", "incr-get", 1, 1000, "redis", 0.1)
     yield Row("EVALSHA 50x1 : Redis", "redis", "eval-sha", 50, 1, "redis", 0.3)
     for connections, depth in ((1, 1), (64, 1), (8, 64)):
-        yield against_old("RESP", "INCR", connections, depth, 0.98)
+        yield against_old("RESP", "INCR", connections, depth, 0.97)
     for request in ("SET", "INCR"):
         for connections, depth in ((1, 1), (64, 1), (8, 64)):
             yield against_old("forwarded", request, connections, depth, 0.95)
@@ -119,12 +119,15 @@ def print_row(row: Row, pairs: list[tuple[Sample, Sample]]) -> None:
     new, base = (statistics.median(run["rate"] for run in side) for side in sides)
     new_cpu, base_cpu = (statistics.median(run["cpu"] for run in side) for side in sides)
     new_failed, base_failed = (sum(run["failed"] for run in side) for side in sides)
-    rate, cpu = (Spread.of([divide(ours[figure], theirs[figure]) for ours, theirs in pairs]) for figure in ("rate", "cpu"))
-    mark = "!" if rate.median < row.target else " "
+    rates, cpus = ([divide(ours[figure], theirs[figure]) for ours, theirs in pairs] for figure in ("rate", "cpu"))
+    rate = statistics.median(rates)
+    cpu = statistics.median(cpus)
+    low, high = median_interval(rates)
+    mark = "!" if rate < row.target else " "
     target = f"{row.target:.2f}" if row.target else ""
     print(
-        f"| {row.name:<29} | {new:>8.0f} | {base:>8.0f} | {rate.median:>5.3f} | {rate.lowest:.2f}-{rate.highest:.2f} "
-        f"| {target:>5}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu.median:>5.3f} | {new_failed}, {base_failed} |",
+        f"| {row.name:<29} | {new:>8.0f} | {base:>8.0f} | {rate:>5.3f} | {low:.2f}-{high:.2f} "
+        f"| {target:>5}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu:>5.3f} | {new_failed}, {base_failed} |",
         flush=True,
     )
 
@@ -153,33 +156,49 @@ def print_log_bytes(clusters: list[ApexKV]) -> None:
     print(table(["log bytes of a lone write", "new", "old"], rows), end="", flush=True)
 
 
+@contextlib.contextmanager
+def started_stores(options: argparse.Namespace, names: list[str]) -> Iterator[dict[str, Store]]:
+    """Starts them in this order."""
+    with scratch_in(options.scratch_in) as scratch:
+        stores: dict[str, Store] = {}
+        for name in names:
+            if name == "redis":
+                require_programs({"redis-server": "install it, or use --only"})
+                stores[name] = Redis(scratch, replicas=0)
+            elif name == "old":
+                require_programs({str(options.old / "apexkv"): "--old names the folder of a build"})
+                stores[name] = ready_cluster(options, scratch, options.old / "apexkv")
+            else:
+                stores[name] = ready_cluster(options, scratch)
+        yield stores
+
+
 def main() -> None:
-    parser = new_parser(__doc__, rounds=6, seconds=0.5)
+    parser = new_parser(__doc__, rounds=4, seconds=0.3)
+    starts = "times that all rounds run, each on new clusters: two of one build can differ by several percent"
+    parser.add_argument("--starts", type=count, default=2, help=f"{starts} (default: %(default)s)")
     parser.add_argument("--old", type=folder, required=True, metavar="DIR", help="folder of the apexkv to compare with")
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
     options = parse(parser)
     names = select([LOG_BYTES, *(row.name for row in all_rows())], options.only)
     rows = [row for row in all_rows() if row.name in names]
     bases = {row.base for row in rows}
-    with scratch_in(options.scratch_in) as scratch:
-        new = ready_cluster(options, scratch)
-        stores: dict[str, Store] = {"new": new}
-        if "old" in bases or LOG_BYTES in names:
-            require_programs({str(options.old / "apexkv"): "--old names the folder of a build"})
-            old = ready_cluster(options, scratch, options.old / "apexkv")
-            stores["old"] = old
-            if LOG_BYTES in names:
-                print_log_bytes([new, old])
-        if "redis" in bases:
-            require_programs({"redis-server": "install it, or use --only"})
-            stores["redis"] = Redis(scratch, replicas=0)
-        method = f"Medians of {options.rounds} pairs of {duration_text(options.seconds)}."
-        print(f"{method} 8x64: 8 connections, pipelines of 64. !: below the target.")
-        print("CPU: microseconds per request, of all servers together.\n")
-        print("| new : base                    |    new/s |   base/s | ratio |     range | target | new CPU | base CPU | ratio | failed |")
-        print("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|", flush=True)
-        for row in rows:
-            print_row(row, measure(options, row, stores))
+    if LOG_BYTES in names:
+        with started_stores(options, ["new", "old"]) as stores:
+            print_log_bytes([store for store in stores.values() if isinstance(store, ApexKV)])
+    method = f"Medians of {options.starts} x {options.rounds} pairs of {duration_text(options.seconds)}."
+    print(f"{method} 8x64: 8 connections, pipelines of 64. !: below the target.")
+    print("Interval: holds the true median with a probability of 95 %, if the pairs are independent.")
+    print("CPU: microseconds per request, of all servers together.\n")
+    print("| new : base                    |    new/s |   base/s | ratio |  interval | target | new CPU | base CPU | ratio | failed |")
+    print("|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|", flush=True)
+    pairs: dict[Row, list[tuple[Sample, Sample]]] = {row: [] for row in rows}
+    for start in range(options.starts if rows else 0):
+        with started_stores(options, order(sorted({"new", *bases}), start)) as stores:
+            for row in rows:
+                pairs[row] += measure(options, row, stores)
+                if start == options.starts - 1:
+                    print_row(row, pairs[row])
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ The speed of a shared machine drifts, so a ratio is taken within each round, and
 
 import argparse
 import contextlib
+import math
 import statistics
 import sys
 import time
@@ -140,6 +141,13 @@ class Spread:
 
     def __str__(self) -> str:
         return f"{self.median:.2f} ({self.lowest:.2f} to {self.highest:.2f})"
+
+
+def median_interval(values: Sequence[float]) -> tuple[float, float]:
+    """The confidence interval of their median, at 95 %, by the sign test. With fewer than six values it is only their range."""
+    ordered = sorted(values)
+    outside = max(0, math.floor((len(ordered) - 1 - 1.96 * math.sqrt(len(ordered))) / 2))
+    return ordered[outside], ordered[-1 - outside]
 
 
 def spread(samples: Samples, store: str, figure: str) -> Spread:
