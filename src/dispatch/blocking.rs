@@ -19,7 +19,7 @@ use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::{OriginReplies, RequestId};
-use crate::storage::files::record::{Op, Operation, bind_index, bind_term, encode_ops_if_valid};
+use crate::storage::files::record::{Op, Operation, RecordLimits, bind_index, bind_term, encode_ops_if_valid};
 use crate::storage::files::summary;
 use apexkv_client::protocol::Status;
 use apexkv_client::user::{Need, User};
@@ -180,7 +180,7 @@ impl<'a> Blocking<'a> {
     fn encode(&self, operations: &[Operation<'_>]) -> Vec<u8> {
         let mut record = Vec::new();
         let ops: Vec<Op<'_>> = operations.iter().copied().map(Op::from).collect();
-        let is_valid = encode_ops_if_valid(&mut record, &ops, usize::MAX);
+        let is_valid = encode_ops_if_valid(&mut record, &ops, RecordLimits::LARGEST);
         assert!(is_valid, "the server chooses operations that fit");
         if let Some(id) = self.id {
             let mut origin = OriginReplies::new(id);

@@ -1,6 +1,5 @@
 //! Turns the groups of a batch into records.
 
-use crate::keyspace::blind::operations_max;
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::overlay::{OwnedMessage, message_op};
@@ -9,7 +8,9 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
-use crate::storage::files::record::{self, MAX_OPERATIONS, Op, Operation, append_op, bind_index, encode_ops_if_valid};
+use crate::storage::files::record::{
+    self, MAX_OPERATIONS, Op, Operation, RecordLimits, append_op, bind_index, encode_ops_if_valid,
+};
 use crate::storage::files::reserved::{LISTED, NEVER};
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
@@ -161,7 +162,7 @@ impl Footprint<'_> {
             ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let is_valid = encode_ops_if_valid(records, &ops, operations_max(level) - self.origins.len());
+        let is_valid = encode_ops_if_valid(records, &ops, RecordLimits::at(level));
         if is_valid && self.is_bound() {
             bind_index(&mut records[start..], applied);
         }

@@ -11,9 +11,7 @@ use crate::service::clock::PublishedTime;
 use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, ENTRY_BYTES_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
 use crate::service::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{
-    Change, MAX_BODY, MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Operation, encode_operations,
-};
+use crate::storage::files::record::{Change, MAX_BODY, MAX_LARGE_BODY, Operation, encode_operations};
 
 /// A write that was just encoded.
 #[derive(Debug)]
@@ -149,9 +147,7 @@ impl WriteSize {
     /// Checks a write of the executor.
     pub(crate) fn check_at_level(&self, level: u32) -> Result<(), Stop> {
         if Feature::LargeEntries.is_available_at(level) {
-            // The longest key and value leave less room than that.
-            let fits = self.record_bytes <= ENTRY_BYTES_MAX || self.check_bulk().is_ok();
-            if fits { Ok(()) } else { Err(entry_too_large()) }
+            if self.record_bytes <= ENTRY_BYTES_MAX { Ok(()) } else { Err(entry_too_large()) }
         } else if Feature::BulkRecords.is_available_at(level) {
             self.check_bulk()
         } else {
@@ -185,19 +181,8 @@ impl WriteSize {
     }
 }
 
-/// Returns how many operations a record may have at a feature level.
-pub(crate) fn operations_max(level: u32) -> usize {
-    if Feature::LargeEntries.is_available_at(level) {
-        usize::MAX
-    } else if Feature::BulkRecords.is_available_at(level) {
-        MAX_OPERATIONS_LEVEL_2
-    } else {
-        MAX_OPERATIONS
-    }
-}
-
 pub(crate) fn entry_too_large() -> Stop {
-    let limit = MAX_BODY >> 20;
+    let limit = MAX_LARGE_BODY >> 20;
     Stop::beyond_limit(format_args!(
         "too many bytes for one transaction: its changes may take {limit} MiB in the log; work in steps of at most \
          250,000 keys or elements, or 40 MB"

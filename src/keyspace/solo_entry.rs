@@ -1,9 +1,9 @@
 //! The entry of a *solo job*: a job that reads the applied state itself, chooses its conditions, and shares its entry
 //! with no other. So each of its runs that takes effect has a revision of its own.
 
-use crate::keyspace::blind::{WriteSize, operations_max};
+use crate::keyspace::blind::WriteSize;
 use crate::keyspace::txn::Stop;
-use crate::storage::files::record::{Change, Op, encode_ops_if_valid};
+use crate::storage::files::record::{Change, Op, RecordLimits, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 
@@ -28,7 +28,7 @@ impl SoloEntry {
             }
         }
         size.check_at_level(level)?;
-        let is_valid = encode_ops_if_valid(&mut entry.record, ops, operations_max(level));
+        let is_valid = encode_ops_if_valid(&mut entry.record, ops, RecordLimits::at(level));
         if !is_valid {
             return Err(Stop::beyond_limit("a key is too long for the log; use a shorter one"));
         }

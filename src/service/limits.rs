@@ -1,7 +1,7 @@
 //! Every limit that a client can hit, each with its reason. `docs/guarantees.md` lists them for users. The limits of
 //! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
-use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS, MAX_VALUE};
+use crate::storage::files::record::{MAX_LARGE_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
 use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of its changes and messages from feature level 3 on. The rest of the entry is for its user, the prefixes that
 /// it has listed, and its origin.
-pub(crate) const ENTRY_BYTES_MAX: usize = MAX_BODY - (64 << 10);
+pub(crate) const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
 /// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
@@ -74,7 +74,7 @@ pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
 pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 /// A request of the etcd API may be this much longer than the longest value. By default, etcd takes 1.5 MiB in all.
 pub(crate) const REQUEST_EXTRA_BYTES: usize = 16 << 20;
-/// More than a log entry holds, and the most that a leader of release 0.2.0 parses.
+/// As much as a log entry holds, and the most that a leader of release 0.2.0 parses.
 pub(crate) const REQUEST_BYTES_MAX: usize = MAX_VALUE + REQUEST_EXTRA_BYTES;
 /// The commands between MULTI and EXEC may take half of the session share. Of a small share they may take more, up to
 /// this size, so that they can fill a log entry.

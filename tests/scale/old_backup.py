@@ -10,7 +10,7 @@ from timings import Size
 def old_backup(suite: Suite) -> None:
     if not suite.old:
         raise Failure("name the programs of the last release with --old")
-    items = Size(suite.scaled(1_000_000), 18).values()
+    items = Size(suite.scaled(1_000_000), 34).values()
     with suite.case(f"one RPUSH of {len(items):,} items") as case, observed_cluster(suite) as cluster:
         scratch = cluster.scratch
         backup = scratch.folder / "state.backup"

@@ -26,7 +26,7 @@ def excesses() -> Iterator[tuple[str, bytes]]:
     for name, source in SCRIPTS.items():
         yield name, script(f"redis.call('INCR', 'effect') {source}")
     effect = command("INCR effect")
-    yield "COPY of 80 MiB", command("COPY list copy")
+    yield "COPY of 96 MiB", command("COPY list copy")
     yield "a billion random members", command("SRANDMEMBER set -1000000000")
     yield "a reply of 5 GiB", transaction([effect, command("MGET", *["long"] * 640)])
     yield "a transaction of 200 MiB", transaction([effect, *(command("SET", key, b"x" * MIB) for key in range(200))])
@@ -37,7 +37,7 @@ def refusals(suite: Suite) -> None:
     state = command("GET effect") + command("DBSIZE")
     with observed_cluster(suite, is_small=True) as cluster:
         port = cluster.follower_port()
-        ask(port, command("SET long", long) + command("SADD set member") + command("RPUSH list", long) * 10)
+        ask(port, command("SET long", long) + command("SADD set member") + command("RPUSH list", long) * 12)
         for name, requests in excesses():
             with suite.case(name) as case:
                 before = ask(port, state)

@@ -9,10 +9,9 @@ use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, 
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX};
+use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, ENTRY_BYTES_MAX};
 use crate::service::reply::Reply;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::MAX_BODY;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -191,7 +190,7 @@ impl DeliveryRoom {
             return Ok(DeliveryRoom { entries, bytes: DELIVERED_BYTES_MAX });
         }
         if txn.has_feature(Feature::LargeEntries)? {
-            let fitting = MAX_BODY / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
+            let fitting = ENTRY_BYTES_MAX / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
             entries = (fitting as u64).clamp(entries, COUNTED_DELIVERIES_MAX);
         }
         Ok(DeliveryRoom { entries, bytes: usize::MAX })

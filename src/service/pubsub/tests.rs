@@ -9,7 +9,7 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::reply_queue::fixture::{Collected, queue};
 use crate::service::values::Values;
-use crate::storage::files::record::{self, MAX_OPERATIONS_LEVEL_2, Op, Operation};
+use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::reserved::setting_key;
 use crate::storage::fixture;
 use crate::storage::recovery::OpenedStorage;
@@ -58,7 +58,7 @@ impl TestNode {
 
     fn apply(&mut self, ops: &[Op<'_>]) {
         let mut bytes = Vec::new();
-        assert!(record::encode_ops_if_valid(&mut bytes, ops, MAX_OPERATIONS_LEVEL_2));
+        assert!(record::encode_ops_if_valid(&mut bytes, ops, record::RecordLimits::LARGEST));
         fixture::apply(&mut self.storage, &bytes);
     }
 
@@ -110,7 +110,7 @@ fn messages_do_not_count_as_operations_and_pass_on_a_full_disk() {
     assert!(record::encode_ops_if_valid(
         &mut bytes,
         &[Operation::Remove { key: b"k" }.into(), news("a"), news("b")],
-        1
+        record::RecordLimits { operations: 1, ..record::RecordLimits::LARGEST }
     ));
     assert!(!record::may_add_values(&bytes));
 }

@@ -68,7 +68,7 @@ impl Engine {
     fn append(&mut self, ops: &[Op<'_>]) -> u64 {
         let mut bytes = Vec::new();
         let index = self.last().index + 1;
-        assert!(record::encode_ops_if_valid(&mut bytes, ops, usize::MAX));
+        assert!(record::encode_ops_if_valid(&mut bytes, ops, record::RecordLimits::LARGEST));
         record::seal(&mut bytes, EntryId { term: self.hard_state.term, index });
         self.stage(&bytes).expect("staged");
         self.flush().expect("written");

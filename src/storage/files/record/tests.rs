@@ -83,7 +83,7 @@ const ELEMENT: TypedPut<'static> = TypedPut {
 
 fn record_of(ops: &[Op<'_>]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    assert!(encode_ops_if_valid(&mut bytes, ops, MAX_OPERATIONS));
+    assert!(encode_ops_if_valid(&mut bytes, ops, RecordLimits::LEVEL_1));
     bytes
 }
 
@@ -110,11 +110,35 @@ fn an_invalid_typed_put_is_refused_and_an_unknown_type_is_from_a_newer_release()
     }
     let mut out = vec![7];
     assert!(
-        !encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Operation::Remove { key: HEAD.key }.into()], 2),
+        !encode_ops_if_valid(
+            &mut out,
+            &[Op::Typed(HEAD), Operation::Remove { key: HEAD.key }.into()],
+            RecordLimits::LEVEL_1
+        ),
         "a key written twice"
     );
-    assert!(!encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Op::Typed(ELEMENT)], 1), "too many operations");
+    assert!(
+        !encode_ops_if_valid(
+            &mut out,
+            &[Op::Typed(HEAD), Op::Typed(ELEMENT)],
+            RecordLimits { operations: 1, ..RecordLimits::LEVEL_1 }
+        ),
+        "too many operations"
+    );
     assert_eq!(out, [7]);
+}
+
+#[test]
+fn only_feature_level_3_has_records_beyond_the_size_that_earlier_releases_accept() {
+    let value = vec![0; MAX_BODY / 2];
+    let ops = [b"a", b"b", b"c"].map(|key| Op::Typed(TypedPut { key, value: &value, ..ELEMENT }));
+    let mut bytes = Vec::new();
+    assert!(!encode_ops_if_valid(&mut bytes, &ops[..2], RecordLimits::at(2)));
+    assert!(!encode_ops_if_valid(&mut bytes, &ops, RecordLimits::at(3)));
+    assert!(encode_ops_if_valid(&mut bytes, &ops[..2], RecordLimits::at(3)));
+    let id = EntryId { term: 1, index: 1 };
+    seal(&mut bytes, id);
+    assert_eq!(parse_header(&bytes), Ok((bytes.len(), id)));
 }
 
 #[test]
@@ -143,7 +167,11 @@ fn etcd_strings_and_range_counts_match_the_golden_bytes_and_read_as_plain_operat
             .eq([Operation::Check { key: NEVER, version: 0 }, Operation::Set { key: b"e", value: b"v" }])
     );
     assert!(
-        !encode_ops_if_valid(&mut Vec::new(), &[Op::Typed(TypedPut { value: &value[..15], ..put })], 1),
+        !encode_ops_if_valid(
+            &mut Vec::new(),
+            &[Op::Typed(TypedPut { value: &value[..15], ..put })],
+            RecordLimits::LEVEL_1
+        ),
         "incomplete counters"
     );
 }
