@@ -47,7 +47,7 @@ fn a_read_of_many_keys_moves_to_the_executor() {
 fn changes_that_no_entry_can_hold_are_refused_without_effect() {
     let node = MemoryNode::at_level(3, Limits::default());
     let mut redis = node.redis();
-    let commands: Vec<_> = (0..5).map(|key| format!("SETRANGE {key} 14000000 x")).collect();
+    let commands: Vec<_> = (0..6).map(|key| format!("SETRANGE {key} 14000000 x")).collect();
     assert_refused(&redis.transact(&commands), "work in steps");
     assert_eq!(redis.run("DBSIZE"), Reply::Number(0));
 }
