@@ -15,7 +15,6 @@ use crate::service::pubsub::{Leader, Subscriptions};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::ClientSession;
-use crate::service::session::ELECTION_TIME;
 use crate::service::users::caller::Principal;
 use crate::watch::node::Watches;
 use apexkv_client::protocol::Status;
@@ -297,11 +296,10 @@ impl ConnectedClient {
         Ok(count)
     }
 
-    /// Whether a delayed request should fail because its client has hung up, and may have sent it again elsewhere. A
-    /// client that has only closed its sending side looks the same, so it is served through one election.
+    /// Whether a delayed request should fail because its client has hung up, and may have sent it again elsewhere.
     fn is_abandoned(&self, request: &Request<'_>) -> bool {
-        let is_late = self.pipeline.last_progress().is_some_and(|since| since.elapsed() > ELECTION_TIME);
-        let is_cut_short = is_late && self.node().shared.limits.is_redis_timeout_default;
+        let waited = self.pipeline.last_progress().map_or(Duration::ZERO, |since| since.elapsed());
+        let is_cut_short = self.node().shared.hung_up_wait().is_some_and(|wait| waited > wait);
         (is_cut_short || request.has(TAKES)) && self.pipeline.replies.has_hung_up()
     }
 

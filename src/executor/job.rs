@@ -100,7 +100,12 @@ impl<J> ScheduledJob<J> {
         if self.timeout == 0 { self.deadline } else { self.deadline.max(progress + self.timeout) }
     }
 
-    /// Returns that deadline with the grace for long work. A job without a `timeout` keeps its caller's deadline.
+    /// Returns that deadline if its `timeout` were at most `wait`.
+    pub(super) fn deadline_within(&self, progress: u64, wait: u64) -> u64 {
+        self.deadline_after(progress).saturating_sub(self.timeout.saturating_sub(wait))
+    }
+
+    /// Returns the deadline with the grace for long work. A job without a `timeout` keeps its caller's deadline.
     pub(super) fn deadline_with_grace(&self, progress: u64, grace: u64) -> u64 {
         if self.timeout == 0 { self.deadline } else { self.deadline_after(progress).saturating_add(grace) }
     }

@@ -199,6 +199,8 @@ pub(crate) struct Scheduler<J: Job> {
     now: u64,
     /// The milliseconds by which long work has put timeouts off.
     grace: u64,
+    /// A client that has hung up waits at most so many milliseconds for a turn.
+    hung_up_wait: u64,
 }
 
 impl<J: Job> Scheduler<J> {
@@ -222,6 +224,7 @@ impl<J: Job> Scheduler<J> {
             term: 0,
             now: 0,
             grace: 0,
+            hung_up_wait: u64::MAX,
         }
     }
 
@@ -283,6 +286,10 @@ impl<J: Job> Scheduler<J> {
 
     pub(super) fn set_grace(&mut self, grace: u64) {
         self.grace = grace;
+    }
+
+    pub(super) fn set_hung_up_wait(&mut self, ms: u64) {
+        self.hung_up_wait = ms;
     }
 
     /// Adds a command. The commands of a client take effect in the order in which they are added.
@@ -737,10 +744,13 @@ impl<J: Job> Scheduler<J> {
         let mut ended = Vec::new();
         for (client, queue) in &mut self.queues {
             let progress = queue.progress;
-            // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run.
-            let is_abandoned = |task: &ScheduledJob<J>| task.deadline_after(progress) <= now && task.job.is_abandoned();
-            let grace = if queue.waiting.front().is_some_and(is_abandoned) { 0 } else { self.grace };
-            let is_late = |task: &ScheduledJob<J>| task.deadline_with_grace(progress, grace) <= now;
+            // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run or a
+            // stalled disk.
+            let is_abandoned = queue.waiting.front().is_some_and(|task| {
+                task.deadline_within(progress, self.hung_up_wait) <= now && task.job.is_abandoned()
+            });
+            let is_late =
+                |task: &ScheduledJob<J>| is_abandoned || task.deadline_with_grace(progress, self.grace) <= now;
             if !queue.waiting.iter().any(is_late) {
                 continue;
             }

@@ -60,6 +60,9 @@ impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
         let mut scheduler = Scheduler::<ExecutorJob>::new();
+        if let Some(wait) = self.shared.hung_up_wait() {
+            scheduler.set_hung_up_wait(wait.as_millis() as u64);
+        }
         let started = Instant::now();
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
         let mut next_check = 0;

@@ -150,14 +150,15 @@ impl ForwardedBatch {
     }
 
     /// Returns how long to wait for the leader, which has sent no reply since `since`. The timeout restarts while it
-    /// reports long work, unless the client has hung up and may have sent its requests again.
+    /// reports long work. The wait ends early if the client has hung up, and may have sent its requests again.
     fn time_left_at_leader(&self, pipeline: &mut Pipeline, since: Instant) -> Duration {
         let waited = since.elapsed();
+        let hung_up_wait = pipeline.node.shared.hung_up_wait().unwrap_or(Duration::from_millis(self.timeout_ms.into()));
+        if waited >= hung_up_wait && pipeline.replies.has_hung_up() {
+            return Duration::ZERO;
+        }
         let progress = if waited > POLL_INTERVAL { *self.link.progress.lock() } else { None };
         if let Some(progress) = progress.filter(|progress| *progress > since) {
-            if waited.as_millis() >= self.timeout_ms.into() && pipeline.replies.has_hung_up() {
-                return Duration::ZERO;
-            }
             pipeline.note_progress(progress);
         }
         pipeline.time_left(self.timeout_ms)

@@ -80,6 +80,12 @@ impl SharedState {
     pub(crate) fn election_time(&self) -> Duration {
         ELECTION_TIME + self.time.election_delay()
     }
+
+    /// Returns how long the commands of a client that has hung up are kept waiting, unless `--redis-timeout` was chosen.
+    /// A client that has only closed its sending side looks the same, so it is served through one election.
+    pub(crate) fn hung_up_wait(&self) -> Option<Duration> {
+        self.limits.is_redis_timeout_default.then_some(ELECTION_TIME)
+    }
 }
 
 /// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left

@@ -138,6 +138,24 @@ impl Job for Waiter {
 }
 
 #[test]
+fn all_waiting_commands_of_a_client_that_has_hung_up_are_dropped_early() {
+    let mut scheduler = Scheduler::new();
+    scheduler.set_hung_up_wait(900);
+    scheduler.add(1, ScheduledJob::new(Waiter::Patient, 5_000, 5_000));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 5_000, 5_000));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 5_500, 5_000));
+    let mut expired_at = |now| {
+        let mut finished = Vec::new();
+        scheduler.set_now(now);
+        scheduler.expire(&mut finished);
+        finished.into_iter().map(|(waiter, _)| waiter).collect::<Vec<_>>()
+    };
+    assert_eq!(expired_at(899), []);
+    assert_eq!(expired_at(900), [Waiter::HungUp, Waiter::HungUp]);
+    assert_eq!(expired_at(4_999), []);
+}
+
+#[test]
 fn only_redis_clients_that_are_still_there_wait_beyond_their_timeout() {
     let mut scheduler = Scheduler::new();
     scheduler.add(1, ScheduledJob::new(Waiter::Patient, 100, 100));
