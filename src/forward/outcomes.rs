@@ -13,6 +13,10 @@ use crate::storage::index::own_origins::{AppliedOrigin, EntryEffect, OriginRepor
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// Applied origins are read once they have this many bytes, or when somebody asks. By then the link has answered nearly
+/// all their requests, whose replies thus need not be copied.
+const UNREAD_BYTES_MAX: usize = 64 << 10;
+
 /// What has become of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
@@ -55,12 +59,21 @@ pub(crate) struct Outcomes {
     applied_term: u64,
     /// By their first number.
     batches: BTreeMap<u64, OpenBatch>,
+    unread: Vec<AppliedOrigin>,
+    unread_bytes: usize,
 }
 
 impl Outcomes {
     /// No other process, and no earlier start of this node, may have had this `source`.
     pub(crate) fn new(source: u64) -> Outcomes {
-        Outcomes { source, next_number: 1, applied_term: 0, batches: BTreeMap::new() }
+        Outcomes {
+            source,
+            next_number: 1,
+            applied_term: 0,
+            batches: BTreeMap::new(),
+            unread: Vec::new(),
+            unread_bytes: 0,
+        }
     }
 
     /// For a process that starts. Its log may still commit the requests of the one before it.
@@ -99,13 +112,25 @@ impl Outcomes {
     }
 
     /// Takes in what this node has applied.
-    pub(crate) fn learn(&mut self, report: &OriginReport) {
-        if !self.batches.is_empty() {
-            for origin in &report.origins {
-                self.learn_origin(origin);
-            }
-        }
+    pub(crate) fn learn(&mut self, report: OriginReport) {
         self.applied_term = report.term;
+        if self.batches.is_empty() {
+            return;
+        }
+        for origin in report.origins {
+            self.unread_bytes += size_of::<AppliedOrigin>() + origin.value.len();
+            self.unread.push(origin);
+        }
+        if self.unread_bytes >= UNREAD_BYTES_MAX {
+            self.read_origins();
+        }
+    }
+
+    fn read_origins(&mut self) {
+        self.unread_bytes = 0;
+        for origin in std::mem::take(&mut self.unread) {
+            self.learn_origin(&origin);
+        }
     }
 
     fn learn_origin(&mut self, origin: &AppliedOrigin) {
@@ -147,7 +172,8 @@ impl Outcomes {
         batch.is_fenced || batch.term < self.applied_term
     }
 
-    pub(crate) fn knowledge(&self, first: RequestId) -> Knowledge {
+    pub(crate) fn knowledge(&mut self, first: RequestId) -> Knowledge {
+        self.read_origins();
         let batch = &self.batches[&first.number];
         let is_all_logged = batch.logged.len() as u64 == batch.unanswered.end - batch.unanswered.start;
         if !is_all_logged && !self.is_decided(batch) {
@@ -161,6 +187,7 @@ impl Outcomes {
 
     /// Closes a batch, and returns the fates of the requests that the link has not answered, in order.
     pub(crate) fn take_fates(&mut self, first: RequestId) -> Vec<Fate> {
+        self.read_origins();
         let mut batch = self.batches.remove(&first.number).expect("the batch is open");
         let absent = if self.is_decided(&batch) { Fate::NotExecuted } else { Fate::Open };
         batch.unanswered.map(|number| batch.logged.remove(&number).unwrap_or_else(|| absent.clone())).collect()

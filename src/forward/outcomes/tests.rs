@@ -40,7 +40,7 @@ fn apply(outcomes: &mut Outcomes, term: u64, record: &[u8], effect: EntryEffect)
             origins.push(AppliedOrigin { entry, effect, number: RequestId::from_key(key).number, value: value.into() });
         }
     }
-    outcomes.learn(&OriginReport { origins, term });
+    outcomes.learn(OriginReport { origins, term });
 }
 
 #[test]

@@ -95,7 +95,7 @@ impl World {
     pub(crate) fn report_origins(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
         if let Some(report) = process.replica.applier.origins.take_report() {
-            process.pipelines.outcomes.learn(&report);
+            process.pipelines.outcomes.learn(report);
             self.settle_pipelines(node);
         }
     }
