@@ -14,30 +14,57 @@ use crate::storage::index::keydir::ValueEntry;
 /// A value with its expiry field, or `None` for an absent key.
 pub(super) type KeyState = Option<(ValueEntry, u64)>;
 
-/// Two states have four numbers of 64 bits and eight of 32. Their length fits a varint of one byte.
+/// Two states have four numbers of 64 bits and eight of 32. With the three numbers before the key, they fit
+/// into [`Varints`].
 const STATES_BYTES_MAX: u8 = 4 * 10 + 8 * 5;
 const MORE: u8 = 0x80;
-const _: () = assert!(STATES_BYTES_MAX < MORE);
+const _: () = assert!(STATES_BYTES_MAX < u8::MAX - 3 * 10);
 
 /// Appends a change. `base` and the versions must not exceed `revision`.
 pub(super) fn encode(out: &mut Vec<u8>, base: u64, revision: u64, key: &[u8], states: [KeyState; 2]) {
-    put_varint(out, revision - base);
-    put_varint(out, key.len() as u64);
-    let length_at = out.len();
-    out.push(0);
-    out.extend_from_slice(key);
-    let states_at = out.len();
+    let mut numbers = Varints::new();
     for state in states {
         let Some((ValueEntry { version, location: Location { segment, offset, bytes }, packed }, expires_at)) = state
         else {
-            out.push(0);
+            numbers.put(0);
             continue;
         };
         for number in [revision - version + 1, segment.into(), offset.into(), bytes.into(), packed.into(), expires_at] {
-            put_varint(out, number);
+            numbers.put(number);
         }
     }
-    out[length_at] = (out.len() - states_at) as u8;
+    let states_bytes = numbers.length;
+    numbers.put(revision - base);
+    numbers.put(key.len() as u64);
+    numbers.put(states_bytes.into());
+    let (states, head) = numbers.bytes[..numbers.length.into()].split_at(states_bytes.into());
+    out.extend_from_slice(head);
+    out.extend_from_slice(key);
+    out.extend_from_slice(states);
+}
+
+/// The numbers of one change. Every `u8` is a valid position, so that writing a byte needs no check.
+struct Varints {
+    bytes: [u8; 256],
+    length: u8,
+}
+
+impl Varints {
+    fn new() -> Varints {
+        Varints { bytes: [0; 256], length: 0 }
+    }
+
+    #[inline]
+    fn put(&mut self, mut number: u64) {
+        let mut at = self.length;
+        while number >= u64::from(MORE) {
+            self.bytes[usize::from(at)] = number as u8 | MORE;
+            at = at.wrapping_add(1);
+            number >>= 7;
+        }
+        self.bytes[usize::from(at)] = number as u8;
+        self.length = at.wrapping_add(1);
+    }
 }
 
 /// A change whose states are decoded only on demand, because most readers skip most changes.
@@ -78,14 +105,6 @@ fn take_state(bytes: &mut &[u8], revision: u64) -> KeyState {
     let expires_at = take_varint(bytes);
     let location = Location { segment, offset, bytes: length };
     Some((ValueEntry { version: revision - age, location, packed }, expires_at))
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= u64::from(MORE) {
-        out.push(number as u8 | MORE);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 fn take_varint(bytes: &mut &[u8]) -> u64 {

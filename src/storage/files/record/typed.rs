@@ -15,6 +15,7 @@
 //!
 //! The value of an etcd string begins with two counters of 8 bytes, which count towards its length.
 
+use crate::storage::files::crc;
 use crate::storage::files::fields::Put;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use byteorder::{ByteOrder, LE};
@@ -45,7 +46,7 @@ pub(in crate::storage) fn typed_put_bytes(value_type: ValueType, key: usize, val
 }
 
 fn crc_of(operation: &[u8]) -> u32 {
-    let mut crc = crc32fast::Hasher::new();
+    let mut crc = crc::hasher();
     crc.update(&operation[..CRC_AT]);
     crc.update(&operation[METADATA_AT..]);
     crc.finalize()
