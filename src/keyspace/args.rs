@@ -89,6 +89,11 @@ impl<'a> Args<'a> {
         self.wire.len() + self.spans.len() * size_of::<Range<u32>>()
     }
 
+    /// Returns the bytes that a copy allocates.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        if self.spans.spilled() { self.memory() } else { self.wire.len() }
+    }
+
     pub(crate) fn to_static(&self) -> Args<'static> {
         self.with_wire(self.wire.to_vec())
     }

@@ -25,7 +25,7 @@ impl QueuedCommand {
     /// Returns its approximate memory usage.
     pub(crate) fn memory(&self) -> usize {
         let reply = if let QueuedCommand::Answered(_, reply) = self { reply.len() } else { 0 };
-        size_of::<QueuedCommand>() + self.args().memory() + reply
+        size_of::<QueuedCommand>() + self.args().heap_bytes() + reply
     }
 }
 

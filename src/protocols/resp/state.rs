@@ -35,6 +35,11 @@ use std::time::{Duration, Instant};
 /// Commands that a node of release 0.1.0 has relayed time out this much earlier, so that the relaying node learns their
 /// outcome.
 const RELAY_MARGIN: Duration = Duration::from_millis(100);
+/// The vector of queued commands grows by this part of its length. Doubling would waste a third of their budget.
+const QUEUE_GROWTH_PART: usize = 8;
+const QUEUE_GROWTH_MIN: usize = 8;
+/// What the allocator adds to the bytes of a small command.
+const ALLOCATION_OVERHEAD: usize = 16;
 
 /// The settings of this protocol on one node.
 #[derive(Clone, Debug, Default)]
@@ -174,8 +179,7 @@ pub(super) struct MultiQueue {
 impl MultiQueue {
     pub(super) fn push(&mut self, command: QueuedCommand) -> Result<Reply<'static>, Stop> {
         if let Some(commands) = &mut self.commands {
-            // The vector's capacity may be twice its length.
-            let mut bytes = command.memory() + size_of::<QueuedCommand>();
+            let mut bytes = command.memory() + size_of::<QueuedCommand>() / QUEUE_GROWTH_PART + ALLOCATION_OVERHEAD;
             if let Some(script) = &command.args().script {
                 let is_new = self.scripts.insert(script.sha.clone());
                 if is_new {
@@ -192,6 +196,9 @@ impl MultiQueue {
                 return Err(Stop::Abort(Fault::overload(
                     "the memory for open transactions is exhausted; try again later",
                 )));
+            }
+            if commands.len() == commands.capacity() {
+                commands.reserve_exact(QUEUE_GROWTH_MIN.max(commands.len() / QUEUE_GROWTH_PART));
             }
             commands.push(command);
         }

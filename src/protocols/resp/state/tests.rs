@@ -15,7 +15,8 @@ fn queue(total: usize, count: usize, args: &[&[u8]]) -> Result<(), Stop> {
 
 #[test]
 fn a_transaction_is_limited_by_memory_alone() {
-    assert!(queue(1 << 30, 250_000, &[b"HSET", &[0; 20], &[0; 10], &[0; 10]]).is_ok());
+    // A node with 1 GiB has this much for clients.
+    assert!(queue(256 << 20, 250_000, &[b"XADD", &[0; 30], b"*", &[0; 10], &[0; 10]]).is_ok());
     assert!(queue(256 << 20, 40_000, &[b"SET", &[0; 20], &[0; 1 << 10]]).is_ok());
     // These have 0.6 MB as they arrive, and 1.4 MB with the positions of their arguments.
     let refused = queue(4 << 20, 100, &[&b""[..]; 1_000]);
