@@ -13,6 +13,7 @@ use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
 use crate::service::chunks::REPLY_CHUNK_BYTES;
 use crate::service::clock::machine_time;
+use crate::service::excess::UNSENT_BYTES_MAX;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::reply::Reply;
@@ -21,10 +22,8 @@ use crate::service::slots::Wait;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
-
-/// A client's commands do not run while it has this many bytes of unsent replies.
-const UNSENT_BYTES_MAX: usize = 4 << 20;
 
 /// What the executor runs for a client.
 #[derive(Debug)]
@@ -62,10 +61,15 @@ impl Job for ClientJob {
         if self.origin.term != 0 && self.origin.term != term {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
-        match &self.work {
-            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.keep(reply)),
-            ClientWork::Multi(multi) => multi.run(txn),
+        let reply = match &self.work {
+            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.keep(reply))?,
+            ClientWork::Multi(multi) => multi.run(txn)?,
+        };
+        if txn.shared.excess_bytes.load(Relaxed) > 0 {
+            let excess = txn.shared.excess_memory(self.origin.replies.output_share());
+            excess.check(reply.memory()).map_err(Stop::Abort)?;
         }
+        Ok(reply)
     }
 
     fn permissions(&self) -> Permissions {

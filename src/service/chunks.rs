@@ -3,6 +3,8 @@
 use crate::error::OnCorruption;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::workers::{BoxedTask, WorkerPool};
+use crate::service::excess::ExcessMemory;
+use crate::service::memory::Reservation;
 use crate::service::streamed::{Streamed, is_read_slowly};
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -54,15 +56,28 @@ pub(crate) struct Streamer {
     pub(crate) on_damage: OnCorruption,
     /// Whether memory for replies or disk space is short.
     pub(crate) is_short: Arc<dyn Fn() -> bool + Send + Sync>,
+    pub(super) excess: ExcessMemory,
 }
 
 impl Streamer {
+    /// The owner of the result accounts for all of its memory.
     pub(crate) fn chunks(&self, streamed: Streamed) -> Box<dyn ReplyChunks> {
+        self.pooled(streamed, self.excess.hold(0))
+    }
+
+    /// Like [`Streamer::chunks`], but the result accounts for its excess itself.
+    pub(super) fn chunks_with_excess(&self, streamed: Streamed) -> Box<dyn ReplyChunks> {
+        let excess = self.excess.hold(streamed.memory());
+        self.pooled(streamed, excess)
+    }
+
+    fn pooled(&self, streamed: Streamed, excess: Reservation) -> Box<dyn ReplyChunks> {
         Box::new(PooledChunks {
             streamer: self.clone(),
             length: streamed.remaining(),
             taken: 0,
-            memory: streamed.memory() + REPLY_CHUNK_BYTES,
+            memory: streamed.memory() - excess.bytes() + REPLY_CHUNK_BYTES,
+            excess,
             began: None,
             idle: Some(streamed),
             copying: None,
@@ -90,6 +105,7 @@ struct PooledChunks {
     length: usize,
     taken: usize,
     memory: usize,
+    excess: Reservation,
     /// When the first chunk was asked for.
     began: Option<Instant>,
     /// `None` while the pool has it.
@@ -135,7 +151,9 @@ impl ReplyChunks for PooledChunks {
     }
 
     fn is_evicted(&self) -> bool {
-        self.began.is_some_and(|began| is_read_slowly(self.length, self.taken, began)) && (self.streamer.is_short)()
+        let is_slow = self.began.is_some_and(|began| is_read_slowly(self.length, self.taken, began));
+        let holds_scarce_excess = || self.excess.bytes() > 0 && self.streamer.excess.is_short();
+        is_slow && ((self.streamer.is_short)() || holds_scarce_excess())
     }
 }
 

@@ -222,9 +222,17 @@ impl Encoded {
 
     /// Appends a reply of the executor, which may contain pinned values.
     pub(crate) fn push_pinned(&mut self, format: ReplyFormat, reply: &Reply<'_>, streamer: &Streamer) {
-        if let Some(streamed) = self.encode(format, reply, None) {
-            self.large.push((self.bytes.len(), streamer.chunks(streamed)));
-        }
+        let start = self.bytes.len();
+        let streamed = match self.encode(format, reply, None) {
+            Some(streamed) => streamed,
+            None if self.bytes.len() - start <= streamer.excess.charged_max => return,
+            None => {
+                // The reply keeps the buffer, because a copy might not fit into memory.
+                let earlier = self.bytes.drain(..start).collect();
+                Streamed::new(std::mem::replace(&mut self.bytes, earlier), Vec::new())
+            }
+        };
+        self.large.push((self.bytes.len(), streamer.chunks_with_excess(streamed)));
     }
 
     pub(crate) fn memory(&self) -> usize {

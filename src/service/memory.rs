@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | input | large requests while they arrive | they wait; the oldest may exceed the share, to avoid a deadlock |
 //! | in flight | requests that wait for the Raft thread or the executor | further requests wait |
-//! | output | unsent replies | reads wait, and the slowest client is evicted |
+//! | output | unsent replies, but see `excess.rs` | reads wait, and the slowest client is evicted |
 //! | session | MULTI, WATCH and subscriptions | the command is refused |
 //! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
 //! | message | unsent pub/sub messages, also on links | the subscriber that is furthest behind is evicted |
@@ -80,6 +80,11 @@ impl Share {
     /// Whether usage exceeds `1 / part` of the limit.
     pub(crate) fn is_above(&self, part: usize) -> bool {
         self.used.load(Relaxed) > self.limit / part
+    }
+
+    /// Returns the bytes that are not in use.
+    pub(super) fn left(&self) -> usize {
+        self.limit.saturating_sub(self.used.load(Relaxed))
     }
 
     /// Returns an empty reservation.

@@ -22,6 +22,7 @@ pub(crate) mod clock;
 pub(crate) mod cluster;
 pub(crate) mod cursors;
 pub(crate) mod etcd_urls;
+pub(crate) mod excess;
 pub(crate) mod export_slots;
 pub(crate) mod fault;
 pub(crate) mod fields;

@@ -171,6 +171,10 @@ impl ReplyQueue {
         self.id
     }
 
+    pub(crate) fn output_share(&self) -> &Share {
+        &self.outlet.memory.output
+    }
+
     /// Returns the CPU on which the client's packets last arrived, or 0.
     pub(crate) fn processor(&self) -> usize {
         self.processor.load(Relaxed)

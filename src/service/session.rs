@@ -5,6 +5,7 @@ use crate::service::chunks::Streamer;
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
+use crate::service::excess::ExcessMemory;
 use crate::service::export_slots::ExportSlots;
 use crate::service::limits::Limits;
 use crate::service::long_work::LongWork;
@@ -65,15 +66,23 @@ pub(crate) struct SharedState {
     /// Whether this node leads, and accepts only removals because disks are full.
     pub(crate) lacks_space: AtomicBool,
     pub(crate) space: PublishedSpace,
+    /// The bytes in use of [`SharedState::excess_memory`].
+    pub(crate) excess_bytes: Arc<AtomicUsize>,
 }
 
 impl SharedState {
     /// Returns what streams the large replies that are charged to `output`.
     pub(crate) fn streamer(self: &Arc<Self>, values: &Values, output: &Share) -> Streamer {
         let shared = Arc::clone(self);
+        let excess = self.excess_memory(output);
         let output = output.clone();
         let is_short = move || shared.lacks_space.load(Relaxed) || output.is_above(2);
-        Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short) }
+        Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short), excess }
+    }
+
+    /// Returns the memory for the part of large replies that `output` does not take.
+    pub(crate) fn excess_memory(&self, output: &Share) -> ExcessMemory {
+        ExcessMemory::new(Share::new(self.limits.command_memory, Arc::clone(&self.excess_bytes)), output)
     }
 
     /// Returns how long an election may take now. It is longer on a busy machine.

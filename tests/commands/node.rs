@@ -33,6 +33,10 @@ impl MemoryNode {
     }
 
     pub(super) fn at_level(level: u32, limits: Limits) -> MemoryNode {
+        MemoryNode::with_memory(level, limits, ClientMemory::new(1 << 30))
+    }
+
+    pub(super) fn with_memory(level: u32, limits: Limits, memory: ClientMemory) -> MemoryNode {
         let listener = crate::net::accept::listen(([127, 0, 0, 1], 0).into()).expect("a port is free");
         let address = listener.local_addr().expect("it is bound").to_string();
         let mut node = Node::on(fixture::open());
@@ -47,7 +51,7 @@ impl MemoryNode {
             users: Arc::default(),
             members: Arc::default(),
             shared: SharedState { limits, time: Arc::clone(&node.values.time), ..SharedState::default() },
-            memory: ClientMemory::new(1 << 30),
+            memory,
             metrics: Arc::default(),
             cluster: Arc::new(NoCluster),
         };

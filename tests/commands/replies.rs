@@ -2,7 +2,10 @@
 
 use super::node::MemoryNode;
 use crate::service::limits::Limits;
-use apexkv_kit::redis::Reply;
+use crate::service::memory::ClientMemory;
+use crate::service::script_cache::Script;
+use apexkv_kit::TIMEOUT;
+use apexkv_kit::redis::{Redis, Reply, open_socket};
 
 fn items(reply: Reply) -> Vec<Reply> {
     if let Reply::List(items) = reply { items } else { panic!("{reply:?} is no list") }
@@ -40,6 +43,30 @@ fn every_family_returns_more_bytes_than_a_command_may_hold() {
     assert!(items(redis.run("XRANGE stream - + COUNT 4")) == entries[..4]);
     let replies = redis.pipeline(&["INCR n", "LPOP list 100", "XRANGE stream - +", "DEL stream"]);
     assert!(replies == [Reply::Number(1), Reply::List(values), Reply::List(entries), Reply::Number(1)]);
+}
+
+#[test]
+fn a_reply_that_exceeds_the_output_share_holds_up_nobody_and_is_delivered() {
+    let limits = Limits { command_memory: 32 << 20, stall_time: TIMEOUT, ..Limits::default() };
+    let memory = ClientMemory::new(16 << 20);
+    let node = MemoryNode::with_memory(2, limits, memory.clone());
+    let script = "redis.call('incr', 'runs') local s, t = ('x'):rep(2^20), {} for i = 1, 24 do t[i] = s end return t";
+    node.redis().call(&["SCRIPT", "LOAD", script]).expect("a reply");
+    let large = format!("EVALSHA {} 0", Script::new(script.as_bytes()).sha);
+    let expected = Reply::List(vec![Reply::text(&"x".repeat(1 << 20)); 24]);
+    let socket = open_socket(&node.address).expect("the port is open");
+    let mut slow = Redis::over(socket.try_clone().expect("a descriptor is free"));
+    slow.send(&[&large]).expect("the connection is open");
+    socket.peek(&mut [0]).expect("the reply begins");
+
+    let mut other = node.redis();
+    let refused = other.run(&large);
+    assert!(matches!(&refused, Reply::Error(text) if text.contains("--command-memory")), "it fits only once");
+    assert!(!memory.output.is_exhausted());
+    assert_eq!(other.run("INCR runs"), Reply::Number(2));
+    assert!(slow.receive().expect("the connection is open") == expected);
+    let replies = other.pipeline(&["INCR runs", &large, "INCR runs"]);
+    assert!(replies == [Reply::Number(3), expected, Reply::Number(5)]);
 }
 
 #[test]

@@ -2,11 +2,14 @@
 
 use super::{NextChunk, ReplyChunks, Streamer};
 use crate::runtime::promise::Waker;
+use crate::service::memory::ClientMemory;
+use crate::service::session::SharedState;
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 
 pub(crate) fn streamer() -> Streamer {
-    Streamer { on_damage: Arc::new(|error| panic!("{error}")), is_short: Arc::new(|| false) }
+    let excess = SharedState::default().excess_memory(&ClientMemory::new(1 << 30).output);
+    Streamer { on_damage: Arc::new(|error| panic!("{error}")), is_short: Arc::new(|| false), excess }
 }
 
 /// Waits for all chunks.
