@@ -144,7 +144,8 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
 }
 
 fn kill<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
-    txn.shared.running_script.kill(txn.permissions, Instant::now())?;
+    let pending = txn.shared.running_script.kill(txn.permissions, Instant::now())?;
+    pending.wait(txn.shared.limits.longer_timeout())?;
     Ok(Reply::OK)
 }
 

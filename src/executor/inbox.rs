@@ -104,6 +104,10 @@ impl Job for ClientJob {
         self.origin.replies.with(|slots| slots.is_closed()) || self.origin.replies.has_hung_up()
     }
 
+    fn may_be_killed(&self) -> bool {
+        true
+    }
+
     fn is_patient(&self) -> bool {
         self.origin.term > 0
     }
@@ -183,6 +187,10 @@ impl Job for ExecutorJob {
 
     fn is_abandoned(&self) -> bool {
         matches!(self, ExecutorJob::Client(job) if job.is_abandoned())
+    }
+
+    fn may_be_killed(&self) -> bool {
+        matches!(self, ExecutorJob::Client(job) if job.may_be_killed())
     }
 
     fn is_patient(&self) -> bool {

@@ -6,6 +6,7 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
+use crate::service::running_script::Killers;
 
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
 pub(crate) trait Job {
@@ -35,6 +36,11 @@ pub(crate) trait Job {
 
     /// Whether its client has closed the connection, and may have sent it again.
     fn is_abandoned(&self) -> bool {
+        false
+    }
+
+    /// Whether SCRIPT KILL may be what aborts it.
+    fn may_be_killed(&self) -> bool {
         false
     }
 
@@ -80,6 +86,8 @@ pub(crate) struct ScheduledJob<J> {
 pub(super) struct FinalAbort {
     pub(super) term: u64,
     pub(super) fault: Fault,
+    /// Set if SCRIPT KILL has caused it.
+    pub(super) killers: Option<Killers>,
 }
 
 impl<J> ScheduledJob<J> {
@@ -93,6 +101,10 @@ impl<J> ScheduledJob<J> {
             has_aborted: false,
             final_abort: None,
         }
+    }
+
+    pub(super) fn is_killed(&self) -> bool {
+        self.final_abort.as_ref().is_some_and(|abort| abort.killers.is_some())
     }
 
     /// Returns its deadline, given that its client last got a reply at `progress`.

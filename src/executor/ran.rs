@@ -15,7 +15,7 @@ pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
 /// Runs a job once. A numbered one is returned to its node if it must not run, or must have no effect.
 pub(super) fn run_job<J: Job>(
-    ScheduledJob { job, final_abort, .. }: &ScheduledJob<J>,
+    ScheduledJob { job, final_abort, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
     permissions: &Permissions,
     shared: &SharedState,
@@ -24,13 +24,25 @@ pub(super) fn run_job<J: Job>(
     if job.numbered().is_some_and(|request| !request.may_run(shared)) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
-    if let Some(abort) = final_abort.as_ref().filter(|abort| abort.term == term) {
+    final_abort.take_if(|abort| abort.term != term);
+    if let Some(abort) = final_abort {
+        if abort.killers.is_some() {
+            overlay.discard();
+        }
         return Err(Stop::Abort(abort.fault.clone()));
     }
     if shared.space.is_short.load(Relaxed) {
         overlay.open_balance();
     }
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
+    if let Err(Stop::Abort(fault)) = &result
+        && job.may_be_killed()
+        && let Some(killers) = shared.running_script.take_killers()
+    {
+        *final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone(), killers: Some(killers) }));
+        overlay.discard();
+        return result;
+    }
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
@@ -40,13 +52,13 @@ pub(super) fn run_job<J: Job>(
     result
 }
 
-/// Notes that a run was aborted. A killed script does not run again in this term. Another long run may have reached its
-/// limit only because it has read several states, and so gets one more attempt if its reads are not valid.
-pub(super) fn note_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, is_long: bool, is_killed: bool, term: u64) {
-    if is_killed || (is_long && task.has_aborted) {
-        task.final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone() }));
+/// Notes that a long run was aborted. It may have reached its limit only because it has read several states, and so
+/// gets one more attempt if its reads are not valid.
+pub(super) fn note_long_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, term: u64) {
+    if task.has_aborted && task.final_abort.is_none() {
+        task.final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone(), killers: None }));
     }
-    task.has_aborted |= is_long || is_killed;
+    task.has_aborted = true;
 }
 
 /// A job that has run. Its result is valid if its group commits.
@@ -60,6 +72,8 @@ pub(super) struct RanCommand<J: Job> {
     pub(super) is_patient: bool,
     /// Whether the entry of its group records its reply.
     pub(super) is_recorded: bool,
+    /// Whether its result is that of SCRIPT KILL.
+    is_killed: bool,
 }
 
 impl<J: Job> RanCommand<J> {
@@ -77,9 +91,12 @@ impl<J: Job> RanCommand<J> {
             // The earlier commands could not be resent if this one were answered before them.
             effects.cell = effects.cell.or(earlier);
         }
+        let is_killed = task.is_killed() && !is_returned;
         let mut is_recorded = false;
         match task.job.numbered() {
             Some(request) if is_returned => request.note_returned(),
+            // Even after an unrecorded reply: that request had no effect, and gets an error if the link breaks.
+            Some(_) if is_killed => is_recorded = true,
             // Only the last run of a job has its reply.
             Some(request) if !effects.runs_again => {
                 let bytes = || result.as_ref().map_or_else(|fault| fault.text.len(), J::memory);
@@ -90,12 +107,12 @@ impl<J: Job> RanCommand<J> {
             }
             _ => {}
         }
-        RanCommand { client, task: Some(task), result, effects, is_patient, is_recorded }
+        RanCommand { client, task: Some(task), result, effects, is_patient, is_recorded, is_killed }
     }
 
     /// Whether it needs an entry even if it changes no key, because its node would otherwise resend it.
     pub(super) fn needs_origin(&self) -> bool {
-        self.is_recorded && self.effects.are_visible()
+        self.is_recorded && (self.effects.are_visible() || self.is_killed)
     }
 
     /// Whether it counts as executed if its entry commits, however late.
@@ -118,6 +135,12 @@ impl<J: Job> RanCommand<J> {
             && let Some(request) = task.job.numbered()
         {
             request.note_unrecorded();
+        }
+        if has_succeeded
+            && self.is_killed
+            && let Some(killers) = task.final_abort.and_then(|abort| abort.killers)
+        {
+            killers.confirm();
         }
         let lacks_leader = match outcome {
             Outcome::NotLeader { .. } => true,

@@ -6,7 +6,7 @@ use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
 use crate::executor::past_state::has_read_one_state;
-use crate::executor::ran::{PARTLY, RanCommand, note_abort, origins, run_job};
+use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::keyspace::cells::{Cells, Key};
 use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
@@ -372,11 +372,10 @@ impl<J: Job> Scheduler<J> {
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
                     let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
-                    if let Err(Stop::Abort(fault)) = &result {
-                        let is_killed = shared.running_script.take_killed();
-                        if is_killed || !fault.lacks_leader() {
-                            abort = Some((fault.clone(), is_killed));
-                        }
+                    if let Err(Stop::Abort(fault)) = &result
+                        && !fault.lacks_leader()
+                    {
+                        abort = Some(fault.clone());
                     }
                     batch.has_run = true;
                     has_listed = overlay.has_listed();
@@ -386,8 +385,10 @@ impl<J: Job> Scheduler<J> {
                     overlay.finish(result)
                 }
             };
-            if let Some((fault, is_killed)) = abort {
-                note_abort(task, &fault, node.long_run_ms().is_some(), is_killed, start.term);
+            if let Some(fault) = abort
+                && node.long_run_ms().is_some()
+            {
+                note_long_abort(task, &fault, start.term);
             }
             if has_listed {
                 task.retry = task.retry.max(Retry::Alone);

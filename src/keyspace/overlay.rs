@@ -196,6 +196,12 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if self.has_listed && self.effects.changes { busy.find(|key| self.cells.listed.covers(key)) } else { None }
     }
 
+    /// Undoes the run with its reads, for a result that depends on none of them. That result is still confirmed.
+    pub(crate) fn discard(&mut self) {
+        self.undo();
+        self.anchor();
+    }
+
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
     /// the key to wait for if the command must run again later.
     pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {

@@ -1,17 +1,47 @@
 //! The script that the executor is running, so that other threads can stop it.
+//!
+//! A request without a reply is resent to the next leader. So **SCRIPT KILL succeeds only once the script's error is
+//! final:** confirmed like any result, and for a numbered request also in the log.
 
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::long_work::LONG_WORK;
 use apexkv_client::user::Need;
+use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";
 const NOT_OWNER: &str = "NOPERM the script belongs to another user; only that user or an admin may kill it";
 const KILLED: &str = "Script killed by user with SCRIPT KILL; nothing was written";
+const UNCONFIRMED: &str =
+    "the script was stopped, but the cluster has not confirmed that, so it may start again; repeat SCRIPT KILL";
+
+/// The clients that have killed a script. If this is dropped, they are told that it may start again.
+#[derive(Debug, Default)]
+pub(crate) struct Killers(Vec<Sender<()>>);
+
+impl Killers {
+    /// Tells them that the script will never run again.
+    pub(crate) fn confirm(self) {
+        for killer in self.0 {
+            // Ignore errors: it has timed out.
+            let _ = killer.send(());
+        }
+    }
+}
+
+/// A SCRIPT KILL that has asked the script to stop.
+#[derive(Debug)]
+pub(crate) struct PendingKill(Receiver<()>);
+
+impl PendingKill {
+    pub(crate) fn wait(self, timeout: Duration) -> Result<(), Fault> {
+        self.0.recv_timeout(timeout).map_err(|_| UNCONFIRMED.into())
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct RunningScript {
@@ -24,7 +54,8 @@ pub(crate) struct RunningScript {
 struct ScriptState {
     began: Option<Instant>,
     owner: Permissions,
-    is_killed: bool,
+    /// Set once it is killed.
+    killers: Option<Killers>,
     is_closed: bool,
 }
 
@@ -41,7 +72,7 @@ impl RunningScript {
         let mut state = self.state.lock();
         state.began = Some(now);
         state.owner = owner.clone();
-        state.is_killed = false;
+        state.killers = None;
         self.must_stop.store(state.is_closed, Relaxed);
         &self.must_stop
     }
@@ -50,19 +81,19 @@ impl RunningScript {
     pub(crate) fn end(&self) -> Result<(), Fault> {
         let mut state = self.state.lock();
         state.began = None;
-        if state.is_killed {
+        if state.killers.is_some() {
             return Err(KILLED.into());
         }
         if self.must_stop.load(Relaxed) { Err(Fault::NO_LEADER) } else { Ok(()) }
     }
 
-    /// Returns, once, whether the last script was killed.
-    pub(crate) fn take_killed(&self) -> bool {
-        std::mem::take(&mut self.state.lock().is_killed)
+    /// Returns, once, who has killed the last script.
+    pub(crate) fn take_killers(&self) -> Option<Killers> {
+        self.state.lock().killers.take()
     }
 
     /// SCRIPT KILL.
-    pub(crate) fn kill(&self, caller: &Permissions, now: Instant) -> Result<(), Fault> {
+    pub(crate) fn kill(&self, caller: &Permissions, now: Instant) -> Result<PendingKill, Fault> {
         let mut state = self.state.lock();
         if !state.is_long(now) {
             return Err(Fault::coded(NOT_BUSY));
@@ -74,9 +105,10 @@ impl RunningScript {
         if !is_owner && !caller.include(Need::Admin) {
             return Err(Fault::coded(NOT_OWNER));
         }
-        state.is_killed = true;
+        let (killer, confirmation) = crossbeam_channel::bounded(1);
+        state.killers.get_or_insert_default().0.push(killer);
         self.must_stop.store(true, Relaxed);
-        Ok(())
+        Ok(PendingKill(confirmation))
     }
 
     /// Stops the script because this node no longer leads. The next leader may run it.

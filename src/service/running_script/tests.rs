@@ -12,13 +12,13 @@ fn only_its_user_or_an_admin_kills_a_script_and_only_a_long_one() {
     let later = began + LONG_WORK;
     for caller in [user("owner"), Permissions::Root] {
         let must_stop = script.begin(&user("owner"), began);
-        assert_eq!(script.kill(&caller, began), Err(Fault::coded(NOT_BUSY)));
-        assert_eq!(script.kill(&user("other"), later), Err(Fault::coded(NOT_OWNER)));
+        assert_eq!(script.kill(&caller, began).err(), Some(Fault::coded(NOT_BUSY)));
+        assert_eq!(script.kill(&user("other"), later).err(), Some(Fault::coded(NOT_OWNER)));
         assert!(!must_stop.load(Relaxed));
-        assert_eq!(script.kill(&caller, later), Ok(()));
+        assert!(script.kill(&caller, later).is_ok());
         assert!(must_stop.load(Relaxed));
         assert_eq!(script.end(), Err(KILLED.into()));
-        assert_eq!(script.kill(&caller, later), Err(Fault::coded(NOT_BUSY)));
+        assert_eq!(script.kill(&caller, later).err(), Some(Fault::coded(NOT_BUSY)));
     }
 }
 

@@ -1,5 +1,7 @@
 //! Messages of commands that commit after their timeout, and watched keys that change while a group is in flight.
 
+mod killed;
+
 use crate::executor::entries::BatchEntries;
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::numbered::{NumberedBatch, NumberedRequest};
