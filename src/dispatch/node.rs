@@ -29,6 +29,7 @@ pub(crate) struct NodeContext {
 pub(crate) struct Attached {
     pub(crate) raft: RaftInbox,
     pub(crate) executor: Sender<Message>,
+    pub(crate) solo_executor: Sender<Message>,
     pub(crate) contested: Arc<Contested>,
     pub(crate) values: Values,
     /// Another program runs the Raft thread, and embeds only the client port.

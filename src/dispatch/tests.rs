@@ -78,7 +78,9 @@ fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     raft.read_index.set_serving(1);
     raft.read_index.set_overdue(1_000);
     let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));
-    let attached = Attached { raft, executor, contested: Arc::default(), values, is_embedded: true }.into();
+    let solo_executor = executor.clone();
+    let attached =
+        Attached { raft, executor, solo_executor, contested: Arc::default(), values, is_embedded: true }.into();
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet {
         metrics: Arc::default(),

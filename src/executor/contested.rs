@@ -1,11 +1,14 @@
 //! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor
-//! commands keep conflicting on it, or on a range that contains it.
+//! commands keep conflicting on it, or on a range that contains it. So do the jobs of the other executor thread.
 
+use crate::service::long_work::ExecutorKind;
 use crate::storage::files::record::{operations, view};
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::prefixes::Prefixes;
+use crate::storage::index::store::Store;
 use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -39,13 +42,28 @@ pub(super) fn postponed_expiry(ranges: &ContestedRanges) -> Prefixes {
     ranges.values().filter_map(ReadRanges::listed).flat_map(Prefixes::iter).collect()
 }
 
-/// The contested keys. The executor thread publishes them, and connection threads wait for them.
+/// The contested keys. Each [`ExecutorKind`] publishes its own, and connection threads wait for those of both.
 #[derive(Debug, Default)]
 pub(crate) struct Contested {
     /// The number of keys and ranges. It is usually 0, and then a write takes no lock.
-    count: AtomicUsize,
-    present: Mutex<ContestedSet>,
+    counts: [AtomicUsize; 2],
+    present: Mutex<[ContestedSet; 2]>,
     changed: Condvar,
+    postponed: Mutex<[Prefixes; 2]>,
+}
+
+/// The executor whose contested keys a scheduler leaves alone.
+#[derive(Default)]
+pub(super) struct Rival {
+    pub(super) contested: Arc<Contested>,
+    pub(super) executor: ExecutorKind,
+}
+
+impl Rival {
+    pub(super) fn contests(&self, key: &[u8]) -> bool {
+        let at = self.executor as usize;
+        self.contested.counts[at].load(Relaxed) > 0 && self.contested.present.lock()[at].contains(key)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -55,32 +73,40 @@ struct ContestedSet {
 }
 
 impl Contested {
-    /// Replaces the set of contested keys. Returns whether it has changed.
-    pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>, ranges: &ContestedRanges) -> bool {
+    /// Replaces an executor's set of contested keys. Returns whether it has changed.
+    pub(crate) fn publish(&self, executor: ExecutorKind, keys: &BTreeSet<Box<[u8]>>, ranges: &ContestedRanges) -> bool {
         let count = keys.len() + ranges.len();
-        if self.count.load(Relaxed) == 0 && count == 0 {
+        if self.counts[executor as usize].load(Relaxed) == 0 && count == 0 {
             return false;
         }
-        let mut present = self.present.lock();
+        let present = &mut self.present.lock()[executor as usize];
         let has_changed = present.keys != *keys || present.ranges != *ranges;
         if has_changed {
             *present = ContestedSet { keys: keys.clone(), ranges: ranges.clone() };
-            self.count.store(count, Relaxed);
+            self.counts[executor as usize].store(count, Relaxed);
             self.changed.notify_all();
         }
         has_changed
     }
 
+    /// Replaces the keys whose expiry waits for an executor.
+    pub(super) fn postpone_expiry(&self, executor: ExecutorKind, prefixes: Prefixes, store: &Store) {
+        let mut postponed = self.postponed.lock();
+        postponed[executor as usize] = prefixes;
+        let all = postponed.iter().flat_map(Prefixes::iter).collect();
+        *store.postponed_expiry.lock() = all;
+    }
+
     /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or
     /// `None` if it has run out; the writes must not be submitted then.
     pub(crate) fn wait(&self, records: &[u8], timeout_ms: u32) -> Option<u32> {
-        if self.count.load(Relaxed) == 0 {
+        if self.counts.iter().all(|count| count.load(Relaxed) == 0) {
             return Some(timeout_ms);
         }
         let before = Instant::now();
         let deadline = before + Duration::from_millis(timeout_ms.into());
         let mut present = self.present.lock();
-        while present.is_changed_by(records) {
+        while present.iter().any(|set| set.is_changed_by(records)) {
             let waited = self.changed.wait_until(&mut present, deadline);
             if waited.timed_out() {
                 return None;

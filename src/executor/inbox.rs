@@ -275,7 +275,7 @@ impl ReplyTo {
     pub(crate) fn id(&self) -> usize {
         match self {
             ReplyTo::Client(queue) => Arc::as_ptr(queue) as usize,
-            ReplyTo::Evaluator(_) => 0,
+            ReplyTo::Evaluator(inbox) => inbox.receiver_id(),
         }
     }
 

@@ -7,6 +7,9 @@
 //! proceed. If a condition fails, the group's commands run again. The throughput of a hot counter is therefore not
 //! limited by the commit latency, and a client's commands keep their order.
 //!
+//! Solo jobs have a thread and a scheduler of their own, so that they wait for no script. To each scheduler, the other's
+//! entries are like direct writes: they may cause conflicts, and they wait while their keys are contested.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `job` | the jobs that the scheduler runs, and their outcomes |
@@ -15,7 +18,7 @@
 //! | `entries` | turns groups into records |
 //! | `numbered` | which replies to forwarded requests the entries record |
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
-//! | `inbox`, `thread` | the executor thread and its messages |
+//! | `inbox`, `thread` | an executor thread and its messages |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
 //! | `past_state` | validates a long run without writes against the state that it has read |
 //! | `contested` | holds back direct writes to keys on which a group keeps conflicting, and to the ranges that it has read |

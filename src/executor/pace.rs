@@ -2,6 +2,7 @@
 
 use crate::keyspace::cpu_budget::WALL_CLOCK_FACTOR;
 use crate::replica::event::Slot;
+use crate::service::long_work::ExecutorKind;
 use crate::service::session::SharedState;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -35,6 +36,7 @@ pub(super) struct BatchReport {
 
 #[derive(Default)]
 pub(super) struct Pace {
+    executor: ExecutorKind,
     large: VecDeque<AwaitedGroups>,
     /// The groups of a long batch. If another long one began now, their replies would wait for it.
     long: Option<AwaitedGroups>,
@@ -51,6 +53,10 @@ pub(super) enum NextStep {
 }
 
 impl Pace {
+    pub(super) fn of(executor: ExecutorKind) -> Pace {
+        Pace { executor, ..Pace::default() }
+    }
+
     /// All groups up to `answered` are answered.
     pub(super) fn next_step(
         &mut self,
@@ -61,7 +67,7 @@ impl Pace {
     ) -> NextStep {
         let is_over = |groups: &mut AwaitedGroups| !is_serving || groups.are_over(answered, now);
         while self.large.pop_front_if(is_over).is_some() {
-            shared.long_work.end(now);
+            shared.long_work.end(self.executor, now);
             self.report_entries(shared, now);
         }
         if self.long.take_if(is_over).is_some() {
@@ -73,7 +79,7 @@ impl Pace {
 
     pub(super) fn begin_batch(&self, shared: &SharedState, now: Instant) {
         let command_time = shared.limits.command_time;
-        shared.long_work.proceed(now, now + WALL_CLOCK_FACTOR * command_time, command_time);
+        shared.long_work.proceed(self.executor, now, now + WALL_CLOCK_FACTOR * command_time, command_time);
     }
 
     pub(super) fn end_batch(&mut self, shared: &SharedState, batch: &BatchReport, now: Instant) {
@@ -90,8 +96,10 @@ impl Pace {
 
     fn report_entries(&self, shared: &SharedState, now: Instant) {
         match self.large.front() {
-            Some(oldest) => shared.long_work.proceed(now, oldest.until.max(now), shared.limits.command_time),
-            None => shared.long_work.end(now),
+            Some(oldest) => {
+                shared.long_work.proceed(self.executor, now, oldest.until.max(now), shared.limits.command_time)
+            }
+            None => shared.long_work.end(self.executor, now),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
-use crate::executor::contested::{ContestedRanges, ReadRanges};
+use crate::executor::contested::{ContestedRanges, ReadRanges, Rival};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
@@ -175,7 +175,7 @@ pub(crate) struct Scheduler<J: Job> {
     queues: BTreeMap<u64, ClientQueue<J>>,
     /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
-    /// Clients that must read their replies first.
+    /// Clients that must read their replies first, or wait for a key that the rival contests.
     parked: Vec<u64>,
     starved: Option<u64>,
     open: BTreeMap<Slot, CommandGroup<J>>,
@@ -185,6 +185,7 @@ pub(crate) struct Scheduler<J: Job> {
     contests: BTreeMap<u64, Arc<[Key]>>,
     contested: BTreeSet<Box<[u8]>>,
     contested_ranges: ContestedRanges,
+    rival: Rival,
     /// The clients among `contests` that repeat a long run.
     long_contests: BTreeSet<u64>,
     needs_barrier: bool,
@@ -203,6 +204,10 @@ pub(crate) struct Scheduler<J: Job> {
 
 impl<J: Job> Scheduler<J> {
     pub(crate) fn new() -> Scheduler<J> {
+        Scheduler::beside(Rival::default())
+    }
+
+    pub(super) fn beside(rival: Rival) -> Scheduler<J> {
         Scheduler {
             queues: BTreeMap::new(),
             turns: VecDeque::new(),
@@ -213,6 +218,7 @@ impl<J: Job> Scheduler<J> {
             contests: BTreeMap::new(),
             contested: BTreeSet::new(),
             contested_ranges: ContestedRanges::new(),
+            rival,
             long_contests: BTreeSet::new(),
             needs_barrier: false,
             abandoned: 0,
@@ -345,7 +351,16 @@ impl<J: Job> Scheduler<J> {
             self.set_contest(client, None);
             return;
         }
-        let busy = |key: &[u8]| self.busy.get_key_value(key).map(|(key, _)| Arc::clone(key));
+        if queue.waits.as_ref().is_some_and(|(key, _)| self.rival.contests(key)) {
+            self.parked.push(client);
+            // Otherwise the two executors could wait for each other.
+            self.set_contest(client, None);
+            return;
+        }
+        let busy = |key: &[u8]| match self.busy.get_key_value(key) {
+            Some((key, _)) => Some(Arc::clone(key)),
+            None => self.rival.contests(key).then(|| Key::from(key)),
+        };
         let mut group = None;
         let mut has_answered = false;
         while let Some(task) = queue.waiting.front_mut()
@@ -540,6 +555,7 @@ impl<J: Job> Scheduler<J> {
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
+                None if self.rival.contests(&key) => self.parked.push(client),
                 None => self.turns.push_back(client),
             }
         }

@@ -1,7 +1,7 @@
-//! The executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the
+//! An executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the
 //! clients. If a command's value must be read from disk, only this thread waits.
 
-use crate::executor::contested::{Contested, postponed_expiry};
+use crate::executor::contested::{Contested, Rival, postponed_expiry};
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
@@ -20,7 +20,7 @@ use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
 use crate::service::chunks::Streamer;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::timeout_ms;
-use crate::service::long_work::LONG_WORK;
+use crate::service::long_work::{ExecutorKind, LONG_WORK};
 use crate::service::pubsub;
 use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Outlet;
@@ -45,6 +45,7 @@ const NAMES_BYTES: usize = 1 << 20;
 const IDLE: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Executor {
+    pub(crate) kind: ExecutorKind,
     /// The Raft thread answers through this sender, into the first lane of `inbox`.
     pub(crate) answers: Sender<Message>,
     /// Commands arrive in the second lane.
@@ -59,7 +60,8 @@ pub(crate) struct Executor {
 impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
-        let mut scheduler = Scheduler::<ExecutorJob>::new();
+        let rival = Rival { contested: Arc::clone(&self.contested), executor: self.kind.other() };
+        let mut scheduler = Scheduler::<ExecutorJob>::beside(rival);
         let started = Instant::now();
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
         let mut next_check = 0;
@@ -68,7 +70,7 @@ impl Executor {
         let mut gatherer = Gatherer::default();
         let streamer = self.shared.streamer(&self.values, &self.outlet.memory.output);
         let mut gather = None;
-        let mut pace = Pace::default();
+        let mut pace = Pace::of(self.kind);
         let mut postpones_all = false;
         loop {
             let wait = if has_more {
@@ -149,12 +151,12 @@ impl Executor {
 
     /// Holds back the direct writes and the expiry that would make commands conflict again, and releases the others.
     fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>, postpones_all: &mut bool) {
-        let has_changed = self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
+        let has_changed = self.contested.publish(self.kind, scheduler.contested(), scheduler.contested_ranges());
         if has_changed || *postpones_all != scheduler.repeats_long_run() {
             *postpones_all = scheduler.repeats_long_run();
             let postponed =
                 if *postpones_all { Prefixes::all_databases() } else { postponed_expiry(scheduler.contested_ranges()) };
-            *self.values.store.postponed_expiry.lock() = postponed;
+            self.contested.postpone_expiry(self.kind, postponed, &self.values.store);
         }
     }
 

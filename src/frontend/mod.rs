@@ -37,6 +37,7 @@ use crate::runtime::system;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::cluster::NodeView;
 use crate::service::flusher::Flusher;
+use crate::service::long_work::ExecutorKind;
 use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
 use crate::service::session::SharedState;
@@ -220,28 +221,34 @@ impl Frontend {
     }
 
     fn start_executor(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
-        let node = self.node();
+        let node = Arc::clone(self.node());
         let (answers, commands, inbox) = two_lanes();
+        let (solo_answers, solo_jobs, solo_inbox) = two_lanes();
         let contested = Arc::default();
         node.users.attach(Arc::clone(&values.store));
         let attached = Attached {
             raft: raft.clone(),
             executor: commands,
+            solo_executor: solo_jobs,
             contested: Arc::clone(&contested),
             values: values.clone(),
             is_embedded,
         };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        let executor = Executor {
+        let new_executor = |kind, answers, inbox| Executor {
+            kind,
             answers,
             inbox,
-            raft,
-            values,
-            contested,
+            raft: raft.clone(),
+            values: values.clone(),
+            contested: Arc::clone(&contested),
             shared: Arc::clone(&node.shared),
             outlet: Arc::clone(&node.outlet),
         };
+        let executor = new_executor(ExecutorKind::Commands, answers, inbox);
         self.threads.push(spawn("executor", move || executor.run())?);
+        let solo_executor = new_executor(ExecutorKind::Solo, solo_answers, solo_inbox);
+        self.threads.push(spawn("etcd-executor", move || solo_executor.run())?);
         Ok(())
     }
 
@@ -284,6 +291,7 @@ impl Frontend {
         if let Some(attached) = node.attached.get() {
             // Ignore errors: the executor has stopped already.
             let _ = attached.executor.send(Message::Stop);
+            let _ = attached.solo_executor.send(Message::Stop);
         }
         for thread in self.threads.drain(..) {
             join_thread(thread);

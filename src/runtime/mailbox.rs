@@ -99,6 +99,11 @@ impl<T> Sender<T> {
         Ok(())
     }
 
+    /// Returns an address that identifies the receiver.
+    pub(crate) fn receiver_id(&self) -> usize {
+        Arc::as_ptr(&self.notifier.0) as usize
+    }
+
     fn notify(&self) {
         self.notifier.0.notify(|second_min| !self.is_second || second_min <= 1 || self.channel.len() >= second_min);
     }

@@ -13,8 +13,26 @@ pub(crate) const LONG_WORK: Duration = Duration::from_millis(50);
 /// The grace is at most this many times `--command-time`.
 const GRACE_RUNS: u32 = 3;
 
+/// A node has two executor threads, so that etcd's writes wait for no script.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum ExecutorKind {
+    #[default]
+    Commands,
+    Solo,
+}
+
+impl ExecutorKind {
+    pub(crate) fn other(self) -> ExecutorKind {
+        match self {
+            ExecutorKind::Commands => ExecutorKind::Solo,
+            ExecutorKind::Solo => ExecutorKind::Commands,
+        }
+    }
+}
+
+/// The work of each [`ExecutorKind`].
 #[derive(Debug, Default)]
-pub(crate) struct LongWork(Mutex<Option<WorkSpan>>);
+pub(crate) struct LongWork(Mutex<[Option<WorkSpan>; 2]>);
 
 /// The current piece of work, or the last one.
 #[derive(Clone, Copy, Debug)]
@@ -45,8 +63,8 @@ impl WorkSpan {
 
 impl LongWork {
     /// Notes that work goes on from `now` to `until` at most. It is a new piece if the last one has ended.
-    pub(crate) fn proceed(&self, now: Instant, until: Instant, command_time: Duration) {
-        let mut last = self.0.lock();
+    pub(crate) fn proceed(&self, executor: ExecutorKind, now: Instant, until: Instant, command_time: Duration) {
+        let last = &mut self.0.lock()[executor as usize];
         if let Some(span) = last.as_mut().filter(|span| span.until > now) {
             span.until = until;
             return;
@@ -55,15 +73,16 @@ impl LongWork {
         *last = Some(WorkSpan { began: now, until, inherited, grace_max: GRACE_RUNS * command_time });
     }
 
-    pub(crate) fn end(&self, now: Instant) {
-        if let Some(span) = &mut *self.0.lock() {
+    pub(crate) fn end(&self, executor: ExecutorKind, now: Instant) {
+        if let Some(span) = &mut self.0.lock()[executor as usize] {
             span.until = span.until.min(now);
         }
     }
 
     pub(crate) fn grace(&self, now: Instant) -> Grace {
-        let last = *self.0.lock();
-        last.map_or(Grace::default(), |span| span.grace(now))
+        let spans = *self.0.lock();
+        let [one, other] = spans.map(|last| last.map_or(Grace::default(), |span| span.grace(now)));
+        Grace { timeouts: one.timeouts.max(other.timeouts), leases: one.leases.max(other.leases) }
     }
 }
 

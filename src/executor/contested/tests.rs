@@ -14,14 +14,22 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
         );
     }
     assert_eq!(contested.wait(&records, 5_000), Some(5_000));
-    contested.publish(&BTreeSet::from([b"c"[..].into()]), &ContestedRanges::new());
+    contested.publish(ExecutorKind::Commands, &BTreeSet::from([b"c"[..].into()]), &ContestedRanges::new());
     assert!(contested.wait(&records, 600_000) > Some(599_000), "a condition changes nothing");
-    contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]), &ContestedRanges::new());
+    contested.publish(
+        ExecutorKind::Commands,
+        &BTreeSet::from([b"b"[..].into(), b"x"[..].into()]),
+        &ContestedRanges::new(),
+    );
     assert_eq!(contested.wait(&records, 10), None, "the write times out first");
     // Whether the thread waits again when the keys are published is left to chance, so try often.
     for _ in 0..100 {
         released.store(false, SeqCst);
-        contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]), &ContestedRanges::new());
+        contested.publish(
+            ExecutorKind::Commands,
+            &BTreeSet::from([b"b"[..].into(), b"x"[..].into()]),
+            &ContestedRanges::new(),
+        );
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| (contested.wait(&records, 600_000), released.load(SeqCst)));
             // Succeeds once the thread is waiting, and causes a spurious wake-up.
@@ -33,7 +41,7 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
                 std::thread::yield_now();
             }
             released.store(true, SeqCst);
-            contested.publish(&BTreeSet::from([b"x"[..].into()]), &ContestedRanges::new());
+            contested.publish(ExecutorKind::Commands, &BTreeSet::from([b"x"[..].into()]), &ContestedRanges::new());
             let (left, released) = waiting.join().expect("it ends");
             assert!(released && left > Some(599_000), "the write went on too early, or too late: {left:?}");
         });
@@ -44,7 +52,11 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
 fn only_writes_inside_a_contested_range_wait() {
     let contested = Contested::default();
     let range = KeyRange::Span { start: b"b"[..].into(), end: Some(b"d"[..].into()) };
-    contested.publish(&BTreeSet::new(), &ContestedRanges::from([(1, ReadRanges::Counted(vec![range]))]));
+    contested.publish(
+        ExecutorKind::Solo,
+        &BTreeSet::new(),
+        &ContestedRanges::from([(1, ReadRanges::Counted(vec![range]))]),
+    );
     let wait = |key, timeout_ms| {
         let mut record = Vec::new();
         encode_operations(&mut record, &[Operation::Set { key, value: b"" }]);

@@ -1,6 +1,9 @@
 //! Long runs: how often they are repeated, who waits for them, and when those time out.
 
 use super::*;
+use crate::executor::contested::{Contested, ContestedRanges, Rival};
+use crate::service::long_work::ExecutorKind;
+use std::collections::BTreeSet;
 
 fn leader() -> Leader {
     Leader { has_long_runs: true, ..Leader::new(2) }
@@ -104,6 +107,33 @@ fn a_long_run_contests_its_keys_after_one_conflict_and_all_keys_after_two() {
     }
     assert_eq!(leader.results(), [Some(1)]);
     assert!(!leader.scheduler.repeats_long_run());
+}
+
+#[test]
+fn a_job_waits_for_a_key_that_the_other_executor_contests_and_gives_up_its_own_contest() {
+    let contested = Arc::<Contested>::default();
+    let mut leader = leader();
+    leader.scheduler = Scheduler::beside(Rival { contested: Arc::clone(&contested), executor: ExecutorKind::Solo });
+    let runs = add_counted(&mut leader, |txn, _| {
+        txn.put(b"written", Vec::new(), 0)?;
+        exists(txn)
+    });
+    leader.run();
+    leader.log.set(b"slot:a");
+    leader.commit();
+    assert!(!leader.scheduler.contested().is_empty());
+
+    contested.publish(ExecutorKind::Solo, &BTreeSet::from([b"written"[..].into()]), &ContestedRanges::new());
+    for _ in 0..3 {
+        leader.scheduler.unpark();
+        leader.run();
+    }
+    assert!(leader.in_flight.is_empty() && leader.scheduler.has_parked() && leader.scheduler.contested().is_empty());
+    assert_eq!(runs.get(), 2);
+
+    contested.publish(ExecutorKind::Solo, &BTreeSet::new(), &ContestedRanges::new());
+    leader.scheduler.unpark();
+    assert_eq!(leader.results(), [Some(1)]);
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ fn grace_after(spans: &[(u64, u64)], now: u64) -> (u128, u128) {
     let at = |ms| start + Duration::from_millis(ms);
     let work = LongWork::default();
     for (began, until) in spans {
-        work.proceed(at(*began), at(*until), Duration::from_secs(1));
+        work.proceed(ExecutorKind::Commands, at(*began), at(*until), Duration::from_secs(1));
     }
     let grace = work.grace(at(now));
     (grace.timeouts.as_millis(), grace.leases.as_millis())
@@ -25,4 +25,17 @@ fn grace_grows_during_long_work_and_shrinks_at_all_other_times() {
 fn steady_long_work_postpones_nothing_for_ever() {
     let spans: Vec<_> = (0..100).map(|number| (200 * number, 200 * (number + 1))).collect();
     assert_eq!(grace_after(&spans, 20_000), (3_000, 200));
+}
+
+#[test]
+fn short_work_of_one_executor_does_not_end_the_long_work_of_the_other() {
+    let second = Duration::from_secs(1);
+    let start = Instant::now();
+    for executor in [ExecutorKind::Commands, ExecutorKind::Solo] {
+        let work = LongWork::default();
+        work.proceed(executor, start, start + 2 * second, second);
+        work.proceed(executor.other(), start, start + 2 * second, second);
+        work.end(executor.other(), start);
+        assert_eq!(work.grace(start + second), Grace { timeouts: second, leases: second });
+    }
 }

@@ -8,6 +8,7 @@
 //! | `kv` | deletes that race with inserts; keys that other protocols share |
 //! | `leases` | the Lease service |
 //! | `port` | sockets, TLS, the connection limit, stopping |
+//! | `scripts` | calls beside long Redis scripts |
 //! | `users` | tokens, certificates and each permission |
 //! | `withdrawal` | all ports of a node that cannot serve |
 
@@ -17,6 +18,7 @@ mod forwarding;
 mod kv;
 mod leases;
 mod port;
+mod scripts;
 mod users;
 mod withdrawal;
 

@@ -50,7 +50,7 @@ impl Attempt {
                 let outlet = Arc::clone(&node.outlet);
                 let began = job.began;
                 write.submit(
-                    &attached.executor,
+                    &attached.solo_executor,
                     Arc::clone(&job.principal),
                     term,
                     job.id,

@@ -160,6 +160,7 @@ fn leader() -> Arc<Services> {
     services.node().attached.get_or_init(|| Attached {
         raft,
         executor: unbounded().0,
+        solo_executor: unbounded().0,
         contested: Arc::default(),
         values,
         is_embedded: true,

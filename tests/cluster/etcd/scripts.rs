@@ -1,0 +1,55 @@
+//! Calls beside long Redis scripts.
+
+use super::{Etcd, call, named, pair, value};
+use apexkv_chaos::etcd::number;
+use apexkv_kit::redis::{Redis, Reply};
+use apexkv_kit::wait_until;
+use serde_json::json;
+
+/// Reads the key `hot`, takes 200 ms, and writes.
+const LONG: &str = "local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end \
+                    redis.call('get', 'hot') local began = now() while now() < began + 0.2 do end \
+                    return redis.call('incr', 'runs')";
+const ENDLESS: &str = "redis.call('get', 'hot') redis.call('incr', 'runs') while true do end";
+
+#[test]
+fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
+    let mut etcd = Etcd::new(3);
+    for node in &mut etcd.cluster.nodes {
+        node.flags.extend(["--command-time".to_owned(), "3600s".to_owned()]);
+    }
+    let etcd = etcd.start();
+    let [leader, follower, _] = etcd.roles();
+    let connect = || Redis::connect(&etcd.cluster.nodes[follower].address).expect("the port is open");
+    let start = |script: &'static str| {
+        let mut redis = connect();
+        std::thread::spawn(move || redis.call(&["EVAL", script, "0"]).expect("it is answered"))
+    };
+    let mut clients = [etcd.gateway(leader), etcd.gateway(follower)];
+    let lease = number(&call(&mut clients[0], "lease/grant", &json!({"TTL": 600}))["ID"]);
+    let mut puts = 0;
+    let mut make_calls = || {
+        for client in &mut clients {
+            puts += 1;
+            call(client, "kv/put", &pair("hot", &puts.to_string()));
+            assert_eq!(value(&call(client, "kv/range", &named("hot"))), puts.to_string());
+            assert_eq!(call(client, "lease/keepalive", &json!({"ID": lease}))["TTL"], "600");
+        }
+    };
+
+    let mut redis = connect();
+    let endless = start(ENDLESS);
+    wait_until("the script is killed", || {
+        make_calls();
+        redis.run("SCRIPT KILL") == Reply::ok()
+    });
+    let reply = endless.join().expect("it ends");
+    assert!(format!("{reply:?}").contains("Script killed"), "{reply:?}");
+
+    let long = start(LONG);
+    wait_until("the script has ended", || {
+        make_calls();
+        long.is_finished()
+    });
+    assert_eq!(long.join().expect("it ends"), Reply::Number(1));
+}
