@@ -1,4 +1,4 @@
-//! A reply of the executor may fit `--command-memory`, and still be larger than the output share. It would then stop all
+//! A reply of the executor may fit `--command-memory`, and still exceed the output share. It would then stop all
 //! reads until its client is evicted. So that share is charged with only a part of it. The *excess* of all unsent
 //! replies is held to `--command-memory` instead.
 

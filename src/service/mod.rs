@@ -9,7 +9,7 @@
 //! | `unsent_messages`, `message_holders` | a subscriber's unread messages; who is closed when there are too many |
 //! | `returned` | withholds the errors of requests that the next leader can run |
 //! | `session`, `users/` | a client, and its permissions |
-//! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
+//! | `limits`, `memory`, `input_budget`, `excess` | every limit that a client can hit; the node's memory for clients |
 //! | `long_work`, `running_script` | by how much long work puts deadlines off; stopping a script |
 //! | `export_slots` | who may open an export |
 //! | `space` | how full the disks are |

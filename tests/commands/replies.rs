@@ -53,7 +53,7 @@ fn a_reply_that_exceeds_the_output_share_holds_up_nobody_and_is_delivered() {
     let script = "redis.call('incr', 'runs') local s, t = ('x'):rep(2^20), {} for i = 1, 24 do t[i] = s end return t";
     node.redis().call(&["SCRIPT", "LOAD", script]).expect("a reply");
     let large = format!("EVALSHA {} 0", Script::new(script.as_bytes()).sha);
-    let expected = Reply::List(vec![Reply::text(&"x".repeat(1 << 20)); 24]);
+    let expected = Reply::texts(&["x".repeat(1 << 20).as_str(); 24]);
     let socket = open_socket(&node.address).expect("the port is open");
     let mut slow = Redis::over(socket.try_clone().expect("a descriptor is free"));
     slow.send(&[&large]).expect("the connection is open");

@@ -20,7 +20,7 @@ fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
     }
     let etcd = etcd.start();
     let [leader, follower, _] = etcd.roles();
-    let connect = || Redis::connect(&etcd.cluster.nodes[follower].address).expect("the port is open");
+    let connect = || Redis::connect(&etcd.cluster.nodes[follower].client_address).expect("the port is open");
     let start = |script: &'static str| {
         let mut redis = connect();
         std::thread::spawn(move || redis.call(&["EVAL", script, "0"]).expect("it is answered"))
