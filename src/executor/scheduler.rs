@@ -1,12 +1,12 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
-use crate::executor::contested::{ContestedRanges, ReadRanges};
+use crate::executor::contested::{ContestedRanges, ReadRanges, Rival};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
 use crate::executor::past_state::has_read_one_state;
-use crate::executor::ran::{PARTLY, RanCommand, note_abort, origins, run_job};
+use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::keyspace::cells::{Cells, Key};
 use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
@@ -175,7 +175,7 @@ pub(crate) struct Scheduler<J: Job> {
     queues: BTreeMap<u64, ClientQueue<J>>,
     /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
-    /// Clients that must read their replies first.
+    /// Clients that must read their replies first, or wait for a key that the rival contests.
     parked: Vec<u64>,
     starved: Option<u64>,
     open: BTreeMap<Slot, CommandGroup<J>>,
@@ -185,6 +185,7 @@ pub(crate) struct Scheduler<J: Job> {
     contests: BTreeMap<u64, Arc<[Key]>>,
     contested: BTreeSet<Box<[u8]>>,
     contested_ranges: ContestedRanges,
+    rival: Rival,
     /// The clients among `contests` that repeat a long run.
     long_contests: BTreeSet<u64>,
     needs_barrier: bool,
@@ -205,6 +206,10 @@ pub(crate) struct Scheduler<J: Job> {
 
 impl<J: Job> Scheduler<J> {
     pub(crate) fn new() -> Scheduler<J> {
+        Scheduler::beside(Rival::default())
+    }
+
+    pub(super) fn beside(rival: Rival) -> Scheduler<J> {
         Scheduler {
             queues: BTreeMap::new(),
             turns: VecDeque::new(),
@@ -215,6 +220,7 @@ impl<J: Job> Scheduler<J> {
             contests: BTreeMap::new(),
             contested: BTreeSet::new(),
             contested_ranges: ContestedRanges::new(),
+            rival,
             long_contests: BTreeSet::new(),
             needs_barrier: false,
             abandoned: 0,
@@ -352,7 +358,16 @@ impl<J: Job> Scheduler<J> {
             self.set_contest(client, None);
             return;
         }
-        let busy = |key: &[u8]| self.busy.get_key_value(key).map(|(key, _)| Arc::clone(key));
+        if queue.waits.as_ref().is_some_and(|(key, _)| self.rival.contests(key)) {
+            self.parked.push(client);
+            // Otherwise the two executors could wait for each other.
+            self.set_contest(client, None);
+            return;
+        }
+        let busy = |key: &[u8]| match self.busy.get_key_value(key) {
+            Some((key, _)) => Some(Arc::clone(key)),
+            None => self.rival.contests(key).then(|| Key::from(key)),
+        };
         let mut group = None;
         let mut has_answered = false;
         while let Some(task) = queue.waiting.front_mut()
@@ -379,11 +394,10 @@ impl<J: Job> Scheduler<J> {
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
                     let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
-                    if let Err(Stop::Abort(fault)) = &result {
-                        let is_killed = shared.running_script.take_killed();
-                        if is_killed || !fault.lacks_leader() {
-                            abort = Some((fault.clone(), is_killed));
-                        }
+                    if let Err(Stop::Abort(fault)) = &result
+                        && !fault.lacks_leader()
+                    {
+                        abort = Some(fault.clone());
                     }
                     batch.has_run = true;
                     has_listed = overlay.has_listed();
@@ -393,8 +407,10 @@ impl<J: Job> Scheduler<J> {
                     overlay.finish(result)
                 }
             };
-            if let Some((fault, is_killed)) = abort {
-                note_abort(task, &fault, node.long_run_ms().is_some(), is_killed, start.term);
+            if let Some(fault) = abort
+                && node.long_run_ms().is_some()
+            {
+                note_long_abort(task, &fault, start.term);
             }
             if has_listed {
                 task.retry = task.retry.max(Retry::Alone);
@@ -546,6 +562,7 @@ impl<J: Job> Scheduler<J> {
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
+                None if self.rival.contests(&key) => self.parked.push(client),
                 None => self.turns.push_back(client),
             }
         }
