@@ -50,6 +50,8 @@ pub(super) struct FollowerProgress {
     unacknowledged_ticks: u32,
     /// Ticks to wait before the next probe.
     pause: u32,
+    /// How many probes have found no space since the match index last advanced.
+    refusals: u32,
     /// Ticks for which the follower's last `Arriving` message stays valid.
     arriving_ticks: u32,
     /// Ticks for which small appends are still batched.
@@ -77,6 +79,7 @@ impl FollowerProgress {
             stalled_ticks: 0,
             unacknowledged_ticks: 0,
             pause: 0,
+            refusals: 0,
             arriving_ticks: 0,
             batching_ticks: 0,
             inflight: VecDeque::new(),
@@ -150,6 +153,7 @@ impl FollowerProgress {
         }
         if advanced {
             self.unacknowledged_ticks = 0;
+            self.refusals = 0;
         }
         if matched > self.highest_matched {
             self.highest_matched = matched;
@@ -177,8 +181,16 @@ impl FollowerProgress {
         self.arriving_ticks > 0
     }
 
-    /// Records that the probe was dropped, or its entries found no space. The next probe is sent within `pause` ticks.
+    /// Records that the probe's entries found no space. The pause begins at `pause` ticks and doubles each time, up to
+    /// that of an unanswered probe. So a large entry follows soon once its segment is prepared, but does not flood the
+    /// link to a full disk.
     pub(super) fn note_refused(&mut self, pause: u32) {
+        self.note_dropped(pause.saturating_mul(2_u32.saturating_pow(self.refusals)));
+        self.refusals = self.refusals.saturating_add(1);
+    }
+
+    /// Records that the probe was dropped. The next one is sent within `pause` ticks.
+    pub(super) fn note_dropped(&mut self, pause: u32) {
         self.pause = self.pause.min(pause);
         self.arriving_ticks = 0;
     }
@@ -205,6 +217,7 @@ impl FollowerProgress {
         self.silent_ticks = 0;
         self.stalled_ticks = 0;
         self.highest_matched = 0;
+        self.refusals = 0;
         self.unacknowledged_ticks = 0;
         self.arriving_ticks = 0;
         self.batching_ticks = 0;

@@ -10,6 +10,10 @@ fn settle(node: &mut Node) {
     if let Some((ticket, _)) = node.ready(&EqualSizes).hard_state {
         node.hard_state_stored(ticket);
     }
+    sync_log(node);
+}
+
+fn sync_log(node: &mut Node) {
     if node.durable() < node.last().index && node.may_write() {
         let sequence = node.issue_write(node.last().index);
         node.synced(sequence);
@@ -191,4 +195,28 @@ fn a_large_probe_that_is_dropped_gets_no_more_time() {
         node.tick(1);
     }
     assert_eq!(appends(&mut node).len(), 1);
+}
+
+#[test]
+fn a_large_entry_that_finds_no_space_is_resent_ever_more_rarely() {
+    let mut node = leader(10, 10);
+    for index in [2, 3] {
+        receive(&mut node, 2, Message::Appended { matched: index - 1, round: 0 });
+        node.propose(1).expect("it leads");
+        let mut sent_at = Vec::new();
+        for now in 0..500 {
+            let sent = node.ready(&LargeSizes).send;
+            if sent.iter().any(|it| it.to == NodeId(2) && matches!(it.message, Message::Append { .. })) {
+                sent_at.push(now);
+                let hint = EntryId { term: 1, index: index - 1 };
+                receive(&mut node, 2, Message::Appended { matched: hint.index, round: 0 });
+                receive(&mut node, 2, Message::AppendRejected { prev_index: index, hint, round: 0 });
+            }
+            receive(&mut node, 3, Message::Appended { matched: index, round: 0 });
+            sync_log(&mut node);
+            node.tick(1);
+        }
+        let pauses: Vec<u32> = sent_at.windows(2).map(|pair| pair[1] - pair[0]).collect();
+        assert_eq!(pauses, [3, 3, 6, 12, 24, 48, 96, 120, 120], "entry {index}");
+    }
 }
