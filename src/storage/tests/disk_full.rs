@@ -360,6 +360,39 @@ fn scattered_deletions_free_space_and_values_are_merged_before_their_tombstones(
     assert!(after + 10 * 2000 < before, "{before} bytes became {after}");
 }
 
+#[test]
+fn on_a_full_disk_obsolete_tombstones_do_not_wait_for_every_little_gain() {
+    const BYTES: u64 = 64 << 10;
+    let device = SimulatedDisk::new(1);
+    let mut engine = Engine::open_with(device.boot(), BYTES).expect("opened");
+    engine.set_term(1).expect("stored");
+    let short = 2_000..26_000;
+    for number in 0..short.end {
+        let value: &[u8] = if short.contains(&number) { b"" } else { &[1; 2000] };
+        engine.set(&key(number), value).expect("staged");
+    }
+    // Each file of long values loses one.
+    for number in short.clone().chain((0..short.start).step_by(30)) {
+        engine.propose(&Operation::Delete { key: &key(number) }).expect("staged");
+    }
+    engine.flush().expect("flushed");
+    engine.apply();
+    while engine.hint().expect("hinted") {}
+    while engine.retire(0).expect("retired") {}
+    let tombstones = |log: &Log| log.files.values().map(|file| file.tombstone_bytes + file.removal_bytes).sum::<u64>();
+    let before = tombstones(&engine.log);
+    let contents = engine.contents();
+    for _ in 0..40 {
+        let job = engine.log.next_merge(true).expect("files with one deleted value are left");
+        let merged = engine.merger.merge(&job, &mut |_| {}).expect("there is space");
+        let completion = engine.writer.run(Job::Merge(merged)).expect("named");
+        engine.log.completed(&completion);
+    }
+    let after = tombstones(&engine.log);
+    assert!(after < before * 2 / 3, "{before} bytes of tombstones became {after}");
+    assert!(engine.contents() == contents);
+}
+
 fn key(number: u32) -> Vec<u8> {
     format!("key {number:04}").into_bytes()
 }
