@@ -189,6 +189,10 @@ impl Job for ExecutorJob {
         matches!(self, ExecutorJob::Client(job) if job.may_restart())
     }
 
+    fn connection(&self) -> u64 {
+        if let ExecutorJob::Client(job) = self { job.origin.replies.id() } else { 0 }
+    }
+
     fn numbered(&self) -> Option<&NumberedRequest> {
         match self {
             ExecutorJob::Client(job) => job.numbered(),

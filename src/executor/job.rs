@@ -48,6 +48,11 @@ pub(crate) trait Job {
         false
     }
 
+    /// Returns the id that its client's node has for the connection, or 0.
+    fn connection(&self) -> u64 {
+        0
+    }
+
     /// Returns its number, if its entry must name it.
     fn numbered(&self) -> Option<&NumberedRequest> {
         None

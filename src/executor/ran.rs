@@ -7,6 +7,7 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
+use crate::service::senders::ConnectionId;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,15 +28,17 @@ pub(super) fn run_job<J: Job>(
     if let Some(abort) = final_abort.as_ref().filter(|abort| abort.term == term) {
         return Err(Stop::Abort(abort.fault.clone()));
     }
-    if shared.space.is_short.load(Relaxed) {
+    let is_space_short = shared.space.is_short.load(Relaxed);
+    if is_space_short {
         overlay.open_balance();
     }
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }
-    if matches!(result, Ok(_) | Err(Stop::Error(_))) {
-        overlay.close_balance()?;
+    if is_space_short && matches!(result, Ok(_) | Err(Stop::Error(_))) {
+        let source = job.numbered().map_or(0, |request| request.id().source);
+        overlay.close_balance(&shared.space.senders, ConnectionId { source, number: job.connection() })?;
     }
     result
 }

@@ -4,6 +4,7 @@ use crate::keyspace::cells::CellState;
 use crate::keyspace::elements::Elements;
 use crate::keyspace::entry::KeyEntry;
 use crate::keyspace::stop::Stop;
+use crate::service::senders::{CommandGrowth, ConnectionId, Sender, Senders};
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,13 +59,19 @@ pub(super) struct Balance {
     /// By the id of the collection.
     elements: BTreeMap<u64, NetGrowth>,
     total: NetGrowth,
-    /// It deletes a key, shortens a list, a set or a sorted set, or delivers entries to a consumer group. Trimming a
-    /// stream does not count, because producers do that.
-    pub(super) takes: bool,
+    /// It pops, deletes a key or shortens a set. Trimming a stream does not count, because producers do that.
+    takes: bool,
     lengthens_backlog: bool,
+    command: CommandGrowth,
 }
 
 impl Balance {
+    /// The run acts for a consumer group.
+    pub(super) fn note_delivery(&mut self) {
+        self.takes = true;
+        self.command.pops = true;
+    }
+
     /// `before` and `after` are the lengths of the element's value, if it has one.
     pub(super) fn count_element(&mut self, id: u64, key: &[u8], before: Option<usize>, after: Option<usize>) {
         self.elements.entry(id).or_default().add(NetGrowth::of_key(key, before, after));
@@ -90,16 +97,28 @@ impl Balance {
             if matches!(value_type, None | Some(ValueType::List | ValueType::Set | ValueType::SortedSet)) {
                 self.takes |= growth.bytes < 0;
             }
+            if before.is_some_and(|entry| matches!(entry.kind.value_type, ValueType::List | ValueType::SortedSet)) {
+                self.command.pops |= growth.bytes < 0;
+            }
+            if id(before) > 0 && growth.keys != 0 {
+                self.command.collections.push(id(before));
+            }
             if value_type == Some(ValueType::List) && id(after) > 0 && growth.keys > 0 {
                 self.lengthens_backlog |= elements_of(id(after))?.len()? > BACKLOG_ITEMS_MIN;
             }
             self.total.add(growth);
         }
+        self.command.bytes = self.total.bytes;
         Ok(())
     }
 
+    /// Counts the finished run for its connection, and returns who has sent it.
+    pub(super) fn count_sender(&self, senders: &Senders, connection: ConnectionId) -> Sender {
+        senders.count(connection, &self.command)
+    }
+
     /// Notes the result in a cell that the run has changed.
-    pub(super) fn note_in(&self, state: &mut CellState, before: &CellState) {
+    pub(super) fn note_in(&self, state: &mut CellState, before: &CellState, sender: Sender) {
         let grows = self.total.keys > 0 || self.total.bytes > 0;
         let removes = self.takes || self.total.keys < 0;
         if removes && !grows {
@@ -107,7 +126,12 @@ impl Balance {
             state.has_shrunk = true;
         }
         if grows && !self.takes {
-            let space_use = if self.lengthens_backlog { SpaceUse::Producing } else { SpaceUse::Bookkeeping };
+            let space_use = match sender {
+                Sender::Worker => SpaceUse::Bookkeeping,
+                _ if self.lengthens_backlog => SpaceUse::Producing,
+                Sender::Unknown => SpaceUse::Bookkeeping,
+                Sender::Producer => SpaceUse::Accumulating,
+            };
             state.space_use = state.space_use.max(space_use);
         }
     }

@@ -21,6 +21,7 @@ use crate::service::fault::FaultKind;
 use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX};
 use crate::service::pubsub::{ChannelMessage, MessagePath};
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
+use crate::service::senders::{ConnectionId, Senders};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
@@ -165,17 +166,18 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 
     /// Notes in the changed cells what the run needs space for.
-    pub(crate) fn close_balance(&mut self) -> Result<(), Stop> {
+    pub(crate) fn close_balance(&mut self, senders: &Senders, connection: ConnectionId) -> Result<(), Stop> {
         let Some(mut balance) = self.balance.take().filter(|_| self.effects.changes) else { return Ok(()) };
         let keys = self.touched.iter().map(|(number, before)| {
             let cell = &self.cells.all[*number];
             UsedKey { key: &cell.key, before: before.entry.as_ref(), after: cell.state.entry.as_ref() }
         });
         balance.count_keys(keys, |id| self.elements(id))?;
+        let sender = balance.count_sender(senders, connection);
         for (number, before) in &self.touched {
             let state = &mut self.cells.all[*number].state;
             if state.is_changed {
-                balance.note_in(state, before);
+                balance.note_in(state, before, sender);
             }
         }
         Ok(())
@@ -721,7 +723,7 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn note_delivery(&mut self) {
         if let Some(balance) = &mut self.balance {
-            balance.takes = true;
+            balance.note_delivery();
         }
     }
 

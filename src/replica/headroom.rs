@@ -43,9 +43,9 @@ pub(crate) struct Headroom {
     pub(crate) configured_bytes: Option<u64>,
     pub(super) own: DiskSpace,
     pub(super) majority: DiskSpace,
-    /// While the majority is in its headroom: the live bytes up to which bookkeeping is admitted. The free space would
-    /// be a poor measure for that, since merges make it swing by whole segments.
-    pub(super) live_bytes_max: Option<u64>,
+    /// While the majority is in its headroom: the live bytes when that began. Their growth counts against the shares.
+    /// The free space would be a poor measure for that, since merges make it swing by whole segments.
+    pub(super) live_bytes_at_start: Option<u64>,
     /// The bytes that removals may take before they wait for merges. Short keys would otherwise be removed faster than
     /// they are reclaimed, until no merge fits any more.
     pub(super) removal_credit: u64,
@@ -59,7 +59,7 @@ impl Default for Headroom {
             configured_bytes: None,
             own: DiskSpace::UNKNOWN,
             majority: DiskSpace::UNKNOWN,
-            live_bytes_max: None,
+            live_bytes_at_start: None,
             removal_credit: 0,
             full_since: None,
         }
@@ -71,11 +71,17 @@ pub(super) fn share(space_use: SpaceUse, bytes: u64) -> u64 {
     match space_use {
         SpaceUse::Consuming => bytes,
         SpaceUse::Bookkeeping => bytes / 2,
+        SpaceUse::Accumulating => bytes / 4,
         SpaceUse::Producing => 0,
     }
 }
 
+/// The headroom of an index with this `--max-index-bytes`.
+pub(super) fn index_headroom(limit: u64) -> u64 {
+    limit / INDEX_DIVISOR
+}
+
 /// The size of the index from which such records are refused. `limit` is `--max-index-bytes`.
 pub(super) fn index_bytes_max(space_use: SpaceUse, limit: u64) -> u64 {
-    limit.saturating_add(share(space_use, limit / INDEX_DIVISOR))
+    limit.saturating_add(share(space_use, index_headroom(limit)))
 }

@@ -12,7 +12,7 @@
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
 //! | `long_work`, `running_script` | by how much long work puts deadlines off; stopping a script |
 //! | `export_slots` | who may open an export |
-//! | `space` | how full the disks are |
+//! | `space`, `senders` | how full the disks are; which clients are a queue's workers |
 //! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
@@ -40,6 +40,7 @@ pub(crate) mod reply_queue;
 mod returned;
 pub(crate) mod running_script;
 pub(crate) mod script_cache;
+pub(crate) mod senders;
 pub(crate) mod session;
 pub(crate) mod slots;
 pub(crate) mod space;

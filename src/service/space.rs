@@ -1,6 +1,7 @@
 //! What the threads of a node tell each other about free space.
 
 use crate::replica::headroom::DiskSpace;
+use crate::service::senders::Senders;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -12,6 +13,7 @@ pub(crate) struct PublishedSpace {
     pub(crate) headroom_bytes: AtomicU64,
     /// Whether the executor must count what each command adds and frees.
     pub(crate) is_short: AtomicBool,
+    pub(crate) senders: Senders,
 }
 
 impl PublishedSpace {

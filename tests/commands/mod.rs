@@ -13,6 +13,7 @@
 //! | `collections` | reads while a collection changes |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `replies` | replies that are larger than the memory of their command |
+//! | `short_space` | which commands of job queues count as those of producers |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
@@ -24,5 +25,6 @@ mod node;
 mod recorded;
 mod replay;
 mod replies;
+mod short_space;
 mod streams;
 mod tools;

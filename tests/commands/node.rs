@@ -33,12 +33,17 @@ impl MemoryNode {
     }
 
     pub(super) fn at_level(level: u32, limits: Limits) -> MemoryNode {
+        MemoryNode::observed(level, SharedState { limits, ..SharedState::default() }, |_| {})
+    }
+
+    /// Shows the records of each batch to `observe`, before they are applied.
+    pub(super) fn observed(level: u32, shared: SharedState, observe: impl Fn(&[u8]) + Send + 'static) -> MemoryNode {
         let listener = crate::net::accept::listen(([127, 0, 0, 1], 0).into()).expect("a port is free");
         let address = listener.local_addr().expect("it is bound").to_string();
         let mut node = Node::on(fixture::open());
         node.level = level;
         node.values.time.publish(TERM, 1, Instant::now());
-        let limits = Limits { redis_timeout: TIMEOUT, request_timeout: TIMEOUT, ..limits };
+        let limits = Limits { redis_timeout: TIMEOUT, request_timeout: TIMEOUT, ..shared.limits };
         let config = FrontendConfig {
             listeners: vec![listener],
             etcd_listeners: Vec::new(),
@@ -46,7 +51,7 @@ impl MemoryNode {
             tls: None,
             users: Arc::default(),
             members: Arc::default(),
-            shared: SharedState { limits, time: Arc::clone(&node.values.time), ..SharedState::default() },
+            shared: SharedState { limits, time: Arc::clone(&node.values.time), ..shared },
             memory: ClientMemory::new(1 << 30),
             metrics: Arc::default(),
             cluster: Arc::new(NoCluster),
@@ -57,7 +62,7 @@ impl MemoryNode {
         raft.read_index.set_level(node.level);
         raft.read_index.set_serving(TERM);
         let notifier = frontend.serve_without_peers(raft, node.values.clone()).expect("the threads start");
-        std::thread::spawn(move || lead(node, &inbox, &notifier));
+        std::thread::spawn(move || lead(node, &inbox, &notifier, observe));
         MemoryNode { address, _frontend: frontend }
     }
 
@@ -67,10 +72,13 @@ impl MemoryNode {
 }
 
 /// Takes the place of the Raft thread, until the client port is gone.
-fn lead(mut node: Node, inbox: &Receiver<Event<ReplyTo>>, notifier: &Notifier) {
+fn lead(mut node: Node, inbox: &Receiver<Event<ReplyTo>>, notifier: &Notifier, observe: impl Fn(&[u8])) {
     for event in inbox.iter() {
         match event {
-            Event::Client(batch) => batch.client.complete(node.serve(&batch)),
+            Event::Client(batch) => {
+                observe(&batch.records);
+                batch.client.complete(node.serve(&batch));
+            }
             Event::Reads(queue) => {
                 for read in queue.take() {
                     read.client.complete([(read.slot, Outcome::Proceed)]);

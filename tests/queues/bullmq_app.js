@@ -12,12 +12,17 @@ function logErrors(emitter) {
   return emitter.on("error", (error) => console.error(error.message));
 }
 
+function jobOptions(number) {
+  const deferred = number % 2 ? { delay: 10 } : { priority: 1 };
+  return { ...(process.env.QUEUE_FORGETS ? { removeOnComplete: true } : {}), ...(process.env.QUEUE_DEFERS ? deferred : {}) };
+}
+
 async function produce() {
   const queue = recordErrors(new Queue("jobs", { connection: address() }));
   let next = 0;
   await sendPaced(async () => {
     const number = next++;
-    await queue.add("job", { number, padding: PADDING }, process.env.QUEUE_FORGETS ? { removeOnComplete: true } : {});
+    await queue.add("job", { number, padding: PADDING }, jobOptions(number));
     return number;
   });
   await queue.close();

@@ -20,6 +20,7 @@ INDEX_BYTES = 16 << 20
 # Long keys fill the index but for this much.
 INDEX_BYTES_FOR_JOBS = 100_000
 JOB_BYTES = {"disk": 100_000, "index": 200}
+QUEUES = ["bullmq", "bullmq-deferred", "celery", "rq", "sidekiq", "sidekiq-deferred", "stream"]
 JOBS_PER_SECOND = 400
 REFUSALS_UNTIL_FULL = 50
 KEYS_PER_COMMAND = 200

@@ -25,7 +25,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from full import DELETIONS, when_full
+from full import DELETIONS, QUEUES, when_full
 from parts import at_learner, at_voter, compare_speed, on_redis, with_redelivery
 from processes import Failure, Scratch, output
 from rounds import count, folder, positive
@@ -44,7 +44,7 @@ COMMON = ["bullmq", "celery", "rq", "sidekiq", "subscriber", "redis-py", "ioredi
 PARTS = {
     "failover": Part(at_voter, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "redelivery": Part(with_redelivery, ["bullmq", "celery"]),
-    "full": Part(when_full, ["bullmq", "celery", "rq", "sidekiq", *DELETIONS]),
+    "full": Part(when_full, [*QUEUES, *DELETIONS]),
     "speed": Part(compare_speed, ["bullmq"]),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "redis": Part(on_redis, COMMON),
@@ -84,7 +84,7 @@ def is_installed(name: str, options: argparse.Namespace) -> bool:
     """A missing program is an error if --only names it, and otherwise a warning."""
     sidekiq = (["ruby", "-e", "require 'sidekiq'"], "install Sidekiq 6; on Debian 12, ruby-sidekiq")
     probes = {
-        **dict.fromkeys(["sidekiq", "sidekiq-1s", "sidekiq-3s"], sidekiq),
+        **dict.fromkeys(["sidekiq", "sidekiq-deferred", "sidekiq-1s", "sidekiq-3s"], sidekiq),
         "rq": ([sys.executable, "-c", "import rq"], "install rq for QUEUE_PYTHON"),
         "phpredis": (["php", "--ri", "redis"], "install phpredis; on Debian, php-cli and php-redis"),
         "kubernetes": ([options.kube_apiserver, "--version"], "install micromamba, or set KUBE_APISERVER"),

@@ -7,6 +7,7 @@ require "sidekiq"
 HOST = "127.0.0.1"
 PADDING = ENV.fetch("QUEUE_PADDING", "x" * 200)
 QUEUE = "timeout-#{TIMEOUT}"
+DEFERS = ENV.key?("QUEUE_DEFERS")
 
 def record(event, detail = "")
   File.write(ENV["QUEUE_JOURNAL"], "#{event} #{detail.to_s.tr("\n", " ")}\n", mode: "a")
@@ -15,10 +16,19 @@ end
 class Job
   include Sidekiq::Worker
   sidekiq_options queue: QUEUE
+  sidekiq_retry_in { 1 }
 
   def perform(number, padding)
     raise "job #{number} has another payload" unless padding == PADDING
     record("done", number)
+  end
+end
+
+# Every tenth job fails at its first attempt.
+class FailOnce
+  def call(_worker, job, _queue)
+    raise "the first attempt fails" if job["args"].first % 10 == 0 && !job.key?("retry_count")
+    yield
   end
 end
 
@@ -34,7 +44,7 @@ def produce
   Sidekiq.configure_client { |config| config.redis = redis_options }
   (0..).each do |number|
     break if IO.select([$stdin], [], [], 1 / ENV["QUEUE_RATE"].to_f)
-    Job.perform_async(number, PADDING)
+    DEFERS ? Job.perform_in(0.1, number, PADDING) : Job.perform_async(number, PADDING)
     record("sent", number)
   rescue StandardError => error
     record("unconfirmed", error.inspect)
@@ -44,6 +54,10 @@ end
 def work
   Sidekiq.configure_server do |config|
     config.redis = redis_options
+    if DEFERS
+      config.options[:poll_interval_average] = 0.2
+      config.server_middleware { |chain| chain.add FailOnce }
+    end
     config.on(:startup) { record("ready") }
     # A failed fetch, heartbeat or poll is logged as an error, followed by warnings with its details.
     config.logger.level = Logger::WARN

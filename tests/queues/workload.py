@@ -4,7 +4,7 @@ An application has two roles. `produce` sends up to QUEUE_RATE numbered jobs a s
 runs them. A counter has no workers: it sends increments. All connect through the ports in QUEUE_SENTINELS, or else to
 QUEUE_PORT, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
 unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly, or QUEUE_FORGETS to keep no finished ones.
-QUEUE_PADDING replaces the payload of the jobs.
+QUEUE_PADDING replaces the payload of the jobs. With QUEUE_DEFERS, jobs are delayed, prioritized or retried.
 """
 
 import contextlib
@@ -39,6 +39,9 @@ PROGRAMS = {
     "celery": Program([*PYTHON, HERE / "celery_app.py"], workers=2),
     "rq": Program([*PYTHON, HERE / "rq_app.py"], workers=2, share_of_rate=0.25),
     "sidekiq": Program(["ruby", HERE / "sidekiq_app.rb", "default"], workers=2),
+    "bullmq-deferred": Program(["env", "QUEUE_DEFERS=yes", "node", HERE / "bullmq_app.js"], workers=2),
+    "sidekiq-deferred": Program(["env", "QUEUE_DEFERS=yes", "ruby", HERE / "sidekiq_app.rb", "default"], workers=2),
+    "stream": Program([*PYTHON, HERE / "stream_app.py"], workers=2),
     "sidekiq-1s": Program(["ruby", HERE / "sidekiq_app.rb", 1], workers=1),
     "sidekiq-3s": Program(["ruby", HERE / "sidekiq_app.rb", 3], workers=1),
     "subscriber": Program([*PYTHON, HERE / "pubsub_app.py"], workers=1),

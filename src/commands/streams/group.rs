@@ -60,6 +60,7 @@ impl<'a> Group<'a> {
 
     /// Adds a group that does not exist.
     pub(super) fn create(txn: &mut Txn<'_>, stream: &Stream<'_>, name: &[u8], position: Position) -> Result<(), Stop> {
+        txn.note_delivery();
         stream.collection.put(txn, &Label::new(name).group_key(), position.encode(name))?;
         Ok(())
     }
@@ -122,7 +123,10 @@ impl<'a> Group<'a> {
     /// Records that a consumer was seen, which creates it if necessary.
     pub(super) fn see(&self, txn: &mut Txn<'_>, name: &[u8], now: u64) -> Result<(), Stop> {
         let consumer = Consumer { name: name.to_vec(), seen_at: now };
-        self.collection().put(txn, &self.label.consumer_key(&Label::new(name)), consumer.encode())?;
+        let is_new = self.collection().put(txn, &self.label.consumer_key(&Label::new(name)), consumer.encode())?;
+        if is_new {
+            txn.note_delivery();
+        }
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Refuses producers before consumers while the disks or the index fill up.
 
 use crate::replica::Replica;
-use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
+use crate::replica::headroom::{DiskSpace, index_bytes_max, index_headroom, share};
 use crate::replica::hold::{RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
 use crate::storage::files::feature::Feature;
@@ -33,15 +33,13 @@ impl<C: Clone> Replica<C> {
         }
         self.headroom.own = own;
         self.headroom.majority = majority;
-        if !self.is_in_headroom() {
-            self.headroom.removal_credit = self.log.usual_bytes() / 2;
+        if !self.is_majority_in_headroom() {
+            self.headroom.live_bytes_at_start = None;
+        } else if self.headroom.live_bytes_at_start.is_none() {
+            self.headroom.live_bytes_at_start = Some(self.applier.store().live_bytes());
         }
-        let bytes = self.headroom_of(majority);
-        if majority.free >= bytes {
-            self.headroom.live_bytes_max = None;
-        } else if self.headroom.live_bytes_max.is_none() {
-            let live = self.applier.store().live_bytes();
-            self.headroom.live_bytes_max = Some(live + share(SpaceUse::Bookkeeping, bytes));
+        if !self.counts_removals() {
+            self.headroom.removal_credit = self.log.usual_bytes() / 2;
         }
     }
 
@@ -63,9 +61,22 @@ impl<C: Clone> Replica<C> {
         self.headroom.own.free < self.headroom_bytes()
     }
 
-    /// Whether the admission of a record depends on what it adds and frees.
+    pub(super) fn is_majority_in_headroom(&self) -> bool {
+        self.headroom.majority.free < self.headroom_of(self.headroom.majority)
+    }
+
+    /// Whether removals need credit. While a majority has space, one low disk must not slow the cluster down.
+    fn counts_removals(&self) -> bool {
+        self.is_in_headroom() && self.is_majority_in_headroom()
+    }
+
+    /// Whether the admission of a record depends on what it adds and frees, or soon may. The workers must be known
+    /// before the first refusal, so this begins one headroom earlier.
     pub(crate) fn is_space_short(&self) -> bool {
-        self.headroom.live_bytes_max.is_some() || self.is_index_full() || self.lacks_space()
+        let majority = self.headroom.majority;
+        majority.free / 2 < self.headroom_of(majority)
+            || self.applier.index_bytes() >= self.limits.index_bytes - index_headroom(self.limits.index_bytes)
+            || self.lacks_space()
     }
 
     fn is_index_full(&self) -> bool {
@@ -105,12 +116,12 @@ impl<C: Clone> Replica<C> {
 
     pub(super) fn merges_set_the_pace(&self) -> bool {
         let is_at_work = !self.maintenance.is_idle() || self.now < self.maintenance.progress_at + MERGE_GAP_MS;
-        is_at_work && self.is_in_headroom()
+        is_at_work && self.counts_removals()
     }
 
     /// Counts the commands that this leader proposes against the credit for removals.
     pub(super) fn charge_removals(&mut self, records: &[u8]) {
-        if self.is_in_headroom() {
+        if self.counts_removals() {
             self.headroom.removal_credit = self.headroom.removal_credit.saturating_sub(removal_cost(records));
         }
     }
@@ -130,10 +141,13 @@ impl<C: Clone> Replica<C> {
     }
 
     fn exceeds_disk_share(&self, records: &[u8]) -> bool {
-        let Some(live_bytes_max) = self.headroom.live_bytes_max else { return false };
+        let Some(at_start) = self.headroom.live_bytes_at_start else { return false };
         let is_used_up = match SpaceUse::of(records) {
             SpaceUse::Consuming => false,
-            SpaceUse::Bookkeeping => self.applier.store().live_bytes() >= live_bytes_max,
+            space_use @ (SpaceUse::Bookkeeping | SpaceUse::Accumulating) => {
+                let headroom = self.headroom_of(self.headroom.majority);
+                self.applier.store().live_bytes() >= at_start.saturating_add(share(space_use, headroom))
+            }
             SpaceUse::Producing => true,
         };
         is_used_up && summary::may_add_values(records)

@@ -52,7 +52,7 @@ impl<C: Clone> Replica<C> {
     /// While disks are low, small orphans go first, and large ones are swept no faster than merges free their space.
     fn next_removals(&mut self) -> Option<OrphanRemovals> {
         let is_full = self.are_disks_full();
-        let is_low = is_full || self.is_in_headroom() || self.headroom.live_bytes_max.is_some();
+        let is_low = is_full || self.is_in_headroom() || self.is_majority_in_headroom();
         let bytes_max = if is_full { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
         let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
         let free = self.headroom.own.free.min(self.headroom.majority.free);

@@ -5,11 +5,12 @@ use super::*;
 use crate::replica::headroom::DiskSpace;
 use crate::storage::files::record::Op;
 use crate::storage::files::reserved::element_prefix;
-use crate::storage::files::space_use::SpaceUse::{self, Bookkeeping, Consuming, Producing};
+use crate::storage::files::space_use::SpaceUse::{self, Accumulating, Bookkeeping, Consuming, Producing};
 
 /// Its headroom is 1 MiB.
 const LOW: DiskSpace = DiskSpace { free: 900_000, size: 16 << 20 };
 const AMPLE: DiskSpace = DiskSpace { free: 1 << 20, ..LOW };
+const ALL: [SpaceUse; 4] = [Consuming, Bookkeeping, Accumulating, Producing];
 
 fn noted(space_use: SpaceUse, key: &[u8], bytes: usize) -> Vec<u8> {
     let mut record = record(&[Operation::Set { key, value: &vec![7; bytes] }.into()]);
@@ -36,7 +37,7 @@ impl Alone {
     }
 
     fn admitted(&mut self) -> Vec<SpaceUse> {
-        let mut all = vec![Consuming, Bookkeeping, Producing];
+        let mut all = ALL.to_vec();
         all.retain(|space_use| self.admits(noted(*space_use, b"k", 1)));
         all
     }
@@ -54,20 +55,22 @@ fn a_disk_refuses_producers_first_and_then_bookkeeping() {
     let mut alone = upgraded(Limits::default());
     alone.replica.set_disk_space(LOW, LOW);
     assert!(alone.replica.is_space_short());
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping]);
+    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
     let set = Op::from(Operation::SetWithLife { key: b"lock", value: b"", life: 1 << 40 });
     assert!(!alone.admits(record(&[set])));
     assert!(alone.admits(record(&[Operation::Check { key: b"lock", version: 0 }.into(), set])));
 
+    assert!(alone.admits(noted(Accumulating, b"job", 300_000)));
+    assert_eq!(alone.admitted(), [Consuming, Bookkeeping]);
     assert!(alone.admits(noted(Bookkeeping, b"job", 600_000)));
     alone.replica.set_disk_space(LOW, LOW);
     assert_eq!(alone.admitted(), [Consuming]);
     assert!(alone.admits(removal(5_000)));
     assert!(alone.admits(noted(Consuming, b"job", 0)));
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping]);
+    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
 
     alone.replica.set_disk_space(LOW, AMPLE);
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Producing]);
+    assert_eq!(alone.admitted(), ALL);
 }
 
 #[test]
@@ -82,17 +85,17 @@ fn before_the_upgrade_only_the_flag_gives_a_disk_headroom() {
     let mut alone = Alone::new(Limits::default());
     alone.lead();
     alone.replica.set_disk_space(LOW, LOW);
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Producing]);
+    assert_eq!(alone.admitted(), ALL);
     alone.replica.headroom.configured_bytes = Some(1 << 20);
     alone.replica.set_disk_space(LOW, LOW);
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping]);
+    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
 }
 
 #[test]
 fn the_index_may_exceed_its_limit_by_a_twentieth_for_consumers() {
     let mut alone = upgraded(Limits::default());
-    assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Producing]);
-    for (percent, expected) in [(100, &[Consuming, Bookkeeping][..]), (103, &[Consuming]), (106, &[])] {
+    assert_eq!(alone.admitted(), ALL);
+    for (percent, expected) in [(100, &ALL[..3]), (102, &[Consuming, Bookkeeping]), (103, &[Consuming]), (106, &[])] {
         alone.replica.limits.index_bytes = alone.replica.applier.index_bytes() * 100 / percent;
         assert_eq!(alone.admitted(), expected, "at {percent} %");
     }
@@ -110,6 +113,32 @@ fn in_the_headroom_deletes_do_not_outrun_a_merge() {
     alone.replica.credit_removals(1_000);
     alone.replies_of_turns(10);
     assert!(!alone.has(b"k"));
+}
+
+#[test]
+fn deletes_are_not_paced_while_a_majority_has_space() {
+    let mut alone = upgraded(Limits::default());
+    assert!(alone.admits(noted(Producing, b"k", 1)));
+    alone.replica.set_disk_space(LOW, AMPLE);
+    assert!(alone.admits(removal(300_000)));
+    alone.replica.maintenance.merge.running = true;
+    alone.request(vec![Request::Write { slot: 0 }], record(&[Operation::Remove { key: b"k" }.into()]));
+    alone.replies_of_turns(10);
+    assert!(!alone.has(b"k"));
+}
+
+#[test]
+fn space_counts_as_short_before_the_first_refusal() {
+    let mut alone = upgraded(Limits::default());
+    assert_eq!(alone.admitted(), ALL);
+    assert!(!alone.replica.is_space_short());
+    alone.replica.set_disk_space(AMPLE, AMPLE);
+    assert!(alone.replica.is_space_short());
+    alone.replica.set_disk_space(AMPLE, DiskSpace { free: 2 << 20, ..AMPLE });
+    assert!(!alone.replica.is_space_short());
+    alone.replica.limits.index_bytes = alone.replica.applier.index_bytes() * 103 / 100;
+    assert!(alone.replica.is_space_short());
+    assert_eq!(alone.admitted(), ALL);
 }
 
 #[test]

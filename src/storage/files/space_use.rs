@@ -20,8 +20,11 @@ pub(crate) enum SpaceUse {
     Consuming = 1,
     /// May be what a worker does besides: it registers, takes a lock, or stores a job that it has just popped.
     Bookkeeping = 2,
-    /// Lengthens a backlog, or is a plain write.
-    Producing = 3,
+    /// Is probably a producer's: its connection or its collection keeps growing. A worker may look like that too, and
+    /// would lose a job if it were refused at once.
+    Accumulating = 3,
+    /// Lengthens a long list and is not a worker's, or is a plain write.
+    Producing = 4,
 }
 
 impl SpaceUse {
@@ -40,6 +43,7 @@ impl SpaceUse {
         match bytes[NOTE_AT] {
             1 => SpaceUse::Consuming,
             2 => SpaceUse::Bookkeeping,
+            3 => SpaceUse::Accumulating,
             0 if is_short && !record::may_grow_index(bytes) => SpaceUse::Consuming,
             0 if is_short && takes_lock(bytes) => SpaceUse::Bookkeeping,
             _ => SpaceUse::Producing,
