@@ -75,9 +75,9 @@ pub(crate) struct AddedFlags {
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
-    /// CPU time that one command, transaction or script may take [default: 10s]
+    /// CPU time that one command, transaction or script may take [default: 30s]
     ///
-    /// One that takes longer ends without effect. Plain reads and writes go on while it runs; all others wait.
+    /// One that takes longer ends without effect. Plain reads and writes, and etcd calls, go on while it runs.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_COMMAND_TIME", display_order = 29)]
     pub(super) command_time: Option<Duration>,
     /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]

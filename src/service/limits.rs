@@ -8,8 +8,9 @@ use std::time::Duration;
 
 // Limits for one command, transaction or script.
 
-/// The default of `--command-time`. No other transaction or script runs meanwhile.
-pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(10);
+/// The default of `--command-time`. No other transaction or script runs meanwhile. A script that reads ten million
+/// items takes over 10 s on a slow machine.
+pub(crate) const COMMAND_TIME: Duration = Duration::from_secs(30);
 /// The least default of `--command-memory`. It holds the changes of a full entry, and the input that they came from.
 const COMMAND_MEMORY: usize = 384 << 20;
 

@@ -9,7 +9,7 @@ from observed import ObservedCluster, executor_seconds, poll
 from resp import Connection, ask, bulk, command, exchange, expect_equal, first_error, script
 from suite import Suite, expect
 
-COMMAND_SECONDS = 10
+COMMAND_SECONDS = 30
 ENDLESS = script("redis.call('SET', 'effect', 1) while true do pcall(function() while true do end end) end")
 LOOP = "local sum = 0 for i = 1, 100 * ARGV[1] do sum = sum + i % 7 end return sum"
 LOOPS = {
