@@ -37,15 +37,15 @@ impl MemoryNode {
     }
 
     pub(super) fn with_memory(level: u32, limits: Limits, memory: ClientMemory) -> MemoryNode {
-        MemoryNode::start(level, SharedState { limits, ..SharedState::default() }, memory, |_| {})
+        MemoryNode::serve(level, SharedState { limits, ..SharedState::default() }, memory, |_| {})
     }
 
     /// Shows the records of each batch to `observe`, before they are applied.
     pub(super) fn observed(level: u32, shared: SharedState, observe: impl Fn(&[u8]) + Send + 'static) -> MemoryNode {
-        MemoryNode::start(level, shared, ClientMemory::new(1 << 30), observe)
+        MemoryNode::serve(level, shared, ClientMemory::new(1 << 30), observe)
     }
 
-    fn start(
+    fn serve(
         level: u32,
         shared: SharedState,
         memory: ClientMemory,
