@@ -762,9 +762,10 @@ impl<J: Job> Scheduler<J> {
         for (client, queue) in &mut self.queues {
             let progress = queue.progress;
             // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run or a
-            // stalled disk.
+            // stalled disk. What has begun, or waits only for the client's own entry, is not cut short.
             let is_abandoned = queue.waiting.front().is_some_and(|task| {
-                task.deadline_within(progress, self.hung_up_wait) <= now && task.job.is_abandoned()
+                let wait = if task.has_begun || queue.in_flight { task.timeout } else { self.hung_up_wait };
+                task.deadline_within(progress, wait) <= now && task.job.is_abandoned()
             });
             let is_late =
                 |task: &ScheduledJob<J>| is_abandoned || task.deadline_with_grace(progress, self.grace) <= now;

@@ -153,12 +153,15 @@ impl ForwardedBatch {
     /// reports long work. The wait ends early if the client has hung up, and may have sent its requests again.
     fn time_left_at_leader(&self, pipeline: &mut Pipeline, since: Instant) -> Duration {
         let waited = since.elapsed();
-        let hung_up_wait = pipeline.node.shared.hung_up_wait().unwrap_or(Duration::from_millis(self.timeout_ms.into()));
+        let reported = if waited > POLL_INTERVAL { *self.link.progress.lock() } else { None };
+        let progress = reported.filter(|progress| *progress > since);
+        // The long work may be the client's own.
+        let short_wait = pipeline.node.shared.hung_up_wait().filter(|_| progress.is_none());
+        let hung_up_wait = short_wait.unwrap_or(Duration::from_millis(self.timeout_ms.into()));
         if waited >= hung_up_wait && pipeline.replies.has_hung_up() {
             return Duration::ZERO;
         }
-        let progress = if waited > POLL_INTERVAL { *self.link.progress.lock() } else { None };
-        if let Some(progress) = progress.filter(|progress| *progress > since) {
+        if let Some(progress) = progress {
             pipeline.note_progress(progress);
         }
         pipeline.time_left(self.timeout_ms)
@@ -173,6 +176,7 @@ impl ForwardedBatch {
     ) -> Result<Vec<Request<'static>>, Closed> {
         let replies = &self.replies;
         let mut deposed_since = None;
+        let mut granted_at = self.sent;
         let mut log_poll = LOG_POLL_MIN;
         let mut state = loop {
             let mut state = replies.state.lock();
@@ -202,6 +206,7 @@ impl ForwardedBatch {
                 self.link.grant(self.id, std::mem::take(&mut replies.state.lock().consumed));
                 // The leader was silent only because it had no credit.
                 deposed_since = None;
+                granted_at = Instant::now();
                 continue;
             }
             // On the first attempt, the transfer time of a large request does not count against its timeout.
@@ -216,7 +221,7 @@ impl ForwardedBatch {
             let is_abandoned = deposed_since
                 .is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
             let left = if state.end.is_none() {
-                self.time_left_at_leader(pipeline, state.progress.unwrap_or(self.sent))
+                self.time_left_at_leader(pipeline, state.progress.unwrap_or(self.sent).max(granted_at))
             } else {
                 pipeline.time_left(self.timeout_ms)
             };

@@ -78,7 +78,7 @@ pub(crate) const REQUEST_EXTRA_BYTES: usize = 16 << 20;
 /// As much as a log entry holds, and the most that a leader of release 0.2.0 parses.
 pub(crate) const REQUEST_BYTES_MAX: usize = MAX_VALUE + REQUEST_EXTRA_BYTES;
 /// The commands between MULTI and EXEC may take half of the session share. Of a small share they may take more, up to
-/// this size, so that they can fill a log entry.
+/// this size, which fills most of a log entry.
 pub(crate) const QUEUE_BYTES_MIN: usize = 64 << 20;
 /// Keys that a connection watches, and their bytes. The Raft thread checks the absent ones in one step. Programs watch
 /// few keys, because a change of any one makes them start again.

@@ -283,13 +283,17 @@ fn no_single_command_exceeds_the_limits_on_subscriptions_and_watched_keys() {
 }
 
 #[test]
-fn a_client_that_does_not_read_a_large_result_is_evicted() {
+fn clients_that_fill_the_output_share_with_unread_results_are_evicted() {
     let (unsent_bytes_total, stall_time) = (8 << 20, Duration::from_secs(3_600));
     let server = TestServer::with(ClientLimits { unsent_bytes_total, stall_time, ..ClientLimits::default() });
     server.serve_early();
-    let (mut slow, mut client) = (server.connect(), server.connect());
+    let mut client = server.connect();
+    // Each is charged with half of the share.
+    let mut slow = [server.connect(), server.connect(), server.connect()];
     let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 40 do t[i] = s end return t";
-    slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
-    wait_until("the client is evicted", || server.metrics.connections_cut.get() > 0);
+    for slow in &mut slow {
+        slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
+    }
+    wait_until("a client is evicted", || server.metrics.connections_cut.get() > 0);
     wait_until("others are served", || client.redis("INCR n") == r":1\r\n");
 }

@@ -186,6 +186,19 @@ fn all_waiting_commands_of_a_client_that_has_hung_up_are_dropped_early() {
 }
 
 #[test]
+fn a_command_that_has_begun_keeps_its_timeout_when_its_client_hangs_up() {
+    let mut scheduler = Scheduler::new();
+    scheduler.set_hung_up_wait(900);
+    scheduler.add(1, ScheduledJob { has_begun: true, ..ScheduledJob::new(Waiter::HungUp, 5_000, 5_000) });
+    let mut finished = Vec::new();
+    for (now, expired) in [(4_999, 0), (5_000, 1)] {
+        scheduler.set_now(now);
+        scheduler.expire(&mut finished);
+        assert_eq!(finished.len(), expired);
+    }
+}
+
+#[test]
 fn only_redis_clients_that_are_still_there_wait_beyond_their_timeout() {
     let mut scheduler = Scheduler::new();
     scheduler.add(1, ScheduledJob::new(Waiter::Patient, 100, 100));

@@ -211,6 +211,24 @@ fn a_write_does_not_keep_waiting_for_a_leader_once_its_client_has_hung_up() {
 }
 
 #[test]
+fn a_client_that_has_closed_its_side_may_pause_while_it_reads_a_forwarded_reply() {
+    let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "2s", "--request-timeout", "10m"]);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let mut socket = open_socket(&cluster.nodes[others(leader)[0]].client_address).expect("the node listens");
+    let mut redis = Redis::over(socket.try_clone().expect("a descriptor"));
+    redis.send(&["SETRANGE big 999999 x"]).expect("the connection is open");
+    redis.receive().expect("a reply");
+    redis.send(&[&format!("MGET{}", " big".repeat(40))]).expect("the connection is open");
+    socket.shutdown(std::net::Shutdown::Write).expect("the connection is open");
+    socket.peek(&mut [0]).expect("the reply begins");
+    // The pause is the input: it exceeds what a client that has hung up waits for the leader.
+    std::thread::sleep(std::time::Duration::from_millis(1_500));
+    let bytes = std::io::copy(&mut socket, &mut std::io::sink()).expect("the node closes the connection");
+    assert_eq!(bytes as usize, "*40\r\n".len() + 40 * ("$1000000\r\n".len() + 1_000_002));
+}
+
+#[test]
 fn requests_that_only_the_leader_refuses_fail_no_others() {
     let mut cluster = patient_cluster().with_flags(&["--election-timeout", "2s", "--max-value-bytes", "1KiB"]);
     cluster.start_all();
