@@ -45,7 +45,7 @@ help:
 	@echo '                  with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo 'make bench-compare  ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
 	@echo 'make bench-etcd   the etcd API against etcd: Put, Range, lists, and failover under kube-apiserver: four minutes'
-	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: six minutes'
+	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: about ten minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo 'make bench-import  import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
