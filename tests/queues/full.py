@@ -56,10 +56,16 @@ class SmallCluster(ApexKV):
         return accepted
 
     def wait_for_space(self) -> None:
-        """Waits until half of each disk is free, and writes are accepted."""
+        """Waits until merges have freed half of each disk, and writes are accepted.
+
+        The history may keep their inputs for ten minutes, but only while a good part of the disk is free.
+        """
 
         def is_half_free() -> bool:
-            return all(status["counters"]["disk_free_bytes"] > DISK_BYTES / 2 for status in self.statuses())
+            return all(
+                status["disk_bytes"] < DISK_BYTES / 2 and status["counters"]["disk_free_bytes"] > DISK_BYTES / 5
+                for status in self.statuses()
+            )
 
         self.scratch.wait_for("free space", is_half_free)
         self.wait_ready()
