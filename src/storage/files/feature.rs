@@ -29,8 +29,6 @@ pub(crate) enum Feature {
     TimedReceipts,
     /// Records with any number of operations.
     LargeEntries,
-    /// Tokens of the etcd API that are encrypted.
-    SealedTokens,
 }
 
 impl Feature {
@@ -49,8 +47,7 @@ impl Feature {
             | Feature::Origins
             | Feature::Messages
             | Feature::TimedReceipts
-            | Feature::LargeEntries
-            | Feature::SealedTokens => 3,
+            | Feature::LargeEntries => 3,
         }
     }
 
@@ -71,7 +68,6 @@ impl Feature {
             Feature::Messages => "replicated messages need",
             Feature::TimedReceipts => "receipts with a time need",
             Feature::LargeEntries => "larger transactions need",
-            Feature::SealedTokens => "encrypted tokens need",
         }
     }
 
