@@ -10,6 +10,7 @@ use crate::admin::problems::journal::ProblemJournal;
 use crate::admin::status::StatusView;
 use crate::error::Result;
 use crate::peers::wire::node_stats::{NodeStats, StatsExtras, TROUBLE_MAX};
+use crate::protocols::etcd::compact_revision;
 use crate::raft::{NodeId, RoleName};
 use crate::replica::headroom::DiskSpace;
 use crate::runtime::metrics::HistogramSnapshot;
@@ -104,6 +105,7 @@ impl StatsBoard {
     fn watch_space_until(&self, end: Instant) {
         loop {
             self.publish_majority_space();
+            self.publish_compact_revision();
             let pause = self.space_interval();
             let left = end.saturating_duration_since(Instant::now());
             std::thread::sleep(pause.min(left));
@@ -112,6 +114,15 @@ impl StatsBoard {
             }
             self.measure_space();
             self.send_changed_space();
+        }
+    }
+
+    /// While it is unreadable, the history is kept as far as its budget allows.
+    fn publish_compact_revision(&self) {
+        if let Some(values) = self.status.values.get()
+            && let Ok(revision) = compact_revision(values)
+        {
+            values.store.history().set_compact_revision(revision);
         }
     }
 

@@ -12,8 +12,9 @@ use std::time::Duration;
 
 /// A smaller value is more likely a size that lacks its unit.
 const HISTORY_BYTES_MIN: u64 = 1 << 10;
-/// By default, the history takes at most `1 / HISTORY_MEMORY_DIVISOR` of the memory.
-const HISTORY_MEMORY_DIVISOR: u64 = 16;
+/// The default memory of the history: these bytes, but at most this part of the memory.
+const PLAIN_HISTORY: (u64, u64) = (HISTORY_BYTES, 16);
+const ETCD_HISTORY: (u64, u64) = (256 << 20, 8);
 const COMMAND_TIMES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3_600);
 /// With less, ordinary scripts fail.
 const COMMAND_MEMORY_MIN: u64 = 1 << 20;
@@ -70,11 +71,18 @@ pub(crate) struct AddedFlags {
     /// feature level 3 the default is 0.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HEADROOM_BYTES", display_order = 26)]
     pub(super) headroom_bytes: Option<u64>,
-    /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory]
+    /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory; with
+    /// --listen-etcd 256MiB, at most 1/8]
     ///
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
+    /// Disk space with which the history lasts until etcd's Compact, also across restarts; 0 for none [default: with
+    /// --listen-etcd 2GiB, at most 1/4 of the disk, and 256MiB on a sole voter; otherwise 0]
+    ///
+    /// A change counts as at least 1KiB. Beyond this size or 128 segments, and on a low disk, the oldest revisions go.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_DISK_BYTES", display_order = 29)]
+    pub(super) history_disk_bytes: Option<u64>,
     /// CPU time that one command, transaction or script may take [default: 30s]
     ///
     /// One that takes longer ends without effect. Plain reads and writes, and etcd calls, go on while it runs.
@@ -94,6 +102,15 @@ pub(crate) struct AddedFlags {
         display_order = 29
     )]
     pub(super) max_txn_ops: Option<u32>,
+    /// How long a token of the etcd API lasts at a node where it is not used [default: 1h]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_AUTH_TOKEN_TTL", display_order = 14)]
+    pub(super) auth_token_ttl: Option<Duration>,
+    /// Require a client certificate on the etcd port, and log it in as the user in its common name
+    ///
+    /// As in etcd; kubeadm's certificates need it. Whoever can get a certificate from a CA in ca.pem can then choose
+    /// to be any user but root.
+    #[arg(long, env = "APEXKV_CLIENT_CERT_AUTH", value_parser = clap::builder::FalseyValueParser::new(), display_order = 14)]
+    pub(super) client_cert_auth: bool,
     /// Members that may change to a certificate without their node URI
     ///
     /// Once a member has shown its URI, a certificate without it is refused, because it may be that of another service
@@ -163,7 +180,8 @@ impl AddedFlags {
     }
 
     pub(super) fn history_bytes(&self) -> u64 {
-        self.history_bytes.unwrap_or_else(|| HISTORY_BYTES.min(system::memory() / HISTORY_MEMORY_DIVISOR))
+        let (bytes, divisor) = if self.listen_etcd.is_some() { ETCD_HISTORY } else { PLAIN_HISTORY };
+        self.history_bytes.unwrap_or_else(|| bytes.min(system::memory() / divisor))
     }
 
     /// Checks these flags against the others.
@@ -171,8 +189,15 @@ impl AddedFlags {
         if self.command_time.is_some_and(|time| !COMMAND_TIMES.contains(&time)) {
             return Err(Error::Config("--command-time must be between 1ms and 1h".to_owned()));
         }
+        if self.auth_token_ttl.is_some_and(|ttl| ttl < Duration::from_secs(1)) {
+            return Err(Error::Config("--auth-token-ttl must be at least 1s".to_owned()));
+        }
+        if self.client_cert_auth && flags.tls_dir.is_none() {
+            return Err(Error::Config("--client-cert-auth needs --tls-dir, with the CA of the clients".to_owned()));
+        }
         let sizes = [
             ("--history-bytes", self.history_bytes, HISTORY_BYTES_MIN),
+            ("--history-disk-bytes", self.history_disk_bytes.filter(|bytes| *bytes > 0), HISTORY_BYTES_MIN),
             ("--command-memory", self.command_memory, COMMAND_MEMORY_MIN),
         ];
         for (flag, bytes, minimum) in sizes {

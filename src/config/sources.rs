@@ -158,6 +158,11 @@ impl Settings {
         self.added_flags().history_bytes()
     }
 
+    /// Returns `--history-disk-bytes`, if it is given.
+    pub(crate) fn history_disk_bytes(&self) -> Option<u64> {
+        self.added_flags().history_disk_bytes
+    }
+
     /// Returns `--command-time`, if it is given.
     pub(crate) fn command_time(&self) -> Option<Duration> {
         self.added_flags().command_time
@@ -171,6 +176,16 @@ impl Settings {
     /// Returns `--max-txn-ops`, if it is given.
     pub(crate) fn max_txn_ops(&self) -> Option<usize> {
         self.added_flags().max_txn_ops.map(|count| count as usize)
+    }
+
+    /// Returns `--auth-token-ttl`, if it is given.
+    pub(crate) fn auth_token_ttl(&self) -> Option<Duration> {
+        self.added_flags().auth_token_ttl
+    }
+
+    /// Returns whether clients of the etcd port log in by the common name of a certificate.
+    pub(crate) fn client_cert_auth(&self) -> bool {
+        self.added_flags().client_cert_auth
     }
 
     /// Returns the addresses of the etcd port, if the node has one.

@@ -4,10 +4,12 @@
 use crate::connection::handle::Connection;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::WithDeadline;
-use crate::net::tls::{Alpn, Callers, HANDSHAKE_BYTE, names};
+use crate::net::tls::{Alpn, Callers, HANDSHAKE_BYTE, Tls, names};
+use crate::service::users::caller::{Caller, is_certifiable};
 use apexkv_client::tls::session::RECORD_BYTES;
 use parking_lot::Mutex;
 use rustix::io::Errno;
+use rustls::pki_types::CertificateDer;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -31,6 +33,7 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
     connection.set_idle_since(None);
     match first {
         Ok(Some(HANDSHAKE_BYTE)) => {}
+        Ok(Some(_)) if tls.requires_certificate(alpn) => return Opening::Refused,
         Ok(Some(_)) => return if tls.allows_plain(Callers::Clients) { Opening::Plain } else { Opening::Refused },
         Ok(None) | Err(_) => return Opening::Closed,
     }
@@ -43,11 +46,7 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
     );
     match handshake.and_then(|session| socket.set_receive_timeout(None).map(|()| session)) {
         Ok(session) => {
-            let certificate = session.certificate();
-            connection
-                .transport
-                .caller
-                .encrypt(certificate.and_then(names::user_of), certificate.is_some_and(|shown| tls.is_node(shown)));
+            identify(&connection.transport.caller, session.certificate(), tls, alpn);
             connection.replies.with(|_| {
                 connection.transport.tls.get_or_init(|| Mutex::new(session));
             });
@@ -59,6 +58,20 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
             Opening::Closed
         }
     }
+}
+
+/// Logs in the user that a client's certificate names.
+fn identify(caller: &Caller, certificate: Option<&CertificateDer<'_>>, tls: &Tls, alpn: Alpn) {
+    let is_node = certificate.is_some_and(|shown| tls.is_node(shown));
+    let mut user = certificate.and_then(names::user_of);
+    if let Some(name) = certificate.filter(|_| alpn == Alpn::Http && !is_node).and_then(names::common_name) {
+        if tls.requires_certificate(alpn) && is_certifiable(&name) {
+            user = Some(name);
+        } else {
+            caller.note_unused_common_name(name);
+        }
+    }
+    caller.encrypt(user, is_node);
 }
 
 /// Decrypts the input of a TLS connection.

@@ -108,6 +108,11 @@ impl<'a> Blocking<'a> {
         }
     }
 
+    /// Confirms that this node is still the leader.
+    pub(crate) fn confirm(&mut self) -> Result<(), Failure> {
+        self.read(|_, _| Ok(())).map(drop)
+    }
+
     fn evaluate<T>(&self, read: &impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Fault> {
         let permissions = self.principal.permissions();
         if !permissions.include(Need::User) {

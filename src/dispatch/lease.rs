@@ -228,8 +228,9 @@ pub(crate) fn times(request: &mut Blocking<'_>, id: u64) -> Result<LeaseTimes, F
     Ok(times)
 }
 
-/// Lists the keys of a lease in byte order, and charges them to `memory`. The client must be allowed to read each. It
-/// follows [`times`], which confirms the leader.
+/// Lists the keys of a lease in byte order, and charges them to `memory`. It follows [`times`], which confirms the
+/// leader. The client must be allowed to read each key, unless it owns the lease: any user may attach a key, and must
+/// not make the owner's calls fail. The owner gets the keys that it may read.
 pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation) -> Result<Vec<Vec<u8>>, Failure> {
     let mut keys = Vec::new();
     let mut cursor = Some(0);
@@ -246,8 +247,11 @@ pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation
     keys.retain(|key| !is_reserved(key));
     keys.sort_unstable();
     keys.dedup();
-    let may_read = |permissions: &Permissions| keys.iter().all(|key| permissions.include(Need::Read(key)));
-    request.check(|_, permissions| if may_read(permissions) { Ok(()) } else { Err(Fault::FORBIDDEN) })?;
+    let ((), permissions) = request.check(|request, permissions| {
+        let may_read = keys.iter().all(|key| permissions.include(Need::Read(key)));
+        if may_read || find(request, id, permissions).is_ok() { Ok(()) } else { Err(Fault::FORBIDDEN) }
+    })?;
+    keys.retain(|key| permissions.include(Need::Read(key)));
     Ok(keys)
 }
 

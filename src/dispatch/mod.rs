@@ -14,7 +14,7 @@
 //! | `route` | chooses one of the three paths |
 //! | `read`, `write`, `execute` | the three paths; `emit` passes large replies to the client in chunks |
 //! | `expire` | removes the overdue keys of requests before they run |
-//! | `lease`, `session` | the requests for leases and sessions, in the steps of `blocking` |
+//! | `lease`, `session`, `token_key` | the requests for leases, sessions and logins, in the steps of `blocking` |
 //! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
 //! | `admin` | membership requests, and pinning the state for a backup |
 
@@ -31,6 +31,7 @@ mod read;
 pub(crate) mod request;
 pub(crate) mod route;
 pub(crate) mod session;
+pub(crate) mod token_key;
 pub(crate) mod write;
 
 #[cfg(test)]

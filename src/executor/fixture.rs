@@ -9,6 +9,7 @@ use crate::replica::outcome::{Outcome, Transacted};
 use crate::service::reply::Reply;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
+use crate::storage::files::put_chain::PutChains;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
@@ -31,6 +32,8 @@ pub(crate) struct Node {
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     pub(crate) in_flight: VecDeque<(Slot, Option<Vec<u8>>)>,
     pub(crate) redis_replies: Vec<Reply<'static>>,
+    /// A key has a chain in only one batch at a time.
+    chains: PutChains,
 }
 
 impl Node {
@@ -44,6 +47,7 @@ impl Node {
             scheduler: Scheduler::new(),
             in_flight: VecDeque::new(),
             redis_replies: Vec::new(),
+            chains: PutChains::default(),
         }
     }
 
@@ -117,7 +121,9 @@ impl Node {
     }
 
     fn apply(&mut self, record: &[u8]) -> Outcome {
-        match fixture::apply(&mut self.storage, record).effect {
+        let mut record = record.to_vec();
+        self.chains.resolve(&mut record, self.values.store.applied() + 1);
+        match fixture::apply(&mut self.storage, &record).effect {
             Effect::Refused { operation, current } => Outcome::Refused { operation, current },
             _ => Outcome::Written { version: self.applied() },
         }

@@ -173,6 +173,10 @@ impl Job for ExecutorJob {
         }
     }
 
+    fn may_follow(&self) -> bool {
+        matches!(self, ExecutorJob::Solo(job) if job.procedure.may_follow())
+    }
+
     fn memory(reply: &Reply<'static>) -> usize {
         ClientJob::memory(reply)
     }

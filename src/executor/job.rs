@@ -21,6 +21,11 @@ pub(crate) trait Job {
     /// Returns a key that the job will probably use. There is no point in running it while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
 
+    /// Whether it is a put of that key which may follow another one in the same batch.
+    fn may_follow(&self) -> bool {
+        false
+    }
+
     /// Returns the approximate memory usage of a result.
     fn memory(output: &Self::Output) -> usize;
 

@@ -381,7 +381,9 @@ impl<J: Job> Scheduler<J> {
                 break;
             }
             let permissions = task.job.permissions();
-            let busy_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| batch.cells.claimed(key)));
+            let follows = |key: &[u8]| task.job.may_follow() && batch.cells.chain_end(key).is_some();
+            let claimed = |key: &[u8]| batch.cells.claimed(key).filter(|_| !follows(key));
+            let busy_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| claimed(key)));
             let runs = busy_key.is_none();
             let is_first = !batch.has_run;
             let mut has_listed = false;

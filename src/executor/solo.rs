@@ -19,6 +19,9 @@ pub(crate) trait SoloProcedure: Send + Sync {
     /// See [`Job::likely_key`](crate::executor::job::Job::likely_key).
     fn likely_key(&self) -> Option<&[u8]>;
 
+    /// See [`Job::may_follow`](crate::executor::job::Job::may_follow).
+    fn may_follow(&self) -> bool;
+
     /// Appends what another node needs to answer the last run from its entry.
     fn record(&self, out: &mut Vec<u8>);
 

@@ -2,12 +2,13 @@
 //! share a key or a client form a *group*, and each group becomes one log entry.
 
 use crate::keyspace::elements::delta::Delta;
-use crate::keyspace::solo_entry::SoloEntry;
+use crate::keyspace::solo_entry::{ChainLink, SoloEntry};
 use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
 use crate::storage::files::space_use::SpaceUse;
+use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use smallvec::SmallVec;
@@ -151,6 +152,8 @@ pub(crate) struct Cells {
     pub(crate) collections: BTreeMap<u64, OpenCollection>,
     /// Each with a cell of its group.
     pub(crate) solo_entries: Vec<(usize, SoloEntry)>,
+    /// By the cell of its key: the last put of a chain, and its position in `solo_entries`.
+    pub(crate) chains: HashMap<usize, (ChainLink, usize), RandomState>,
     /// What a transaction has listed or counted. It is then the only command of the batch.
     pub(crate) listed: Prefixes,
     /// The applied index before its first listing.
@@ -195,6 +198,19 @@ impl Cells {
         }
         let cell = &self.all[self.find(key)?];
         cell.is_claimed.then(|| Arc::clone(&cell.key))
+    }
+
+    /// Returns the put of this key that another may follow, if there is one.
+    pub(crate) fn chain_end(&self, key: &[u8]) -> Option<ChainLink> {
+        self.chains.get(&self.find(key)?).map(|(link, _)| *link)
+    }
+
+    /// Takes the key from the last put of its chain, for the next one. So it stays busy until that is answered.
+    pub(crate) fn release_chain_end(&mut self, key: &[u8]) {
+        let Some(cell) = self.numbers.remove(key) else { return };
+        let (_, entry) = self.chains.remove(&cell).expect("only a put of a chain is followed");
+        summary::mark_chained(&mut self.solo_entries[entry].1.record);
+        self.all[cell].key = Key::default();
     }
 
     /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.

@@ -12,7 +12,7 @@ use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
-use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
+use crate::keyspace::solo_entry::{ChainLink, SoloEntry, claimed_keys};
 use crate::keyspace::txn::{
     AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
 };
@@ -27,6 +27,7 @@ use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
@@ -767,6 +768,24 @@ impl KeyspaceView for Overlay<'_, '_> {
         let (first_cell, _) = self.touched[0];
         self.cells.solo_entries.push((first_cell, entry));
         self.effects.changes = true;
+        Ok(())
+    }
+
+    fn chain_end(&self, key: &[u8]) -> Option<ChainLink> {
+        self.cells.chain_end(key)
+    }
+
+    fn write_link(&mut self, ops: &[Op<'_>], key: &[u8], link: ChainLink) -> Result<(), Stop> {
+        if link.position > 0 {
+            self.cells.release_chain_end(key);
+        }
+        self.write_alone(ops)?;
+        let entry = self.cells.solo_entries.len() - 1;
+        if link.position > 0 {
+            summary::mark_chained(&mut self.cells.solo_entries[entry].1.record);
+        }
+        let cell = self.cells.find(key).expect("the put has claimed its key");
+        self.cells.chains.insert(cell, (link, entry));
         Ok(())
     }
 }

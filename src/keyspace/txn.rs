@@ -6,6 +6,7 @@ use crate::keyspace::elements::Elements;
 use crate::keyspace::guards::guards_of;
 use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
+use crate::keyspace::solo_entry::ChainLink;
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
@@ -159,6 +160,19 @@ pub(crate) trait KeyspaceView {
     fn write_alone(&mut self, _ops: &[Op<'_>]) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
+    fn chain_end(&self, _key: &[u8]) -> Option<ChainLink> {
+        None
+    }
+    fn write_link(&mut self, _ops: &[Op<'_>], _key: &[u8], _link: ChainLink) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+}
+
+/// Adds the condition that the client's user is unchanged.
+fn with_user_check<'a, 'o>(permissions: &'o Permissions, ops: &'a [Op<'o>]) -> Cow<'a, [Op<'o>]> {
+    let Permissions::User(user) = permissions else { return ops.into() };
+    let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });
+    [&[user_is_unchanged], ops].concat().into()
 }
 
 /// A transaction of one client.
@@ -638,8 +652,16 @@ impl<'t> Txn<'t> {
     /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for
     /// all that it has read. If one fails, the job runs again.
     pub(crate) fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
-        let Permissions::User(user) = self.permissions else { return self.view.write_alone(ops) };
-        let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });
-        self.view.write_alone(&[&[user_is_unchanged], ops].concat())
+        self.view.write_alone(&with_user_check(self.permissions, ops))
+    }
+
+    /// For a solo job: returns the put of this key in this batch that its own may follow.
+    pub(crate) fn chain_end(&self, key: &[u8]) -> Option<ChainLink> {
+        self.view.chain_end(key)
+    }
+
+    /// Like [`Txn::write_alone`], for a put of `key` that others may follow, and that follows [`Txn::chain_end`].
+    pub(crate) fn write_link(&mut self, ops: &[Op<'_>], key: &[u8], link: ChainLink) -> Result<(), Stop> {
+        self.view.write_link(&with_user_check(self.permissions, ops), key, link)
     }
 }

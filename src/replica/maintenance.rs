@@ -37,6 +37,17 @@ pub(super) struct Scrub {
     pub(super) next_round: u64,
 }
 
+/// How much of the disk the history may take, in order to last until it is compacted: `--history-disk-bytes`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum HistoryBudget {
+    /// It need not last.
+    #[default]
+    None,
+    /// It depends on the disk and on the members.
+    Default,
+    Bytes(u64),
+}
+
 /// The end of the time for which the history may pin the inputs of a merge.
 #[derive(Debug)]
 pub(super) struct HistoryRelease {
@@ -67,7 +78,8 @@ pub(crate) struct Maintenance {
     pub(crate) disk_bytes: u64,
     /// When a step towards free space was last made, or the disks became full.
     pub(super) progress_at: u64,
-    /// One for each merge whose inputs the history may still pin, oldest first.
+    pub(crate) history_budget: HistoryBudget,
+    /// Without a budget: one for each merge whose inputs the history may still pin, oldest first.
     pub(super) history_releases: VecDeque<HistoryRelease>,
     pub(super) clearing_floor: bool,
     /// The vote floor that the manifest holds.

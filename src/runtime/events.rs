@@ -70,6 +70,7 @@ pub const EVENTS: [(&str, &str); 62] = [
 
 /// The events that were added after 0.1.0.
 const ADDED: &[(&str, &str)] = &[
+    ("certificate_refused", "a client of the etcd port was denied, and its certificate names no user"),
     ("copy_on_write", "files are copy-on-write, so a full disk can make this node exit"),
     ("election_timeout", "the election timeout is stretched because nodes run late, or is back to normal"),
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),

@@ -145,14 +145,16 @@ pub(crate) const ETCD_FIELDS_PER_ITEM: usize = 4;
 /// Streams of a connection, and its calls. A call whose stream was reset counts until its work has ended. Clients queue
 /// further calls until one ends.
 pub(crate) const ETCD_CALLS_MAX: usize = 1_000;
-/// Calls of Watch and LeaseKeepAlive on a connection; jetcd makes one for each watcher. They need not ever end, so no
-/// call may be queued behind them: a connection with many gets this number on top of [`ETCD_CALLS_MAX`].
+/// Streaming calls on a connection, and those that wait for a lock; jetcd makes one for each watcher. They need not ever
+/// end, so no call may be queued behind them: a connection with many gets this number on top of [`ETCD_CALLS_MAX`].
 pub(crate) const ETCD_STREAMING_CALLS_MAX: usize = 10_000;
 /// Streams that an unauthenticated client may leave open. No memory budget covers them.
 pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
 /// Bytes of the headers of a request, when decoded. The longest is the token.
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
-/// A token has a user's name and secret, encoded.
+/// The default of `--auth-token-ttl`. etcd's is five minutes, but the tokens of release 0.2.0 never expired.
+pub(crate) const ETCD_TOKEN_TTL: Duration = Duration::from_secs(3_600);
+/// A token has a user's name and secret, encrypted.
 pub(crate) const ETCD_TOKEN_BYTES_MAX: usize = 4 << 10;
 /// Resets of streams, after which the client must use another connection. Clients reset each call that they give up, so
 /// this is far above the library's default of 33 per second.
@@ -291,6 +293,8 @@ pub(crate) struct Limits {
     pub(crate) command_memory: usize,
     /// `--max-txn-ops`.
     pub(crate) txn_ops_max: usize,
+    /// `--auth-token-ttl`.
+    pub(crate) token_ttl: Duration,
     /// `--max-connections`.
     pub(crate) connections_max: usize,
     /// At the connection limit, a client that has been idle for this long may be evicted.
@@ -342,6 +346,7 @@ impl Default for Limits {
             command_time: COMMAND_TIME,
             command_memory: COMMAND_MEMORY,
             txn_ops_max: ETCD_TXN_ITEMS_MAX,
+            token_ttl: ETCD_TOKEN_TTL,
             connections_max: 10_000,
             idle_time: Duration::from_secs(10),
             request_timeout: Duration::from_secs(5),

@@ -26,7 +26,7 @@ use std::time::SystemTime;
 pub(super) struct CertsArguments {
     #[command(subcommand)]
     owner: CertsOwner,
-    /// The output directory; created if missing
+    /// The output directory; created if missing. If it has a CA (ca.key, and ca.pem or ca.crt), that one signs
     #[arg(long, value_name = "DIR", default_value = "certs", global = true)]
     dir: PathBuf,
 }
@@ -133,7 +133,7 @@ fn bootstrap_advice(dir: &Path, ids: &[String]) -> Vec<String> {
         ));
     }
     lines.push("to move a running cluster to TLS or to a new CA, follow the steps in docs/security.md".to_owned());
-    lines.push(format!("{}: copy it to a directory on each client, for --tls-dir", dir.join("ca.pem").display()));
+    lines.push(format!("{}: copy it to a directory on each client, for --tls-dir", ca_certificate_path(dir).display()));
     let client = root_client(dir, ids.first());
     lines.push(format!(
         "{}: grants access to all data; use it to create users: {client} user add NAME",
@@ -221,7 +221,7 @@ fn root_secret(path: &Path) -> Result<String> {
 /// Loads or creates the CA in `dir`. Returns it with its certificate, and whether it is new.
 fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)> {
     fs::create_dir_all(dir).map_err(Error::io(format!("create {}", dir.display())))?;
-    let certificate_path = dir.join("ca.pem");
+    let certificate_path = ca_certificate_path(dir);
     let key_path = dir.join("ca.key");
     let key = match fs::read_to_string(&key_path) {
         Ok(key) => key,
@@ -238,24 +238,31 @@ fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)>
     };
     let certificate =
         fs::read_to_string(&certificate_path).map_err(Error::io(format!("read {}", certificate_path.display())))?;
-    let ca = CertificateAuthority::of_key(&key)
+    let bundle = CaBundle::read(dir).map_err(Error::Config)?;
+    let ca = CertificateAuthority::of_key_among(&key, bundle.certificates())
         .map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
-    check_trusted(&ca, dir)?;
+    check_trusted(&ca, &bundle, dir)?;
     Ok((ca, certificate, false))
 }
 
-/// Fails if `ca.pem` would not verify the certificates that `ca` signs.
-fn check_trusted(ca: &CertificateAuthority, dir: &Path) -> Result<()> {
-    let roots = CaBundle::read(dir).and_then(|authorities| authorities.roots()).map_err(Error::Config)?;
+/// kubeadm calls it `ca.crt`.
+fn ca_certificate_path(dir: &Path) -> PathBuf {
+    let [own, kubeadm] = ["ca.pem", "ca.crt"].map(|name| dir.join(name));
+    if !own.exists() && kubeadm.exists() { kubeadm } else { own }
+}
+
+/// Fails if `bundle` would not verify the certificates that `ca` signs.
+fn check_trusted(ca: &CertificateAuthority, bundle: &CaBundle, dir: &Path) -> Result<()> {
+    let roots = bundle.roots().map_err(Error::Config)?;
     let probe = parse(&ca.sign_user("probe", SystemTime::now() + CERTIFICATE_TIME)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
     if verifier.is_ok_and(|verifier| verifier.verify_client_cert(&probe, &[], UnixTime::now()).is_ok()) {
         return Ok(());
     }
     Err(Error::Config(format!(
-        "{}: ca.key and ca.pem are not a CA created by `apexkv certs`. Restore both, or use another --dir; with a CA \
-         of your own, issue certificates with its own tools",
-        dir.display()
+        "{} would not accept what its key signs here; issue the certificates with the CA's own tools, or use another \
+         --dir",
+        ca_certificate_path(dir).display()
     )))
 }
 

@@ -19,17 +19,20 @@ from functools import partial
 import loads
 from apiserver import CONFIG_MAPS, ApiServer, config_map
 from measuring import machine
-from processes import TIMEOUT_SECONDS, Failure, output, require_programs, run_main, scratch_in
+from processes import HOST, TIMEOUT_SECONDS, Failure, output, require_programs, run_main, scratch_in
 from rounds import Sample, Samples, add_options, count, details, interleave, keep_going, median, ratio, select, table
 from stores import ApexKV, Etcd, Store, version
 
 CLIENTS = 64
 LIST_VALUE_BYTES = 1024
+HISTORY_BYTES = 1 << 30
+EARLY_REVISION = 100
 MEMORY_SAMPLE_SECONDS = 0.02
 WRITE_INTERVAL_SECONDS = 0.02
 # After a node is back, gRPC reconnects to it within its backoff, which starts at one second.
 RECONNECT_SECONDS = 2.0
 RATE = {"rate": "per second"}
+START = {"seconds": "s", "anonymous": "MiB without mapped files"}
 LIST = {"seconds": "s", "anonymous": "MiB without mapped files", "resident": "MiB with mapped files"}
 
 
@@ -54,6 +57,31 @@ def paged_list(options: argparse.Namespace, page_keys: int, store: Store) -> Sam
         if load.has_finished():
             return {**json.loads(load.log.read_text().splitlines()[-1]), **peaks}
         time.sleep(MEMORY_SAMPLE_SECONDS)
+
+
+def write_history(options: argparse.Namespace, store: Store) -> None:
+    for _ in range(HISTORY_BYTES // (options.keys * LIST_VALUE_BYTES)):
+        loads.etcd_fill(options.etcd_load, store, options.keys, LIST_VALUE_BYTES)
+
+
+def restart_follower(store: Store) -> Sample:
+    """Measures the time from the start of a killed follower until it reads a key at an early revision by itself."""
+    number = store.follower()
+    node = store.nodes[number]
+    request = json.dumps({"key": "AA==", "range_end": "AA==", "limit": 1, "revision": EARLY_REVISION, "serializable": True})
+
+    def reads() -> bool:
+        with contextlib.closing(http.client.HTTPConnection(HOST, store.etcd_ports[number], TIMEOUT_SECONDS)) as connection:
+            connection.request("POST", "/v3/kv/range", request)
+            return "kvs" in json.loads(connection.getresponse().read())
+
+    node.kill()
+    started = time.monotonic()
+    node.start()
+    store.scratch.wait_for("the restarted follower", reads)
+    sample = {"seconds": time.monotonic() - started, "anonymous": node.figure("status", "RssAnon") / 1024}
+    store.wait_ready()
+    return sample
 
 
 class Failover:
@@ -123,6 +151,7 @@ def all_rows(options: argparse.Namespace) -> dict[str, Row]:
         "Put, one key": Row(small, rate("put", 1), options.rounds, RATE),
         "list in pages of 500": Row(large, partial(paged_list, options, 500), options.lists, LIST),
         "list in pages of 10,000": Row(large, partial(paged_list, options, 10_000), options.lists, LIST),
+        "start with 1 GiB of history": Row(partial(write_history, options), restart_follower, options.lists, START),
         "failover under kube-apiserver": Row(failover.prepare, failover.measure, options.kills, times),
     }
 

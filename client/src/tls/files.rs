@@ -33,6 +33,11 @@ impl CaBundle {
         Ok(CaBundle { certificates: pem::certificates(&path)?, path })
     }
 
+    /// Returns the certificates of the CAs.
+    pub fn certificates(&self) -> &[CertificateDer<'static>] {
+        &self.certificates
+    }
+
     /// Returns the CAs as a rustls root store.
     pub fn roots(&self) -> Result<Arc<RootCertStore>, String> {
         let mut roots = RootCertStore::empty();

@@ -154,6 +154,9 @@ fn explain(error: &rustls::Error) -> io::Error {
         }
         rustls::Error::PeerIncompatible(mismatch) => diagnosis::explain_mismatch(mismatch),
         rustls::Error::AlertReceived(alert) => diagnosis::explain_alert(*alert),
+        rustls::Error::NoCertificatesPresented => {
+            format!("{error}; other nodes need one, and with --client-cert-auth so do the clients of the etcd port")
+        }
         other => other.to_string(),
     })
 }

@@ -89,6 +89,7 @@ impl ClientLimits {
             command_time: Duration::from_millis(500),
             command_memory: Limits::default().command_memory,
             txn_ops_max: Limits::default().txn_ops_max,
+            token_ttl: Limits::default().token_ttl,
             connections_max: self.connections_max,
             idle_time: self.idle_time,
             request_timeout: self.request_timeout,

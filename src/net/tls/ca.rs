@@ -1,13 +1,15 @@
 //! Creates a cluster's certificate authority (CA), and issues certificates for nodes and users.
 
 use crate::error::{Error, Result};
+use crate::net::tls::ca_key::CaKey;
 use crate::net::tls::names::{host_of, node_uri, user_uri};
 use apexkv_client::text::hex;
 use rcgen::PKCS_ECDSA_P256_SHA256;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    SanType,
+    PublicKeyData, SanType,
 };
+use rustls::pki_types::CertificateDer;
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
@@ -18,7 +20,7 @@ pub const AUTHORITY_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 pub const CERTIFICATE_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// A CA with its private key.
-pub struct CertificateAuthority(Issuer<'static, KeyPair>);
+pub struct CertificateAuthority(Issuer<'static, CaKey>);
 
 /// A certificate and its key, both as PEM.
 #[derive(Debug)]
@@ -35,14 +37,23 @@ impl CertificateAuthority {
         let key = new_key()?;
         let params = ca_params(&key)?;
         let signed = Signed { certificate: params.self_signed(&key).map_err(failed)?.pem(), key: key.serialize_pem() };
-        Ok((CertificateAuthority(Issuer::new(params, key)), signed))
+        Ok((CertificateAuthority::of_key(&signed.key)?, signed))
     }
 
-    /// Loads a CA from its private key.
+    /// Loads a CA that [`CertificateAuthority::create`] has made from its private key.
     pub fn of_key(pem: &str) -> Result<CertificateAuthority> {
-        let key =
-            KeyPair::from_pem(pem).map_err(|error| Error::Config(format!("not the private key of a CA: {error}")))?;
+        let key = CaKey::from_pem(pem)?;
         Ok(CertificateAuthority(Issuer::new(ca_params(&key)?, key)))
+    }
+
+    /// Loads any CA from its private key and its certificate, which is one of `certificates`.
+    pub(crate) fn of_key_among(pem: &str, certificates: &[CertificateDer<'_>]) -> Result<CertificateAuthority> {
+        let key = CaKey::from_pem(pem)?;
+        let certificate = certificates.iter().find(|certificate| key.belongs_to(certificate));
+        let certificate = certificate.ok_or_else(|| {
+            Error::Config("it is not the key of the CA's certificate; restore both, or use another --dir".to_owned())
+        })?;
+        Ok(CertificateAuthority(Issuer::from_ca_cert_der(certificate, key).map_err(failed)?))
     }
 
     /// Issues a certificate for the node `id`, valid until `expires_at`. `others` are further host names and addresses
@@ -83,7 +94,7 @@ fn new_key() -> Result<KeyPair> {
 
 /// Returns the CA's own certificate parameters. The name is derived from the key, so the key alone is enough for
 /// signing. It also differs between CAs, so that clients can report an unknown CA as such.
-fn ca_params(key: &KeyPair) -> Result<CertificateParams> {
+fn ca_params(key: &impl PublicKeyData) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     let fingerprint = hex(&params.key_identifier(key)[..4]);
     params.distinguished_name.push(DnType::CommonName, format!("ApexKV authority {fingerprint}"));

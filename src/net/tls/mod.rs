@@ -7,9 +7,10 @@
 //! | `pins` | the certificates that members have presented |
 //! | `uris` | the members whose certificates must have their URI |
 //! | `reload` | reloads changed files, and warns before the certificate expires |
-//! | [`ca`] | issues certificates, for `apexkv certs` |
+//! | [`ca`], `ca_key` | issues certificates, for `apexkv certs` |
 
 pub mod ca;
+mod ca_key;
 pub(crate) mod names;
 mod pins;
 pub(crate) mod reload;
@@ -34,6 +35,7 @@ use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use uris::ShownUris;
@@ -94,6 +96,8 @@ pub struct Tls {
     pub(crate) pins: Pins,
     /// Set by a server before it opens its ports. Tools have no members.
     pub(crate) uris: OnceLock<ShownUris>,
+    /// `--client-cert-auth`. It is set with `uris`.
+    pub(crate) client_cert_auth: AtomicBool,
 }
 
 /// The rustls configuration for each kind of session.
@@ -106,6 +110,8 @@ struct TlsConfigs {
     from_clients: Arc<ServerConfig>,
     /// The same with [`Alpn::Http`].
     from_http_clients: Arc<ServerConfig>,
+    /// The same with a required certificate.
+    from_certified_http_clients: Arc<ServerConfig>,
     /// For connections from other nodes, which must present a certificate.
     from_peers: Arc<ServerConfig>,
     to_peers: Arc<ClientConfig>,
@@ -126,6 +132,7 @@ impl Tls {
             failures: std::array::from_fn(|_| Throttle::new(Duration::from_secs(1))),
             pins: Pins::default(),
             uris: OnceLock::new(),
+            client_cert_auth: AtomicBool::new(false),
         }))
     }
 
@@ -244,6 +251,7 @@ impl Tls {
         let config = match (callers, alpn) {
             (Callers::Peers, _) => &configs.from_peers,
             (_, Alpn::None) => &configs.from_clients,
+            (_, Alpn::Http) if self.requires_certificate(alpn) => &configs.from_certified_http_clients,
             (_, Alpn::Http) => &configs.from_http_clients,
         };
         let session = ServerConnection::new(Arc::clone(config)).expect("the settings suit the provider");
@@ -252,6 +260,12 @@ impl Tls {
             session.process_new_packets()
         };
         TlsSession::shake_hands(session.into(), process, socket)
+    }
+
+    /// Whether clients must present a certificate, whose common name may name their user. Only the etcd port has
+    /// [`Alpn::Http`].
+    pub(crate) fn requires_certificate(&self, alpn: Alpn) -> bool {
+        alpn == Alpn::Http && self.client_cert_auth.load(Relaxed)
     }
 
     /// Whether a plain connection is allowed. Counts it if so, so that an operator can see when nobody needs plain
@@ -295,11 +309,14 @@ impl TlsConfigs {
             .build();
         let users = users.map_err(|error| format!("{}: {error}", directory.display()))?;
         let from_clients = server_config(&own, users, &[&TLS13, &TLS12])?;
-        let mut from_http_clients = from_clients.clone();
-        from_http_clients.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+        let with_http = |mut config: ServerConfig| {
+            config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            Arc::new(config)
+        };
         Ok(TlsConfigs {
+            from_http_clients: with_http(from_clients.clone()),
+            from_certified_http_clients: with_http(server_config(&own, Arc::clone(&verifier), &[&TLS13, &TLS12])?),
             from_clients: Arc::new(from_clients),
-            from_http_clients: Arc::new(from_http_clients),
             from_peers: Arc::new(server_config(&own, Arc::clone(&verifier), &[&TLS13])?),
             to_peers: Arc::new(client_config(&authorities, Some(&own))?),
             authorities,

@@ -64,6 +64,17 @@ pub(crate) fn user_of(certificate: &CertificateDer<'_>) -> Option<String> {
     (name != ROOT).then(|| name.to_owned())
 }
 
+/// Returns the common name of a certificate that has no ApexKV URI.
+pub(crate) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    if !paths(certificate).is_empty() {
+        return None;
+    }
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    // Of several, Go takes the last.
+    let name = parsed.subject().iter_common_name().last()?;
+    name.as_str().ok().map(str::to_owned)
+}
+
 /// The ids of the nodes that a certificate names.
 pub(crate) fn nodes_of(certificate: &CertificateDer<'_>) -> Vec<String> {
     paths(certificate).iter().filter_map(|path| path.strip_prefix("node/")).map(decode).collect()

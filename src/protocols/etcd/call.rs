@@ -25,11 +25,21 @@ pub(crate) enum Method {
     Status,
     Alarm,
     Authenticate,
+    MoveLeader,
+    HashKV,
+    Defragment,
+    Lock,
+    Unlock,
+    Campaign,
+    Proclaim,
+    Leader,
+    Observe,
+    Resign,
 }
 
 impl Method {
     /// In the order of their declaration.
-    pub(crate) const ALL: [Method; 15] = {
+    pub(crate) const ALL: [Method; 25] = {
         use Method::*;
         [
             Range,
@@ -47,12 +57,38 @@ impl Method {
             Status,
             Alarm,
             Authenticate,
+            MoveLeader,
+            HashKV,
+            Defragment,
+            Lock,
+            Unlock,
+            Campaign,
+            Proclaim,
+            Leader,
+            Observe,
+            Resign,
         ]
     };
 
     /// Whether it has any number of requests and replies. All other methods are unary: they have one of each.
     pub(crate) fn is_streaming(self) -> bool {
-        matches!(self, Method::Watch | Method::LeaseKeepAlive)
+        matches!(self, Method::Watch | Method::LeaseKeepAlive | Method::Observe)
+    }
+
+    /// Whether it waits for what other clients do, which may take any time.
+    pub(crate) fn waits(self) -> bool {
+        matches!(self, Method::Watch | Method::Observe | Method::Lock | Method::Campaign)
+    }
+
+    /// Whether a call need not ever end.
+    pub(crate) fn is_open_ended(self) -> bool {
+        self.is_streaming() || self.waits()
+    }
+
+    /// Whether it belongs to the Lock or the Election service.
+    pub(crate) fn is_recipe(self) -> bool {
+        use Method::*;
+        matches!(self, Lock | Unlock | Campaign | Proclaim | Leader | Observe | Resign)
     }
 }
 
@@ -131,6 +167,11 @@ pub(crate) trait Call {
     /// The client has gone. Returns whether work for this call is still under way: then the call counts against the
     /// connection's limit, and is asked again after each wake-up.
     fn cancel(&mut self) -> bool;
+
+    /// The connection is about to be closed. Returns whether the call will end by itself in a moment.
+    fn wind_down(&mut self) -> bool {
+        false
+    }
 
     /// Whether the stream must be reset, because others need the memory of its unsent reply. Asked after each wake-up
     /// while it has one.

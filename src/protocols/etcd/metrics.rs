@@ -29,7 +29,7 @@ const CODES: [&str; 17] = [
 #[derive(Debug, Default)]
 pub(crate) struct EtcdMetrics {
     pub(crate) connections: Gauge,
-    /// Open calls of Watch and LeaseKeepAlive.
+    /// Open calls that need not ever end.
     pub(super) streams: Gauge,
     /// By method and code. The last row is for all methods that are not served.
     calls: [[Counter; CODES.len()]; Method::ALL.len() + 1],
@@ -48,7 +48,7 @@ impl EtcdMetrics {
     /// The number of unary calls that failed for lack of time, space or a leader.
     pub(crate) fn overloads(&self) -> u64 {
         let codes = [Code::Unavailable, Code::ResourceExhausted, Code::DeadlineExceeded];
-        let unary = Method::ALL.into_iter().filter(|method| !method.is_streaming());
+        let unary = Method::ALL.into_iter().filter(|method| !method.is_open_ended());
         unary.flat_map(|method| codes.map(|code| self.calls[method as usize][code as usize].get())).sum()
     }
 
@@ -58,7 +58,7 @@ impl EtcdMetrics {
         visit("etcd_connections", "Open connections to the etcd port.", MetricValue::Level(self.connections.get()));
         visit(
             "etcd_streams",
-            "Open streams of watches and keep-alives on the etcd port.",
+            "Open streams on the etcd port, and calls that wait for a lock or an election.",
             MetricValue::Level(self.streams.get()),
         );
         let names = Method::ALL.iter().map(|method| format!("{method:?}")).chain(["other".to_owned()]);

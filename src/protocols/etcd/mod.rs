@@ -16,6 +16,7 @@ mod transport;
 mod watch;
 
 pub(crate) use header::Headers;
+pub(crate) use kv::compact_revision;
 pub(crate) use metrics::EtcdMetrics;
 pub(crate) use service::{ForwardedCalls, Services};
 pub(crate) use transport::{refusal, serve};

@@ -38,9 +38,11 @@ impl Status {
     pub(crate) const REPLY_TOO_LONG: Status =
         Status::constant(Code::ResourceExhausted, "a reply has at most 2 GiB; work on the range in pages");
     pub(crate) const OK: Status = Status::constant(Code::Ok, "");
+    pub(crate) const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
     pub(crate) const NO_LEADER: Status = Status::constant(Code::Unavailable, "etcdserver: no leader");
     /// The only error of a write that may have taken effect: clients take all others to mean that it has not.
     pub(crate) const TIMED_OUT: Status = Status::constant(Code::Unavailable, "etcdserver: request timed out");
+    pub(crate) const STOPPED: Status = Status::constant(Code::Unavailable, "etcdserver: server stopped");
     pub(crate) const NO_SPACE: Status =
         Status::constant(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
     pub(crate) const TOO_MANY_REQUESTS: Status =

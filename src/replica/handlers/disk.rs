@@ -76,7 +76,7 @@ impl<C: Clone> Replica<C> {
         if self.log.has_filled_ready() && !self.snapshots.is_installing() {
             self.log.discard_ready_without_fill();
             if self.log.is_without_fill() {
-                self.log.end_early();
+                self.log.seal_active();
             }
         }
         None

@@ -2,7 +2,6 @@
 
 use crate::raft::{EntryId, NodeId, PeerProgress};
 use crate::replica::Replica;
-use crate::replica::maintenance::HistoryRelease;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
@@ -21,10 +20,6 @@ const QUIET_GAIN_DIVISOR: u64 = 2;
 const RESTART_TICKS: u32 = 60_000;
 /// The next step towards free space follows the last within this many times `Limits::merge_look_ms`, if there is one.
 const PROGRESS_INTERVALS: u64 = 3;
-/// The history may keep the inputs of a merge on the disk for this long, for the previous values in them.
-const HISTORY_PIN_MS: u64 = 600_000;
-/// It keeps none while the disk has less free space than this many segments.
-const LOW_DISK_SEGMENTS: u64 = 16;
 
 impl<C: Clone> Replica<C> {
     /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
@@ -68,10 +63,7 @@ impl<C: Clone> Replica<C> {
                 self.node.compacted(retirement.last());
             }
             Completion::Merged(_) => {
-                let revision = self.applier.store().history().pins_dropped();
-                self.maintenance
-                    .history_releases
-                    .push_back(HistoryRelease { due_at: self.now + HISTORY_PIN_MS, revision });
+                self.note_merged_inputs();
                 self.maintenance.merge.running = false;
                 self.maintenance.check_at = self.now;
             }
@@ -118,6 +110,9 @@ impl<C: Clone> Replica<C> {
         if !self.maintenance.hint.may_begin(self.now) {
             return;
         }
+        if self.log.next_hint_end().is_none_or(|last| self.withholds_hint_of(last)) {
+            return;
+        }
         if let Some(job) = self.log.next_hint(self.applier.applied()) {
             let (first, last) = job.range();
             self.actions.hint =
@@ -147,6 +142,8 @@ impl<C: Clone> Replica<C> {
         self.reclaim_space();
         self.seal_if_quiet();
         self.request_retirement();
+        let are_hints_withheld = self.withholds_hints();
+        self.log.set_hints_withheld(are_hints_withheld);
         if self.maintenance.merge.may_begin(self.now)
             && let Some(job) = self.log.next_merge(self.is_disk_low()).or_else(|| self.tombstone_merge())
         {
@@ -172,25 +169,9 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Compacts the history past the changes that pin the inputs of old merges, or of all merges if the disk is low.
-    /// Returns false while chunks are left to free.
-    fn release_dropped_files(&mut self) -> bool {
-        let is_low = self.is_disk_low()
-            || self.log.merges_lack_room()
-            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes();
-        let history = self.applier.store().history();
-        while let Some(release) =
-            self.maintenance.history_releases.pop_front_if(|release| is_low || release.due_at <= self.now)
-        {
-            history.compact(release.revision);
-        }
-        let has_chunks_left = history.trim();
-        !has_chunks_left
-    }
-
     /// Whether writes are too few to drive compaction. A full disk has rules of its own.
     fn is_quiet(&self) -> bool {
-        self.now >= self.maintenance.quiet_at && !self.preparing.is_disk_full()
+        self.now >= self.maintenance.quiet_at && !self.preparing.is_disk_full() && !self.withholds_hints()
     }
 
     /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes
@@ -281,7 +262,8 @@ impl<C: Clone> Replica<C> {
         let node = &self.node;
         let first = self.log.first();
         let peers = node.config().voters.iter().chain(&node.config().learners);
-        let much_too_long = self.log.log_bytes() > self.limits.retain_log_bytes.saturating_mul(LAGGING_FACTOR);
+        let much_too_long =
+            self.log_bytes_without_history() > self.limits.retain_log_bytes.saturating_mul(LAGGING_FACTOR);
         let crowded = self.maintenance.reclaiming_space && self.log.has_many_spares();
         let is_waited_for = |contact: &PeerProgress| {
             let is_recent = contact.still < RESTART_TICKS;

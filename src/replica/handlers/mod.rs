@@ -15,6 +15,7 @@
 //! | `lateness.rs` | timers and the election timeout on a busy machine |
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
+//! | `history.rs` | how long hints and merged files wait for the history |
 //! | `comparison.rs` | the nodes' state hashes |
 //! | `controller.rs`, `upgrade.rs` | membership changes; raising the feature level |
 
@@ -27,6 +28,7 @@ mod direct_rounds;
 mod disk;
 mod handover;
 mod headroom;
+mod history;
 mod lateness;
 mod maintenance;
 mod orphans;

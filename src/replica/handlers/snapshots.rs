@@ -25,7 +25,7 @@ impl<C: Clone> Replica<C> {
         }
         // Always allow a few segments, even if the log's retention limit is lower.
         let max_bytes = retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor);
-        let log_bytes = self.log.log_bytes();
+        let log_bytes = self.log_bytes_without_history();
         let kept =
             self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
         kept.map(SnapshotTransfer::needed).min().unwrap_or(u64::MAX)

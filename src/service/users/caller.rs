@@ -92,6 +92,8 @@ struct LoginState {
     is_exposed: bool,
     /// The connection presented a node certificate, so it may act on behalf of that node's clients.
     is_node: bool,
+    /// The common name of a certificate that has logged nobody in.
+    unused_common_name: Option<String>,
     failures: u32,
 }
 
@@ -121,6 +123,7 @@ impl Caller {
             certified: principal,
             is_exposed,
             is_node: false,
+            unused_common_name: None,
             failures: 0,
         };
         Caller { users, state: Mutex::new(state) }
@@ -153,6 +156,14 @@ impl Caller {
         state.is_exposed = false;
         state.is_node = is_node;
         state.certify(Principal::new(&self.users, user.map_or(ClientIdentity::Anonymous, ClientIdentity::Certified)));
+    }
+
+    pub(crate) fn note_unused_common_name(&self, name: String) {
+        self.state.lock().unused_common_name = Some(name);
+    }
+
+    pub(crate) fn unused_common_name(&self) -> Option<String> {
+        self.state.lock().unused_common_name.clone()
     }
 
     pub(crate) fn is_exposed(&self) -> bool {

@@ -2,17 +2,22 @@
 //!
 //! It consists of the snapshot at the end of the hinted log, plus the later entries that took effect. The Raft thread
 //! pins it without I/O. Any thread can then read it (with file reads, not through memory maps) and gets the same result
-//! however the log and the files change.
+//! however the log and the files change. Of their records, only those that were live after that entry are read.
 
 use crate::error::Result;
 use crate::raft::EntryId;
 use crate::storage::compaction::snapshot::{Snapshot, SnapshotMaker, SnapshotPosition, SnapshotReader};
+use crate::storage::files::record::Operation;
+use crate::storage::files::reserved::NEVER;
 use crate::storage::files::{data_file, record};
 use crate::storage::index::applier::Applier;
+use crate::storage::index::live_versions::LiveVersions;
 use crate::storage::log::{Log, LogSlice};
 
 /// Log entries are pinned, and later read, in slices of about this size.
 const SLICE_BYTES: u64 = 1 << 20;
+/// One read passes over at most about this many bytes of dead records, so that its client does not time out.
+const SKIPPED_BYTES_MAX: usize = 32 << 20;
 
 /// The state after one log entry, pinned.
 #[derive(Debug)]
@@ -26,6 +31,8 @@ pub struct StateAt {
     slices: Vec<LogSlice>,
     /// For each of these entries, whether its operations took effect.
     effects: Vec<bool>,
+    /// `None` if the state was pinned within an entry. All records are then read.
+    live: Option<LiveVersions>,
 }
 
 impl StateAt {
@@ -51,7 +58,8 @@ impl Log {
         let effects = if applied > hinted { applier.effects(hinted + 1, applied) } else { Vec::new() };
         let last = EntryId { term: self.term_of(applied), index: applied };
         let level = self.membership_at(applied).membership.level;
-        StateAt { last, level, snapshot: self.snapshot(), slices, effects }
+        let live = (!applier.is_within_entry()).then(|| LiveVersions::pin(&self.store));
+        StateAt { last, level, snapshot: self.snapshot(), slices, effects, live }
     }
 }
 
@@ -64,20 +72,66 @@ impl SnapshotMaker {
     /// Returns a reader for a pinned state of this node.
     pub fn read_state(&self, state: StateAt) -> StateReader {
         let snapshot = state.snapshot.map(|snapshot| self.read(snapshot, SnapshotPosition::default()));
-        StateReader {
+        let records = AllRecords {
             snapshot,
             slices: state.slices.into_iter(),
             effects: state.effects.into_iter(),
             entries: Vec::new(),
             entry_start: 0,
             payload_read: 0,
-        }
+        };
+        StateReader { records, last: state.last, live: state.live, unfiltered: Vec::new() }
     }
 }
 
 /// Reads a [`StateAt`] sequentially, and unpins each part once it is read.
 #[derive(Debug)]
 pub struct StateReader {
+    records: AllRecords,
+    last: EntryId,
+    live: Option<LiveVersions>,
+    unfiltered: Vec<u8>,
+}
+
+impl StateReader {
+    /// Appends records to `out` and returns their number, or 0 at the end.
+    ///
+    /// The records take about `budget` bytes, but a single one can be larger. Each record holds one operation that took
+    /// effect, with the index and term of its entry, and a call may end within an entry. If a key occurs several times,
+    /// the highest index wins, and within one index the last record. A corruption error names the file and offset.
+    pub fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
+        let Some(live) = &self.live else { return self.records.read(budget, out) };
+        let start = out.len();
+        let mut count = 0;
+        let mut skipped_bytes = 0;
+        while out.len() - start <= budget / 2 && skipped_bytes < SKIPPED_BYTES_MAX {
+            self.unfiltered.clear();
+            let read = self.records.read(budget - (out.len() - start), &mut self.unfiltered)?;
+            if read == 0 {
+                return Ok(count);
+            }
+            for bytes in record::split(&self.unfiltered) {
+                let (record, _) = record::view(bytes);
+                if data_file::only_op(&record).is_some_and(|op| live.contains(op.key(), record.id.index)) {
+                    out.extend_from_slice(bytes);
+                    count += 1;
+                } else {
+                    skipped_bytes += bytes.len();
+                }
+            }
+        }
+        if count == 0 {
+            // No records would mean the end.
+            data_file::encode_record(out, self.last, Operation::Delete { key: NEVER }.into());
+            count = 1;
+        }
+        Ok(count)
+    }
+}
+
+/// Reads the records of the snapshot, and then the effects of the later entries.
+#[derive(Debug)]
+struct AllRecords {
     snapshot: Option<SnapshotReader>,
     slices: std::vec::IntoIter<LogSlice>,
     effects: std::vec::IntoIter<bool>,
@@ -88,13 +142,9 @@ pub struct StateReader {
     payload_read: usize,
 }
 
-impl StateReader {
-    /// Appends records to `out` and returns their number, or 0 at the end.
-    ///
-    /// The records take about `budget` bytes, but a single one can be larger. Each record holds one operation that took
-    /// effect, with the index and term of its entry, and a call may end within an entry. A key can occur several times:
-    /// the highest index wins, and within one index the last record. A corruption error names the file and offset.
-    pub fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
+impl AllRecords {
+    /// As [`StateReader::read`].
+    fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
         let start = out.len();
         let mut count = 0;
         // The next chunk can be larger than the remaining budget, so stop at half of it.

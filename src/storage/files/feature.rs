@@ -29,6 +29,8 @@ pub(crate) enum Feature {
     TimedReceipts,
     /// Records with any number of operations.
     LargeEntries,
+    /// Tokens of the etcd API that are encrypted.
+    SealedTokens,
 }
 
 impl Feature {
@@ -47,7 +49,8 @@ impl Feature {
             | Feature::Origins
             | Feature::Messages
             | Feature::TimedReceipts
-            | Feature::LargeEntries => 3,
+            | Feature::LargeEntries
+            | Feature::SealedTokens => 3,
         }
     }
 
@@ -68,6 +71,7 @@ impl Feature {
             Feature::Messages => "replicated messages need",
             Feature::TimedReceipts => "receipts with a time need",
             Feature::LargeEntries => "larger transactions need",
+            Feature::SealedTokens => "encrypted tokens need",
         }
     }
 

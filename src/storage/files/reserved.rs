@@ -43,6 +43,9 @@ pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 /// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
 pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
 
+/// The key whose value encrypts the tokens of the etcd API.
+pub(crate) const TOKEN_KEY: &[u8] = b"\xffapexkv\0\x09etcd-token-key";
+
 /// The key of a lease or a session, or the prefix of the elements of a collection.
 pub(crate) type IdKey = [u8; LEASES.len() + 8];
 

@@ -3,7 +3,7 @@
 //! searched.
 //!
 //! The summary takes the first three bytes of the header CRC: three flags, and above them the size of the origins, with
-//! which the record ends.
+//! which the record ends. A short record may instead have the mark of a [chain](super::put_chain) there.
 
 use crate::storage::files::origin_layout::RequestId;
 use crate::storage::files::record::{self, HEADER_BYTES, Op};
@@ -13,6 +13,8 @@ const SUMMARY_AT: usize = 28;
 const PRESENT: u32 = 1;
 const ADDS_VALUES: u32 = 2;
 const GROWS_INDEX: u32 = 4;
+/// No summary has this value, since it lacks [`PRESENT`].
+const CHAINED: u32 = 2;
 const FLAG_BITS: u32 = 3;
 /// Stands for this size of origins, or any larger one.
 const ORIGIN_BYTES_MAX: usize = (1 << (24 - FLAG_BITS)) - 1;
@@ -35,6 +37,15 @@ pub(crate) fn write(record: &mut [u8]) {
         summary |= GROWS_INDEX;
     }
     LE::write_u24(&mut record[SUMMARY_AT..], summary);
+}
+
+/// Marks an unsealed put as a part of a chain. A summary replaces the mark, and the put then ends its chain or fails.
+pub(crate) fn mark_chained(record: &mut [u8]) {
+    LE::write_u24(&mut record[SUMMARY_AT..], CHAINED);
+}
+
+pub(super) fn is_chained(record: &[u8]) -> bool {
+    LE::read_u24(&record[SUMMARY_AT..]) == CHAINED
 }
 
 fn read(record: &[u8]) -> Option<u32> {

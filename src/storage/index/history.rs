@@ -206,6 +206,7 @@ pub(crate) struct History {
     has_compacted: AtomicBool,
     /// The last revision whose chunk pins a file that a merge has dropped.
     pins_dropped: AtomicU64,
+    compact_revision: AtomicU64,
     expired: AtomicU64,
 }
 
@@ -217,6 +218,7 @@ impl Default for History {
             limit: AtomicU64::new(HISTORY_BYTES),
             has_compacted: AtomicBool::new(false),
             pins_dropped: AtomicU64::new(0),
+            compact_revision: AtomicU64::new(0),
             expired: AtomicU64::new(0),
         }
     }
@@ -297,6 +299,28 @@ impl History {
         let mut chunks = self.chunks.write();
         chunks.oldest = chunks.oldest.max(last + 1);
         self.has_compacted.store(true, Relaxed);
+    }
+
+    /// Compacts the changes up to `last`, but not the revisions after the last of them. So entries that change no
+    /// client's key cost no watch its position.
+    pub(in crate::storage) fn forget_changes(&self, last: u64) {
+        let chunks = self.chunks.read();
+        let after = chunks.list.partition_point(|(_, chunk)| chunk.first <= last);
+        let end = after.checked_sub(1).map(|position| chunks.list[position].0);
+        drop(chunks);
+        if let Some(end) = end {
+            self.compact(end.min(last));
+        }
+    }
+
+    /// The revision below which etcd's clients have compacted, as far as the host has published it.
+    pub(crate) fn compact_revision(&self) -> u64 {
+        self.compact_revision.load(Relaxed)
+    }
+
+    /// Publishes that revision. It is the value of a key, which the Raft thread must not read.
+    pub(crate) fn set_compact_revision(&self, revision: u64) {
+        self.compact_revision.store(revision, Relaxed);
     }
 
     /// Frees some of the chunks that are compacted or exceed the memory limit. Returns whether more are left to free.

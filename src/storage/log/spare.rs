@@ -104,11 +104,13 @@ impl Log {
     /// possible: there must be a segment to continue in, and all earlier segments must have hints.
     pub fn end_early(&mut self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
+        earlier_hinted && self.seal_active()
+    }
+
+    /// Seals the last segment if it has entries, and there is one to continue in. Returns whether it did.
+    pub(crate) fn seal_active(&mut self) -> bool {
         let holds_entries = self.active_segment().is_some_and(|active| !active.offsets.is_empty());
-        if !holds_entries || !earlier_hinted {
-            return false;
-        }
-        if self.prepared.is_empty() && !self.may_start_spare() {
+        if !holds_entries || (self.prepared.is_empty() && !self.may_start_spare()) {
             return false;
         }
         self.close_batch();

@@ -180,7 +180,8 @@ impl UnopenedLog {
     fn read(&mut self) -> Result<ScanResult> {
         let writer = &mut self.writer;
         let mut sorted = open_segments(writer, self.identity.uuid, true)?;
-        let (scan, hints_used) = scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted)?;
+        let (scan, hints_used) =
+            scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted, self.history_bytes)?;
         for (segment, listed) in &sorted.sealed[hints_used..] {
             if let FileState::Hinted(extent) = listed.state {
                 writer.manifest.find(segment.id()).state = FileState::Sealed(extent);
@@ -212,7 +213,7 @@ impl UnopenedLog {
 
     /// Seals torn writes, removes unused files, and assembles the result.
     fn assemble(self, found: ScanResult, unlisted: &UnlistedFiles) -> Result<OpenedStorage> {
-        let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, mut writer } = self;
+        let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, mut writer, .. } = self;
         let ScanResult { sorted, scan, edits, active } = found;
         let base = writer.manifest.base;
         let base_hash = writer.manifest.base_hash;
@@ -330,8 +331,10 @@ pub(in crate::storage) fn scan_sealed(
     cluster: u128,
     manifest: &Manifest,
     sorted: &mut SegmentsByState,
+    history_bytes: u64,
 ) -> Result<(LogScan, usize)> {
     let store = Arc::new(Store::default());
+    store.history().set_limit(history_bytes);
     let LoadedHints { logs, last_batch } = load_hints(disk, manifest, sorted, &store)?;
     let (hinted, hash) = logs.last().map_or((manifest.base.index, manifest.base_hash), |hint| (hint.last, hint.hash));
     let applier = Applier::new(Arc::clone(&store), hinted, hash);

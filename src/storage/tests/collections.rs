@@ -231,7 +231,9 @@ fn types_ranks_and_orphans_survive_hints_merges_restarts_snapshots_and_backups()
             merges += 1;
         }
         engine.check_model(&model);
-        assert_eq!(engine.backup(), model);
+        let named: BTreeSet<u64> = model.values().map(|stored| stored.kind.collection).collect();
+        let is_live = |key: &[u8]| split_element(key).is_none_or(|(id, _)| named.contains(&id));
+        assert!(engine.backup().iter().eq(model.iter().filter(|(key, _)| is_live(key))));
         if round % 3 == 1 {
             engine = restart(&device, engine);
         } else if round % 3 == 2 {
@@ -517,17 +519,17 @@ fn records_in_backup(engine: &Engine) -> u32 {
 }
 
 #[test]
-fn many_removals_of_one_entry_are_backed_up_and_forgotten_in_parts() {
+fn many_keys_of_one_entry_are_backed_up_and_their_removals_forgotten_in_parts() {
     let mut engine = open(&SimulatedDisk::new(1));
     let keys: Vec<[u8; 4]> = (0..70_000_u32).map(u32::to_le_bytes).collect();
-    let index = engine.write(&Vec::from_iter(keys.iter().map(|key| Operation::End { key, version: 0 }.into())));
+    let version = engine.write(&Vec::from_iter(keys.iter().map(|key| Operation::Set { key, value: b"" }.into())));
     assert_eq!(records_in_backup(&engine), 70_000);
+    let index = engine.write(&Vec::from_iter(keys.iter().map(|key| Operation::End { key, version }.into())));
+    assert_eq!(records_in_backup(&engine), 0);
     {
         let mut state = engine.store.write();
         state.hinted(index);
         assert!(state.sweep_deletions());
         assert!(!state.sweep_deletions());
     }
-    engine.retire_all();
-    assert!(records_in_backup(&engine) > 70_000);
 }

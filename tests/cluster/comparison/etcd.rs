@@ -202,7 +202,7 @@ impl Replay {
 
     fn translate_request(&self, mut request: Value) -> Value {
         visit_fields(&mut request, &mut |name, field| {
-            if let (true, revision @ 1..) = (name.ends_with("revision"), number(field)) {
+            if let (true, revision @ 1..) = (is_revision(name), number(field)) {
                 *field = self.revisions.get(revision as usize - 1).map_or(FUTURE + revision, |ours| *ours).into();
             }
         });
@@ -212,7 +212,7 @@ impl Replay {
     /// A header may name any revision up to the next change. All other revisions must be those of changes.
     fn translate_reply(&self, mut reply: Value) -> Value {
         visit_fields(&mut reply, &mut |name, field| {
-            if name.ends_with("revision") {
+            if is_revision(name) {
                 *field = match self.revisions.binary_search(&number(field)) {
                     Ok(at) => (at + 1).to_string(),
                     Err(after) if name == "revision" => after.to_string(),
@@ -223,6 +223,10 @@ impl Replay {
         });
         reply
     }
+}
+
+fn is_revision(field: &str) -> bool {
+    field.ends_with("revision") || field == "rev"
 }
 
 pub(crate) fn revision_of(reply: &Value) -> i64 {

@@ -59,3 +59,20 @@ fn the_counters_of_a_key_survive_a_restart_and_stay_hidden_from_native_clients()
     let version = native.set(b"key", b"4").expect("the write succeeds") as i64;
     assert_eq!(read(), ("4".to_owned(), [version, version, 1]));
 }
+
+#[test]
+fn each_of_many_concurrent_puts_of_one_key_sees_the_one_before_it() {
+    let etcd = Etcd::started(3);
+    let put = super::with(pair("k", "1"), "prev_kv", true);
+    let mut replies: Vec<_> = std::thread::scope(|scope| {
+        let write = |mut client| (0..50).map(|_| call(&mut client, "kv/put", &put)).collect::<Vec<_>>();
+        let clients = (0..12).map(|writer| etcd.gateway(writer % 3));
+        let writers: Vec<_> = clients.map(|client| scope.spawn(move || write(client))).collect();
+        writers.into_iter().flat_map(|writer| writer.join().expect("no writer panics")).collect()
+    });
+    replies.sort_by_key(super::revision);
+    for (writes, pair) in (1..).zip(replies.windows(2)) {
+        let seen = ["version", "mod_revision", "create_revision"].map(|field| number(&pair[1]["prev_kv"][field]));
+        assert_eq!(seen, [writes, super::revision(&pair[0]), super::revision(&replies[0])]);
+    }
+}

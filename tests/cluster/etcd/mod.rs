@@ -6,7 +6,10 @@
 //! | `failover` | leaders that crash, freeze or hand over, under load |
 //! | `exactly_once` | each kind of write in flight when its link breaks or its leader is deposed |
 //! | `kv` | deletes that race with inserts; keys that other protocols share |
-//! | `leases` | the Lease service |
+//! | `history` | revisions across restarts |
+//! | `kubeadm` | its CA and its client certificates |
+//! | `leases`, `locks` | the Lease service; the Lock and Election services |
+//! | `maintenance` | the calls of operators' tools |
 //! | `port` | sockets, TLS, the connection limit, stopping |
 //! | `scripts` | calls beside long Redis scripts |
 //! | `users` | tokens, certificates and each permission |
@@ -15,8 +18,12 @@
 mod exactly_once;
 mod failover;
 mod forwarding;
+mod history;
+mod kubeadm;
 mod kv;
 mod leases;
+mod locks;
+mod maintenance;
 mod port;
 mod scripts;
 mod users;

@@ -5,7 +5,7 @@ use super::{Etcd, attempt, below, call, exchange, named, pair, refusal, revision
 use crate::harness::node::TIMEOUT;
 use crate::harness::tool::tool;
 use crate::harness::wait_for;
-use apexkv_chaos::etcd::{Client, encode, list};
+use apexkv_chaos::etcd::{Client, decode, encode, list};
 use apexkv_client::tls::client_config;
 use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
 use apexkv_client::user::{Grant, Hash, User};
@@ -103,6 +103,42 @@ fn a_token_works_on_every_node_until_its_secret_is_replaced() {
     }
     for node in &etcd.cluster.nodes {
         assert!(![SECRET, ROOT, &token].iter().any(|secret| node.all_output().contains(secret)));
+    }
+}
+
+#[test]
+fn a_token_reveals_nothing_and_expires_while_a_plain_one_keeps_working() {
+    let (mut etcd, follower) = protected(&[("ann", user(&[("read-write", "")]))]);
+    let token = token(&etcd, follower, "ann");
+    let plain = encode(format!("ann:{SECRET}"));
+    assert!(token.starts_with("v1.") && !String::from_utf8_lossy(&decode(&token[3..].into())).contains(SECRET));
+    etcd.cluster.stop_all();
+    etcd.cluster.nodes[0].flags.extend(["--auth-token-ttl", "1s"].map(str::to_owned));
+    let etcd = etcd.start();
+    let read = |node, token: &str| {
+        attempt(&mut etcd.gateway(node).with_header("Authorization", token), "kv/range", &named("a"))
+    };
+    assert!(read(1, &token).is_ok());
+    // A use would extend its life, so the test cannot poll.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert_eq!(read(0, &token), refusal(16, "invalid auth token"));
+    assert!(read(0, plain.as_str().expect("text")).is_ok());
+}
+
+#[test]
+fn locks_need_the_permissions_of_their_keys_and_maintenance_an_admin() {
+    let (etcd, follower) = protected(&[("ann", user(&[("read-write", "ann/")]))]);
+    let (mut root, mut ann) = (logged_in(&etcd, follower, "root"), logged_in(&etcd, follower, "ann"));
+    let leader = etcd.cluster.nodes[etcd.roles()[0]].member_number();
+    call(&mut ann, "lock/lock", &json!({"name": encode("ann/l")}));
+    for (path, request) in [
+        ("lock/lock", json!({"name": encode("l")})),
+        ("maintenance/defragment", json!({})),
+        ("maintenance/hashkv", json!({})),
+        ("maintenance/transfer-leadership", json!({"targetID": leader})),
+    ] {
+        assert_eq!(attempt(&mut ann, path, &request), refusal(7, "permission denied"), "{path}");
+        call(&mut root, path, &request);
     }
 }
 
@@ -225,6 +261,8 @@ fn a_lease_belongs_to_its_user() {
     assert_eq!(call(&mut bob, "lease/timetolive", &json!({"ID": 1}))["grantedTTL"], "600");
     assert_eq!(attempt(&mut bob, "lease/timetolive", &with_keys), denied);
     assert_eq!(call(&mut eve, "lease/timetolive", &with_keys)["keys"], json!([encode("ann/a")]));
+    call(&mut root, "kv/put", &with(pair("unreadable", "1"), "lease", 1));
+    assert_eq!(call(&mut ann, "lease/timetolive", &with_keys)["keys"], json!([encode("ann/a")]));
     for path in ["lease/keepalive", "lease/revoke"] {
         assert_eq!(attempt(&mut bob, path, &json!({"ID": 1})), denied);
         call(&mut ann, path, &json!({"ID": 1}));

@@ -24,6 +24,7 @@ pub(super) fn record(seed: u64, round_count: usize) -> String {
     for round in 0..round_count {
         recorder.round(round % 8 == 1);
     }
+    recorder.other_services();
     let counts = recorder.counts;
     assert!(counts.replies > 100 * round_count && counts.errors > 0 && counts.events > 0, "{counts:?}");
     recorder.text
@@ -51,16 +52,15 @@ impl Recorder {
             self.random_call();
         }
         // Only while no watch is open: whether a compaction overtakes one is a matter of timing.
-        let compacted = if restarts {
-            self.text += "restart\n";
-            // The history before this write may be lost.
-            self.call("kv/put", &json!({"key": encode(KEYS[0])}));
-            self.revision
-        } else {
-            self.generator.revision(self.revision).max(1)
-        };
+        let compacted = self.generator.revision(self.revision).max(1);
         if self.call("kv/compaction", &json!({"revision": compacted, "physical": true})) {
             self.generator.compacted = compacted;
+        }
+        if restarts {
+            self.text += "restart\n";
+            for revision in (1..=self.revision).rev().take(40) {
+                self.call("kv/range", &json!({"key": encode([0]), "range_end": encode([0]), "revision": revision}));
+            }
         }
         let mut watches = Vec::new();
         for step in 0..200 {
@@ -78,6 +78,36 @@ impl Recorder {
             for event in collect_events(stream, last_event(&request, self.revision)) {
                 self.counts.events += usize::from(self.write_reply(event).is_ok_and(|event| event.get("kv").is_some()));
             }
+        }
+    }
+
+    /// Makes the calls for locks, elections and maintenance that need not wait, and the transactions that write a key
+    /// twice.
+    fn other_services(&mut self) {
+        let everything = json!({"key": encode([0]), "range_end": encode([0])});
+        let [name, key] = ["e", "e/1"].map(encode);
+        self.call("lease/grant", &json!({"ID": 1, "TTL": 86_400}));
+        self.call("lock/lock", &json!({"name": encode("l"), "lease": 1}));
+        self.call("lock/lock", &json!({"name": encode("l"), "lease": 99}));
+        self.call("election/leader", &json!({"name": name}));
+        self.call("election/campaign", &json!({"name": name, "lease": 1, "value": encode("1")}));
+        let [current, former] =
+            [0, 1].map(|age| json!({"name": name, "key": key, "rev": self.revision - age, "lease": 1}));
+        for request in [json!({}), json!({"leader": former}), json!({"leader": current, "value": encode("2")})] {
+            self.call("election/proclaim", &request);
+            self.call("kv/range", &everything);
+            self.call("election/leader", &json!({"name": name}));
+            self.call("election/resign", &request);
+        }
+        for request in [json!({}), json!({"key": encode("l/1")}), json!({"key": encode("l/1")})] {
+            self.call("lock/unlock", &request);
+        }
+        self.call("maintenance/transfer-leadership", &json!({"targetID": 99}));
+        let [put, other] = ["a", "b"].map(|key| json!({"request_put": {"key": encode(key)}}));
+        let delete = json!({"request_delete_range": everything});
+        for success in [json!([put, other]), json!([delete, put]), json!([other, delete])] {
+            self.call("kv/txn", &json!({"success": success}));
+            self.call("kv/range", &everything);
         }
     }
 

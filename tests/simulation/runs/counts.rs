@@ -156,6 +156,7 @@ pub(crate) struct Counts {
     /// Rounds of a Raft thread that ended within an entry, and the backups and power cuts at such a moment.
     pub(crate) partial_rounds: u64,
     pub(crate) partial_backups: u64,
+    pub(crate) past_reads: u64,
     pub(crate) partial_power_cuts: u64,
     pub(crate) watch_events: u64,
     /// States that were sent because the history had left a watch behind.
@@ -199,7 +200,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 109] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 110] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -287,6 +288,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 109] = [
     ("rounds within an entry", |all| &mut all.partial_rounds),
     ("backups within an entry", |all| &mut all.partial_backups),
     ("power cuts within an entry", |all| &mut all.partial_power_cuts),
+    ("reads at earlier revisions", |all| &mut all.past_reads),
     ("events of watches", |all| &mut all.watch_events),
     ("watches resynchronized", |all| &mut all.watch_resyncs),
     ("pages of earlier states", |all| &mut all.watch_pages_undone),
@@ -313,7 +315,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 109] = [
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 46] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 47] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -351,6 +353,7 @@ impl Counts {
             ("upgrades of clusters with data", self.upgrades_with_data),
             ("segments without fill", self.segments_without_fill),
             ("interrupted batches in segments without fill", self.marked_batches_interrupted),
+            ("reads at earlier revisions", self.past_reads),
             ("events of watches", self.watch_events),
             ("resynchronized watches", self.watch_resyncs),
             ("pages of earlier states", self.watch_pages_undone),

@@ -17,6 +17,7 @@
 //! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `large_entries` | entries that are applied in parts, and the threads that wait for their end |
+//! | `lasting_history` | hints that are withheld until a compaction, and reads at earlier revisions |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
 //! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
@@ -30,6 +31,7 @@ pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
 mod large_entries;
+mod lasting_history;
 pub(crate) mod leases;
 mod listings;
 pub(crate) mod log_repair;
@@ -279,6 +281,7 @@ pub(crate) struct World {
     queue: EventQueue,
     /// The events that wait for the end of a large entry, oldest first.
     blocked: Vec<SimEvent>,
+    lasting_history: lasting_history::LastingHistory,
     pub(crate) random: Random,
     pub(crate) bootstrap: Arc<BootstrapRecord>,
     pub(crate) members: Vec<SimulatedNode>,
@@ -350,6 +353,7 @@ impl World {
             now: 0,
             queue: EventQueue::default(),
             blocked: Vec::new(),
+            lasting_history: lasting_history::LastingHistory::new(plan.seed),
             random: Random::new(plan.seed, 3),
             bootstrap,
             members,

@@ -19,6 +19,7 @@ use apexkv::replica::age::NO_STATE;
 use apexkv::replica::bulk_load::BulkLoad;
 use apexkv::replica::direct_rounds::DirectRounds;
 use apexkv::replica::event::Event;
+use apexkv::replica::maintenance::HistoryBudget;
 use apexkv::replica::position::{Position, PublishedPosition};
 use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::replica::start::recovered;
@@ -406,6 +407,10 @@ pub(crate) fn assemble(
     let pipelines = NodePipelines::new(seed);
     replica.applier.origins.collect(pipelines.outcomes.source());
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
+    if let Some(plan) = plan.lasting_history {
+        replica.maintenance.history_budget = HistoryBudget::Bytes(plan.budget_bytes);
+        opened.store.history().set_limit(u64::MAX);
+    }
     let process = NodeProcess {
         incarnation: member.incarnations,
         replica,

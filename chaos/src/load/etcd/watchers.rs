@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 
 /// How often a quiet stream looks whether the round has ended, and the pause after an error.
 const POLL: Duration = Duration::from_millis(50);
+/// The nodes inherit these.
+const HISTORY_VARIABLES: [&str; 3] = ["APEXKV_HISTORY_BYTES", "APEXKV_HISTORY_DISK_BYTES", "APEXKV_SEGMENT_BYTES"];
 
 struct Watch {
     keys: Range<u8>,
@@ -98,9 +100,10 @@ fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut 
     Ok(())
 }
 
-/// A restart shortens the history of a node. Another node may still have it.
+/// Nobody compacts, so only a budget that the user has lowered shortens a history. Another node may still have it.
 fn skip_if_compacted_everywhere(round: &Round<'_>, node: usize, watch: &mut Watch, compacted: i64) {
-    if compacted <= watch.position + 1 {
+    let has_own_budget = HISTORY_VARIABLES.iter().any(|name| std::env::var_os(name).is_some());
+    if compacted <= watch.position + 1 || !has_own_budget {
         round.violated(format!(
             "node {} canceled a watch at revision {} as compacted up to {compacted}",
             node + 1,

@@ -160,7 +160,10 @@ fn check_decoding(method: Method, request: &[u8]) {
         Range: RangeRequest, Put: PutRequest, DeleteRange: DeleteRangeRequest, Txn: TxnRequest,
         Compact: CompactionRequest, Watch: WatchRequest, LeaseGrant: LeaseGrantRequest, LeaseRevoke: LeaseRevokeRequest,
         LeaseKeepAlive: LeaseKeepAliveRequest, LeaseTimeToLive: LeaseTimeToLiveRequest, LeaseLeases: LeaseLeasesRequest,
-        MemberList: MemberListRequest, Status: StatusRequest, Alarm: AlarmRequest, Authenticate: AuthenticateRequest
+        MemberList: MemberListRequest, Status: StatusRequest, Alarm: AlarmRequest, Authenticate: AuthenticateRequest,
+        MoveLeader: MoveLeaderRequest, HashKV: HashKvRequest, Defragment: DefragmentRequest, Lock: LockRequest,
+        Unlock: UnlockRequest, Campaign: CampaignRequest, Proclaim: ProclaimRequest, Leader: LeaderRequest,
+        Observe: LeaderRequest, Resign: ResignRequest
     );
 }
 

@@ -1,5 +1,5 @@
-//! The compact revision: a cluster setting, below which clients can neither read nor watch. It frees nothing, since the
-//! history has bounds of its own.
+//! The compact revision: a cluster setting, below which clients can neither read nor watch. Each node then frees the
+//! files that it has kept for the history below it.
 
 use super::scan::data_loss;
 use crate::protocols::etcd::status::{Code, Status};
@@ -22,7 +22,7 @@ fn stored(values: &Values) -> Result<Option<(u64, u64)>, Status> {
 }
 
 /// Returns the revision below which clients have compacted; 0 if they never have.
-pub(in crate::protocols::etcd) fn compact_revision(values: &Values) -> Result<u64, Status> {
+pub(crate) fn compact_revision(values: &Values) -> Result<u64, Status> {
     Ok(stored(values)?.map_or(0, |(_, revision)| revision))
 }
 

@@ -3,11 +3,13 @@
 use super::compact::{self, COMPACT_KEY};
 use super::scan::{Halt, Moment, Scanner, lease_of};
 use super::shape::{self, key_range};
+use crate::keyspace::solo_entry::ChainLink;
 use crate::protocols::etcd::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion,
 };
 use crate::protocols::etcd::status::Status;
 use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VALUE_BYTES_MAX};
+use crate::storage::files::put_chain;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::{IdKey, LEASED, is_reserved, lease_key};
 use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
@@ -16,7 +18,7 @@ use crate::storage::index::state::Located;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::{Bound, ControlFlow};
 
 /// Beyond this many keys, compares get no condition for each. The entry is then void after any change under the prefix
 /// of their range, like that of a script that lists keys.
@@ -75,6 +77,33 @@ impl<'r> Changes<'r> {
             KeyRange::Key(_) => {}
             span => self.counts.push((span, count)),
         }
+    }
+
+    /// For a single put: makes it follow `before`, and returns its link. A put that creates its key has none, because
+    /// the next one could not know its revision.
+    pub(super) fn chain(&mut self, before: Option<ChainLink>) -> Option<ChainLink> {
+        let (version, effect) = self.keys.values_mut().next()?;
+        let Effect::Put { stored, value_type: ValueType::EtcdString, .. } = effect else { return None };
+        let (counters, value) = Counters::split(stored)?;
+        let Some(before) = before else { return Some(ChainLink { position: 0, counters }) };
+        let counters = Counters { writes: before.counters.writes + 1, ..before.counters };
+        let position = before.position + 1;
+        *stored = counters.before(value).into();
+        *version = put_chain::version_before(position);
+        Some(ChainLink { position, counters })
+    }
+
+    /// Turns the puts of absent keys in a range that begins at `start` into deletes, and returns their number.
+    fn undo_creations(&mut self, range: &KeyRange, start: &[u8]) -> u64 {
+        let later = self.keys.range_mut::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        let mut undone = 0;
+        for (_, (version, effect)) in later.take_while(|(key, _)| range.contains(key)) {
+            if *version == 0 && matches!(effect, Effect::Put { .. }) {
+                *effect = Effect::Delete;
+                undone += 1;
+            }
+        }
+        undone
     }
 
     /// Returns the prefixes under which nothing may change before the entry. They take the place of the counts.
@@ -206,7 +235,8 @@ impl<'r> Decider<'r> {
             self.check_lease(scanner, put.lease)?;
         }
         let found = scanner.get(&put.key, &self.moment)?;
-        let (stored, value_type, lease) = match &found {
+        let is_deleted = matches!(self.changes.keys.get(&put.key[..]), Some((_, Effect::Delete)));
+        let (stored, value_type, lease) = match found.as_ref().filter(|_| !is_deleted) {
             None if put.ignore_value || put.ignore_lease => return Err(Status::KEY_NOT_FOUND.into()),
             // Another protocol has written it.
             Some(found) if put.ignore_value && found.value_bytes as usize > ETCD_VALUE_BYTES_MAX => {
@@ -256,7 +286,7 @@ impl<'r> Decider<'r> {
             let memory = memory_of(&key);
             let bytes = key.len() + found.value_bytes as usize;
             let effect = self.changes.rely_on(key, Some(&found));
-            if matches!(effect, Effect::None) {
+            if !matches!(effect, Effect::Delete) {
                 deleted += 1;
                 deleted_bytes += bytes;
                 scanner.hold(memory)?;
@@ -265,6 +295,7 @@ impl<'r> Decider<'r> {
             count += 1;
             Ok(ControlFlow::Continue(()))
         })?;
+        deleted += self.changes.undo_creations(&range, &delete.key);
         self.changes.rely_on_count(range, count);
         self.decision.deleted.push(deleted);
         if delete.prev_kv {

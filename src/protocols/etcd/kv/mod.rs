@@ -19,6 +19,7 @@
 //! | `reply` | encodes the reply |
 //! | `write` | the executor's job |
 //! | `compact` | the compact revision |
+//! | `hash` | HashKV |
 
 mod access;
 mod compact;
@@ -27,6 +28,7 @@ mod decide;
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
 pub(super) mod fixture;
+mod hash;
 mod reply;
 mod scan;
 mod select;
@@ -34,8 +36,9 @@ mod shape;
 mod write;
 
 pub(super) use self::access::may_read;
-pub(super) use self::compact::compact_revision;
+pub(crate) use self::compact::compact_revision;
 pub(super) use self::context::{Context, Failure};
+pub(super) use self::hash::hash;
 pub(super) use self::reply::key_value;
 pub(super) use self::shape::key_range;
 pub(super) use self::write::{Executed, Write};

@@ -50,8 +50,18 @@ pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
     let mut puts = Vec::new();
     list_puts(request, &mut puts);
     puts.sort_unstable();
-    writes_of(request, &puts)?;
+    writes_of(request, &puts, !all(request, &is_blind))?;
     Ok(())
+}
+
+/// Whether the reply and the effect of a request do not depend on what the earlier ones of its Txn have left.
+fn is_blind(request: &Request) -> bool {
+    match request {
+        Request::RequestRange(_) => false,
+        Request::RequestPut(put) => !(put.prev_kv || put.ignore_value || put.ignore_lease),
+        Request::RequestDeleteRange(delete) => !delete.prev_kv,
+        Request::RequestTxn(_) => true,
+    }
 }
 
 fn nested(branch: &[RequestOp]) -> impl Iterator<Item = &TxnRequest> {
@@ -158,9 +168,11 @@ impl Writes {
     }
 }
 
-/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap.
-/// `puts` is sorted.
-fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
+/// Fails if a key that is put may be put again or deleted. Deletes may overlap. `puts` is sorted.
+///
+/// etcd overlooks a delete without an end, and one in a nested transaction after another one's put. These are refused
+/// only if `is_strict`: an entry writes no key twice, so the state between the two writes cannot be read.
+fn writes_of(request: &Request, puts: &[&[u8]], is_strict: bool) -> Result<Writes, Status> {
     let rank = |key: &[u8]| puts.partition_point(|put| *put < key);
     let mut all = Writes::default();
     match request {
@@ -170,19 +182,25 @@ fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
             let range = key_range(&delete.key, &delete.range_end);
             let start = rank(&delete.key);
             let covered = puts[start..].partition_point(|put| range.contains(put));
-            if covered > 0 {
+            if covered > 0 && (is_strict || delete.range_end != [0]) {
                 all.deletes.push(start..start + covered);
             }
         }
         Request::RequestTxn(txn) => {
             for branch in [&txn.success, &txn.failure] {
                 let mut earlier = Writes::default();
+                let mut own_puts = BTreeSet::new();
                 for request in requests(branch) {
-                    let next = writes_of(request, puts)?;
+                    let next = writes_of(request, puts, is_strict)?;
+                    let is_nested = matches!(request, Request::RequestTxn(_));
+                    let kept = if is_nested && !is_strict { &own_puts } else { &earlier.puts };
                     if next.puts.iter().any(|rank| earlier.covers(rank))
-                        || next.deletes.iter().any(|ranks| earlier.puts.range(ranks.clone()).next().is_some())
+                        || next.deletes.iter().any(|ranks| kept.range(ranks.clone()).next().is_some())
                     {
                         return Err(Status::DUPLICATE_KEY);
+                    }
+                    if !is_nested {
+                        own_puts.extend(&next.puts);
                     }
                     earlier.add(next);
                 }

@@ -27,6 +27,9 @@ use prost::Message as _;
 use std::sync::Arc;
 use std::time::Instant;
 
+/// The Raft thread computes the CRC of a chained put again, and a long record cannot be marked as one.
+const CHAINED_BYTES_MAX: usize = 24 << 10;
+
 pub(super) enum WriteRequest {
     /// A Put, a DeleteRange, or a Txn that has one of them.
     Keys(Request),
@@ -103,6 +106,13 @@ struct WriteProcedure<F> {
 }
 
 impl<F> WriteProcedure<F> {
+    /// Returns the key of a short Put that needs nothing of its key but the counters. Such puts share a commit.
+    fn chained_key(&self) -> Option<&[u8]> {
+        let WriteRequest::Keys(Request::RequestPut(put)) = &*self.request else { return None };
+        let is_short = put.key.len() + put.value.len() <= CHAINED_BYTES_MAX;
+        (is_short && !put.ignore_value && !put.ignore_lease).then_some(&put.key)
+    }
+
     /// The inner error is the reply. It depends on the state, so the executor has it confirmed.
     fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
         let permissions = txn.permissions;
@@ -121,7 +131,14 @@ impl<F> WriteProcedure<F> {
         }
         match &*self.request {
             WriteRequest::Keys(request) => {
-                let decided = decide::write(&mut Scanner::for_executor(values, limits), request);
+                let mut decided = decide::write(&mut Scanner::for_executor(values, limits), request);
+                if let Some(key) = self.chained_key()
+                    && let Ok((decision, changes)) = &mut decided
+                    && let Some(link) = changes.chain(txn.chain_end(key))
+                {
+                    txn.write_link(&changes.ops().unwrap_or_default(), key, link)?;
+                    return Ok(Ok(std::mem::take(decision)));
+                }
                 propose(txn, decided)
             }
             WriteRequest::Compact(CompactionRequest { revision, .. }) => {
@@ -180,6 +197,10 @@ impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WritePr
             WriteRequest::Keys(Request::RequestTxn(txn)) => txn.compare.first().map(|compare| &compare.key[..]),
             _ => None,
         }
+    }
+
+    fn may_follow(&self) -> bool {
+        self.chained_key().is_some()
     }
 
     fn record(&self, out: &mut Vec<u8>) {

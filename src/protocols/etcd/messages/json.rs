@@ -38,6 +38,15 @@ fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
         Method::Status => (StatusRequest::fields(), StatusResponse::fields()),
         Method::Alarm => (AlarmRequest::fields(), AlarmResponse::fields()),
         Method::Authenticate => (AuthenticateRequest::fields(), AuthenticateResponse::fields()),
+        Method::MoveLeader => (MoveLeaderRequest::fields(), HeaderResponse::fields()),
+        Method::HashKV => (HashKvRequest::fields(), HashKvResponse::fields()),
+        Method::Defragment => (DefragmentRequest::fields(), HeaderResponse::fields()),
+        Method::Lock => (LockRequest::fields(), LockResponse::fields()),
+        Method::Unlock => (UnlockRequest::fields(), HeaderResponse::fields()),
+        Method::Campaign => (CampaignRequest::fields(), CampaignResponse::fields()),
+        Method::Proclaim => (ProclaimRequest::fields(), HeaderResponse::fields()),
+        Method::Leader | Method::Observe => (LeaderRequest::fields(), LeaderResponse::fields()),
+        Method::Resign => (ResignRequest::fields(), HeaderResponse::fields()),
     }
 }
 
@@ -116,7 +125,7 @@ fn encode_value(field: &Field, value: &Value, depth: usize, out: &mut Vec<u8>) -
             let number = integer::<i64>(value).ok_or_else(|| mismatch(field, "a signed integer of 64 bits"))?;
             put_varint(field, number.cast_unsigned(), out);
         }
-        Kind::Uint64 => {
+        Kind::Uint32 | Kind::Uint64 => {
             let number = integer::<u64>(value).ok_or_else(|| mismatch(field, "an unsigned integer of 64 bits"))?;
             put_varint(field, number, out);
         }
@@ -291,6 +300,7 @@ fn write_value(kind: Kind, value: Encoded<'_>, out: &mut String) {
     match (kind, value) {
         (Kind::Bool, Encoded::Varint(flag)) => out.push_str(if flag == 0 { "false" } else { "true" }),
         (Kind::Int64, Encoded::Varint(number)) => out.extend(["\"", digits.format(number.cast_signed()), "\""]),
+        (Kind::Uint32, Encoded::Varint(number)) => out.push_str(digits.format(number)),
         (Kind::Uint64, Encoded::Varint(number)) => out.extend(["\"", digits.format(number), "\""]),
         (Kind::Enum(names), Encoded::Varint(number)) => match names.get(number as usize) {
             Some(name) => out.extend(["\"", name, "\""]),

@@ -1,4 +1,4 @@
-//! The messages of the etcd API, under the names that etcd 3.6 gives them in `rpc.proto` and `kv.proto`.
+//! The messages of the etcd API, under the names that etcd 3.6 gives them in its `.proto` files.
 //!
 //! | file | contents |
 //! |---|---|

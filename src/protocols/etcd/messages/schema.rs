@@ -5,6 +5,7 @@
 pub(crate) enum Kind {
     Bool,
     Int64,
+    Uint32,
     Uint64,
     Bytes,
     String,
@@ -44,6 +45,7 @@ impl<M: Described> Described for Vec<M> {
 macro_rules! field {
     (@kind $type:ty, bool) => { Kind::Bool };
     (@kind $type:ty, int64) => { Kind::Int64 };
+    (@kind $type:ty, uint32) => { Kind::Uint32 };
     (@kind $type:ty, uint64) => { Kind::Uint64 };
     (@kind $type:ty, bytes) => { Kind::Bytes };
     (@kind $type:ty, string) => { Kind::String };

@@ -1,5 +1,5 @@
 //! The requests and replies of all served methods. A field whose kind is an enumeration holds a number, which may be
-//! unknown.
+//! unknown. `HeaderResponse` stands for the replies of several methods that have only a header.
 
 use super::schema::{Described, Field, Kind, enumerations, field, messages};
 
@@ -256,5 +256,61 @@ messages! {
     AuthenticateResponse {
         1 header: Option<ResponseHeader> = message;
         2 token: String = string;
+    };
+    HeaderResponse {
+        1 header: Option<ResponseHeader> = message;
+    };
+    MoveLeaderRequest {
+        1 target_id as "targetID": u64 = uint64;
+    };
+    HashKvRequest {
+        1 revision: i64 = int64;
+    };
+    HashKvResponse {
+        1 header: Option<ResponseHeader> = message;
+        2 hash: u32 = uint32;
+        3 compact_revision: i64 = int64;
+        4 hash_revision: i64 = int64;
+    };
+    DefragmentRequest {};
+    LockRequest {
+        1 name: Vec<u8> = bytes;
+        2 lease: i64 = int64;
+    };
+    LockResponse {
+        1 header: Option<ResponseHeader> = message;
+        2 key: Vec<u8> = bytes;
+    };
+    UnlockRequest {
+        1 key: Vec<u8> = bytes;
+    };
+    LeaderKey {
+        1 name: Vec<u8> = bytes;
+        2 key: Vec<u8> = bytes;
+        3 rev: i64 = int64;
+        4 lease: i64 = int64;
+    };
+    CampaignRequest {
+        1 name: Vec<u8> = bytes;
+        2 lease: i64 = int64;
+        3 value: Vec<u8> = bytes;
+    };
+    CampaignResponse {
+        1 header: Option<ResponseHeader> = message;
+        2 leader: Option<LeaderKey> = message;
+    };
+    ProclaimRequest {
+        1 leader: Option<LeaderKey> = message;
+        2 value: Vec<u8> = bytes;
+    };
+    LeaderRequest {
+        1 name: Vec<u8> = bytes;
+    };
+    LeaderResponse {
+        1 header: Option<ResponseHeader> = message;
+        2 kv: Option<KeyValue> = message;
+    };
+    ResignRequest {
+        1 leader: Option<LeaderKey> = message;
     };
 }

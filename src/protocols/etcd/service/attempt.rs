@@ -4,7 +4,7 @@ use crate::dispatch::nonblocking;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
-use crate::protocols::etcd::service::{cluster, lease, login};
+use crate::protocols::etcd::service::{cluster, lease, login, maintenance};
 use crate::protocols::etcd::status::{Status, denial};
 use crate::runtime::promise::Promise;
 use crate::runtime::workers::BoxedTask;
@@ -68,6 +68,12 @@ impl Attempt {
             Operation::Lease(operation) if is_user() => {
                 let operation = operation.clone();
                 Attempt::on_lease_worker(job, move |job| lease::run(&operation, job, term))
+            }
+            &Operation::MoveLeader(target) if is_user() => {
+                Attempt::on_lease_worker(job, move |job| maintenance::move_leader(job, target, term))
+            }
+            Operation::Authenticate if is_user() && login::needs_key(&job.services) => {
+                Attempt::on_lease_worker(job, move |job| login::verify_first(job, term))
             }
             // The write of an unauthenticated client gets here too: its denial is confirmed like a read.
             operation
@@ -200,14 +206,20 @@ fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: 
         (_, Some(executed)) => executed.answer(&context(header)),
         (Operation::Read(read), _) => read.answer(&job.principal, &context(header)),
         // The client has become a user since the attempt began.
-        (Operation::Write(_) | Operation::Lease(_), _) if job.principal.permissions().include(Need::User) => {
+        (Operation::Write(_) | Operation::Lease(_) | Operation::MoveLeader(_), _)
+            if job.principal.permissions().include(Need::User) =>
+        {
             return Some(Err(Setback::Passing(Status::TIMED_OUT)));
         }
-        (Operation::Write(_) | Operation::Lease(_), _) => Err(kv::Failure::Status(denial(&job.principal))),
-        (Operation::Authenticate, _) => login::verify(&node.users, &job.principal, header).map_err(kv::Failure::Status),
+        (Operation::Write(_) | Operation::Lease(_) | Operation::MoveLeader(_), _) => {
+            Err(kv::Failure::Status(denial(&job.principal)))
+        }
+        (Operation::Authenticate, _) => login::verify(job, header).map_err(kv::Failure::Status),
         (Operation::MemberList { .. }, _) => cluster::members(job, headers, header).map_err(kv::Failure::Status),
         (Operation::Status, _) => cluster::status(job, headers).map_err(kv::Failure::Status),
         (Operation::Alarm, _) => Ok(cluster::alarms(headers)),
+        (Operation::HashKv(revision), _) => maintenance::hash(job, *revision, &context(header)),
+        (Operation::Defragment, _) => maintenance::defragment(job, headers).map_err(kv::Failure::Status),
     };
     match answer {
         Ok(message) => Some(Ok(message)),

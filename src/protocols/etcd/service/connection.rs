@@ -1,13 +1,14 @@
 //! The calls of one connection.
 
 use crate::protocols::etcd::call::{Call, Head, Method, Service, Step};
-use crate::protocols::etcd::service::cluster;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
-use crate::protocols::etcd::service::login::Logins;
+use crate::protocols::etcd::service::login::{self, Logins};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
-use crate::protocols::etcd::status::{Code, Status};
+use crate::protocols::etcd::service::{cluster, concurrency};
+use crate::protocols::etcd::status::Status;
 use crate::protocols::etcd::watch::WatchCall;
+use crate::runtime::promise::Waker;
 use crate::service::standing::Standing;
 use crate::service::users::caller::{Caller, Principal};
 use crate::watch::notifier::refresh;
@@ -19,13 +20,33 @@ use std::time::{Duration, Instant};
 /// Long enough for a client to reconnect, and shorter than the second that it waits after a failure.
 const SHUN_TIME: Duration = Duration::from_millis(500);
 
-const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
-
 impl Services {
     /// Returns the service for a new connection, whose `caller` is the user of its certificate. The service logs it in
     /// when a call has a valid token, because an unauthenticated connection gets little memory and is evicted first.
     pub(crate) fn connect(self: &Arc<Self>, caller: Arc<Caller>, address: IpAddr) -> Box<dyn Service> {
-        Box::new(Connection { services: Arc::clone(self), logins: Arc::new(Logins::new(caller)), address })
+        let logins = Arc::new(Logins::new(caller, Arc::clone(&self.tokens)));
+        Box::new(Connection { services: Arc::clone(self), logins, address })
+    }
+
+    pub(super) fn watch(
+        &self,
+        principal: Arc<Principal>,
+        wake: Waker,
+        requires_leader: bool,
+        is_grpc: bool,
+    ) -> Result<Box<WatchCall>, Status> {
+        // The Go client resumes its watches after any error of this code but "no leader".
+        let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
+        let Some((watches, headers)) = self.host.watches().zip(self.headers.get()) else {
+            // A member of etcd lets gRPC clients wait until it has started.
+            return Err(if is_grpc { Status::TIMED_OUT } else { unavailable });
+        };
+        if self.standing() == Standing::Withdrawn && !watches.may_serve(refresh(watches)) {
+            return Err(unavailable);
+        }
+        let metrics = Arc::clone(&self.node().outlet.metrics);
+        let headers = Arc::clone(headers);
+        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, headers, metrics, wake, requires_leader, is_grpc)))
     }
 }
 
@@ -33,22 +54,6 @@ struct Connection {
     services: Arc<Services>,
     logins: Arc<Logins>,
     address: IpAddr,
-}
-
-impl Connection {
-    fn watch(&self, principal: Arc<Principal>, head: Head) -> Result<Box<dyn Call>, Status> {
-        // The Go client resumes its watches after any error of this code but "no leader".
-        let unavailable = if head.requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
-        let Some((watches, headers)) = self.services.host.watches().zip(self.services.headers.get()) else {
-            // A member of etcd lets gRPC clients wait until it has started.
-            return Err(if head.is_grpc { Status::TIMED_OUT } else { unavailable });
-        };
-        if self.standing() == Standing::Withdrawn && !watches.may_serve(refresh(watches)) {
-            return Err(unavailable);
-        }
-        let metrics = Arc::clone(&self.services.node().outlet.metrics);
-        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), metrics, head)))
-    }
 }
 
 impl Service for Connection {
@@ -59,15 +64,21 @@ impl Service for Connection {
         }
         // A client that logs in again may still send its old token.
         let token = if head.method == Method::Authenticate { None } else { head.token.take() };
-        let principal = self.logins.principal(token)?;
-        if head.method == Method::Watch {
-            return self.watch(principal, head);
+        if token.is_some() {
+            login::load_key(&self.services);
         }
+        let principal = self.logins.principal(token, self.services.member().is_some())?;
         let Head { method, deadline, requires_leader, leaves_at, is_grpc, wake, .. } = head;
+        if method == Method::Watch {
+            return Ok(self.services.watch(principal, wake, requires_leader, is_grpc)?);
+        }
         let origin = Origin::Client { deadline, requires_leader, leaves_at, is_grpc };
         let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake };
         if method == Method::LeaseKeepAlive {
             return Ok(Box::new(KeepAlives::new(sender)));
+        }
+        if method.is_recipe() {
+            return Ok(concurrency::open(sender, method));
         }
         let login = (method == Method::Authenticate).then(|| (Arc::clone(&self.logins), Arc::clone(&sender.principal)));
         Ok(Box::new(UnaryCall { method, stage: Stage::Open(sender), login }))
@@ -107,6 +118,11 @@ impl Service for Connection {
 
     fn count_denial(&self) {
         self.services.node().outlet.metrics.responses_denied.increment();
+        if let Some(remedy) = self.logins.certificate_remedy()
+            && let Some(left_out) = self.services.refused_certificates.allow()
+        {
+            log::warn!(target: "certificate_refused", "etcd port: the certificate of {} {remedy}{left_out}", self.address);
+        }
     }
 }
 
@@ -147,7 +163,7 @@ impl Call for UnaryCall {
 
     fn end_requests(&mut self) {
         if self.wants_request() {
-            self.stage = Stage::Ended(NO_REQUEST);
+            self.stage = Stage::Ended(Status::NO_REQUEST);
         }
     }
 

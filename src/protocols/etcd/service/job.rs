@@ -1,6 +1,8 @@
 //! What all attempts of a unary call have in common, and why an attempt fails.
 
+use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::node::Attached;
+use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::ResponseHeader;
@@ -11,7 +13,9 @@ use crate::raft::NodeId;
 use crate::replica::outcome::Cause;
 use crate::runtime::promise::Waker;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::timeout_ms;
 use crate::service::memory::Reservation;
+use crate::service::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
 use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
@@ -82,6 +86,22 @@ impl Job {
         let (attached, headers) = self.member();
         let applied = attached.values.store.applied();
         if term == 0 { headers.at(applied) } else { headers.of(self.peer.unwrap_or(headers.member), term, applied) }
+    }
+
+    /// Runs steps that wait for the Raft thread, provided that this node serves in `term`.
+    pub(super) fn run_blocking<T>(
+        &self,
+        term: u64,
+        steps: impl FnOnce(&mut Blocking<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Setback> {
+        let node = self.services.node();
+        let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
+        let timeout_ms = timeout_ms(self.deadline.saturating_duration_since(Instant::now()));
+        let request = Blocking::begin(&mut pipeline, node, &self.principal, timeout_ms);
+        request.and_then(|mut request| steps(&mut request)).map_err(|failure| match failure {
+            Failure::Fault(fault) => self.setback(fault),
+            Failure::Closed => Status::TIMED_OUT.into(),
+        })
     }
 
     /// Returns the setback for an attempt that may have run.

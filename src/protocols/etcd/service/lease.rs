@@ -3,7 +3,6 @@
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::lease;
-use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{
     LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
@@ -14,25 +13,13 @@ use crate::protocols::etcd::service::job::{Job, Outcome, message};
 use crate::protocols::etcd::service::operation::LeaseOperation;
 use crate::protocols::etcd::status::Status;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::limits::timeout_ms;
-use crate::service::reply_queue::ReplyQueue;
 use crate::storage::files::reserved::lease_of_key;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 /// Runs an operation, provided that this node serves in `term`.
 pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
-    let node = job.services.node();
-    let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
-    let timeout_ms = timeout_ms(job.deadline.saturating_duration_since(Instant::now()));
-    let result = Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms)
-        .and_then(|mut request| reply(operation, &mut request, job, term));
-    match result {
-        Ok(reply) => Ok(reply?),
-        Err(Failure::Fault(fault)) => Err(job.setback(fault)),
-        Err(Failure::Closed) => Err(Status::TIMED_OUT.into()),
-    }
+    Ok(job.run_blocking(term, |request| reply(operation, request, job, term))??)
 }
 
 /// Answers a forwarded grant or revocation whose entry this node has applied. `key` is what its origin records.

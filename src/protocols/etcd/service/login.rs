@@ -1,21 +1,22 @@
 //! Who makes a call: the user in its token, else the user in the client's certificate, else nobody.
-//!
-//! A token is a name and a secret, `name:secret` in base64. So every node accepts it, it ends with the secret, and it
-//! is as sensitive.
 
+use crate::dispatch::token_key;
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
-use crate::protocols::etcd::service::job::message;
+use crate::protocols::etcd::service::job::{Job, Outcome, Setback, message};
+use crate::protocols::etcd::service::node::Services;
+use crate::protocols::etcd::service::token::{KEY_BYTES, Login, Tokens, Unusable};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::users::Users;
-use crate::service::users::caller::{Caller, Principal};
+use crate::service::users::caller::{Caller, Principal, is_certifiable};
 use crate::service::users::identity::ClientIdentity;
+use crate::storage::files::feature::Feature;
+use crate::storage::files::reserved::TOKEN_KEY;
 use apexkv_client::text::{base64, from_base64};
 use apexkv_client::user::{NAME_BYTES_MAX, Need};
 use parking_lot::Mutex;
-use prost::Message as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::SystemTime;
 
 const NOT_ENABLED: Status = Status::constant(Code::FailedPrecondition, "etcdserver: authentication is not enabled");
 
@@ -24,19 +25,32 @@ pub(super) struct Logins {
     caller: Arc<Caller>,
     /// The principal of calls without a token.
     certified: Arc<Principal>,
-    /// The token of the last call that had one, and its principal.
-    last: Mutex<Option<(Vec<u8>, Arc<Principal>)>>,
+    tokens: Arc<Tokens>,
+    /// The token of the last call that had one.
+    last: Mutex<Option<KnownToken>>,
     /// The principal that the last Authenticate has asked for.
     last_requested: Mutex<Option<Arc<Principal>>>,
     has_failed_too_often: AtomicBool,
 }
 
+struct KnownToken {
+    token: Vec<u8>,
+    principal: Arc<Principal>,
+    /// It is opened again in each second in which it is used, which checks and extends its life.
+    opened_at: u64,
+}
+
+fn unix_seconds() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
 impl Logins {
     /// `caller` has not logged in yet.
-    pub(super) fn new(caller: Arc<Caller>) -> Logins {
+    pub(super) fn new(caller: Arc<Caller>, tokens: Arc<Tokens>) -> Logins {
         Logins {
             certified: caller.principal(),
             caller,
+            tokens,
             last: Mutex::new(None),
             last_requested: Mutex::new(None),
             has_failed_too_often: AtomicBool::new(false),
@@ -49,28 +63,60 @@ impl Logins {
 
     /// Returns the principal of a call. A wrong token gives one without permissions, and counts as a failed login: the
     /// node that runs the call denies it, since this one may not know the user yet.
-    pub(super) fn principal(&self, token: Option<Vec<u8>>) -> Result<Arc<Principal>, Status> {
+    pub(super) fn principal(&self, token: Option<Vec<u8>>, has_state: bool) -> Result<Arc<Principal>, Status> {
         let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(Arc::clone(&self.certified)) };
+        let now = unix_seconds();
         let mut last = self.last.lock();
-        if let Some((known, principal)) = &*last
-            && *known == token
-        {
-            if self.caller.is_unauthenticated() {
-                self.caller.try_log_in(principal);
-            }
-            return Ok(Arc::clone(principal));
-        }
-        let login = std::str::from_utf8(&token).ok().and_then(from_base64).unwrap_or_default();
-        let (name, secret): (&[u8], &[u8]) = match login.iter().position(|byte| *byte == b':') {
-            Some(colon) => (&login[..colon], &login[colon + 1..]),
-            None => (&[], &[]),
+        let known = last.as_mut().filter(|known| known.token == token);
+        let opened = match &known {
+            Some(known) if known.opened_at == now => None,
+            _ => Some(self.tokens.open(&token, now)),
         };
-        let principal = self.candidate(name, secret)?;
-        if !self.caller.try_log_in(&principal) {
-            self.fail();
+        match (opened, known) {
+            (Some(Err(Unusable::NoKey)), _) if !has_state => Err(Status::NO_LEADER),
+            (Some(Err(_)), _) => {
+                *last = None;
+                self.candidate(&[], &[])
+            }
+            (_, Some(known)) => {
+                known.opened_at = now;
+                if self.caller.is_unauthenticated() {
+                    self.caller.try_log_in(&known.principal);
+                }
+                Ok(Arc::clone(&known.principal))
+            }
+            (opened, None) => {
+                let Login { name, secret } = opened.and_then(Result::ok).unwrap_or_default();
+                let principal = self.candidate(&name, &secret)?;
+                if !self.caller.try_log_in(&principal) {
+                    self.fail();
+                }
+                *last = Some(KnownToken { token, principal: Arc::clone(&principal), opened_at: now });
+                Ok(principal)
+            }
         }
-        *last = Some((token, Arc::clone(&principal)));
-        Ok(principal)
+    }
+
+    /// Says why the client's certificate does not log in, and what would help, unless the client logs in otherwise.
+    pub(super) fn certificate_remedy(&self) -> Option<String> {
+        let has_other_login = self.last.lock().is_some() || self.last_requested.lock().is_some();
+        if has_other_login || self.certified.permissions().include(Need::User) {
+            return None;
+        }
+        if let Some(name) = self.certified.identity.name() {
+            return Some(format!(
+                "names the user {name}, who does not exist or is disabled; create it: apexkv-client user add {name} \
+                 --no-secret --grant read-write:PREFIX"
+            ));
+        }
+        let name = self.caller.unused_common_name()?;
+        Some(if is_certifiable(&name) {
+            format!("names its user only in the common name ({name}); start all nodes with --client-cert-auth")
+        } else {
+            format!(
+                "has the common name {name:?}, which no user with a certificate can have; have it issued with another"
+            )
+        })
     }
 
     /// Returns the principal that an Authenticate request asks for. A wrong secret counts at once, like a wrong token:
@@ -92,14 +138,14 @@ impl Logins {
         principal: &Arc<Principal>,
         verdict: Result<ReplyMessage, Status>,
     ) -> Result<ReplyMessage, Status> {
-        let mut reply = verdict?;
+        let AuthenticateResponse { header, token: key } = decode(&verdict?.bytes)?;
+        self.tokens.learn_key(&from_base64(&key).unwrap_or_default());
         self.caller.log_in(Arc::clone(principal));
-        if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {
-            let token = base64(&[name.as_bytes(), b":", secret].concat());
-            // In protobuf, two messages in a row are one message with the fields of both.
-            reply.bytes.extend(AuthenticateResponse { header: None, token }.encode_to_vec());
-        }
-        Ok(reply)
+        let token = match &principal.identity {
+            ClientIdentity::LoggedIn { name, secret, .. } => self.tokens.issue(name, secret, unix_seconds()),
+            _ => String::new(),
+        };
+        Ok(message(&AuthenticateResponse { header, token }))
     }
 
     /// Fails if the secret has crossed the network unencrypted, or if the connection is about to be closed for wrong
@@ -121,15 +167,53 @@ impl Logins {
     }
 }
 
-/// The leader's part of Authenticate, after ReadIndex. The reply lacks the token.
-pub(super) fn verify(users: &Users, principal: &Principal, header: ResponseHeader) -> Result<ReplyMessage, Status> {
-    if !users.require_login() {
+/// Returns the key of the tokens, if this node has applied it.
+fn stored_key(services: &Services) -> Option<Vec<u8>> {
+    let (attached, _) = services.member()?;
+    let found = attached.values.store.lookup(TOKEN_KEY)?;
+    let mut key = Vec::new();
+    attached.values.read(TOKEN_KEY, &found, 0..found.value_bytes, &mut key).ok()?;
+    Some(key)
+}
+
+pub(super) fn load_key(services: &Services) {
+    if !services.tokens.has_key()
+        && let Some(key) = stored_key(services)
+    {
+        services.tokens.learn_key(&key);
+    }
+}
+
+/// Whether the leader must create the key of the tokens.
+pub(super) fn needs_key(services: &Services) -> bool {
+    let node = services.node();
+    node.users.require_login() && Feature::SealedTokens.is_available_at(node.level()) && stored_key(services).is_none()
+}
+
+/// Like [`verify`], but creates the key first. That entry also confirms the leader. It waits, so it needs a worker.
+pub(super) fn verify_first(job: &Job, term: u64) -> Outcome {
+    let created = job.run_blocking(term, |request| token_key::create(request, &rand::random::<[u8; KEY_BYTES]>()));
+    match created {
+        // The admin who must free space gets a plain token.
+        Err(Setback::Final(status)) if status == Status::NO_SPACE => {
+            job.run_blocking(term, |request| request.confirm())?
+        }
+        other => other?,
+    }
+    Ok(verify(job, job.header(term))?)
+}
+
+/// The leader's part of Authenticate, after ReadIndex. **In place of the token, the reply has the key for it,** which
+/// the client's node may not have applied yet. [`Logins::finish`] replaces it.
+pub(super) fn verify(job: &Job, header: ResponseHeader) -> Result<ReplyMessage, Status> {
+    if !job.services.node().users.require_login() {
         return Err(NOT_ENABLED);
     }
-    if !principal.permissions().include(Need::User) {
+    if !job.principal.permissions().include(Need::User) {
         return Err(Status::WRONG_SECRET);
     }
-    Ok(message(&AuthenticateResponse { header: Some(header), token: String::new() }))
+    let key = stored_key(&job.services).unwrap_or_default();
+    Ok(message(&AuthenticateResponse { header: Some(header), token: base64(&key) }))
 }
 
 #[cfg(test)]

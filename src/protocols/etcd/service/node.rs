@@ -4,6 +4,8 @@ use crate::connection::client::Host;
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::header::Headers;
+use crate::protocols::etcd::service::token::Tokens;
+use crate::runtime::notices::Throttle;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::limits::{ETCD_LEASE_THREADS_MAX, ETCD_UNAUTHENTICATED_PART};
 use crate::service::memory::Share;
@@ -15,11 +17,12 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The bounds of the number of threads that build large replies; between them, one for each CPU.
 const READERS_MIN: usize = 2;
 const READERS_MAX: usize = 8;
+const LEAVERS_MAX: usize = 32;
 
 /// Every node has the services, because any node may become the leader and get the calls of the others.
 pub(crate) struct Services {
@@ -31,6 +34,10 @@ pub(crate) struct Services {
     /// not show that.
     pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
+    /// Takes the keys of abandoned calls out of the queues of locks.
+    pub(super) leavers: Arc<WorkerPool<BoxedTask>>,
+    pub(super) tokens: Arc<Tokens>,
+    pub(super) refused_certificates: Throttle,
     unauthenticated: Share,
     /// Until when new gRPC connections from an address fail.
     pub(super) shunned: Mutex<HashMap<IpAddr, Instant>>,
@@ -41,12 +48,16 @@ impl Services {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
         let unauthenticated =
             Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
+        let tokens = Arc::new(Tokens::new(host.node.shared.limits.token_ttl));
         Arc::new(Services {
             host,
             headers: OnceLock::new(),
             readers: WorkerPool::new("etcd-reader", readers),
             waiting_readers: AtomicUsize::new(0),
             lease_workers: WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX),
+            leavers: WorkerPool::new("etcd-leaver", LEAVERS_MAX),
+            tokens,
+            refused_certificates: Throttle::new(Duration::from_secs(10)),
             unauthenticated,
             shunned: Mutex::default(),
         })

@@ -3,8 +3,8 @@
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::messages::{
-    AlarmAction, AlarmRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest,
-    LeaseTimeToLiveRequest, MemberListRequest, StatusRequest, decode,
+    AlarmAction, AlarmRequest, HashKvRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest,
+    LeaseRevokeRequest, LeaseTimeToLiveRequest, MemberListRequest, MoveLeaderRequest, StatusRequest, decode,
 };
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_LEASE_TTL_MAX, ETCD_LEASE_TTL_MIN, Limits};
@@ -30,6 +30,11 @@ pub(super) enum Operation {
     },
     Status,
     Alarm,
+    /// To the member with this id.
+    MoveLeader(u64),
+    /// At this revision.
+    HashKv(i64),
+    Defragment,
 }
 
 /// Where an operation runs.
@@ -69,7 +74,10 @@ impl Operation {
                 return Err(NO_ALARMS);
             }
             Method::Alarm => Operation::Alarm,
-            Method::Watch => return Err(Status::constant(Code::Internal, "a watch is not a unary call")),
+            Method::MoveLeader => Operation::MoveLeader(decode::<MoveLeaderRequest>(message)?.target_id),
+            Method::HashKV => Operation::HashKv(decode::<HashKvRequest>(message)?.revision),
+            Method::Defragment => Operation::Defragment,
+            other => return Err(Status::new(Code::Internal, format!("{other:?} is not a single operation"))),
         })
     }
 
@@ -84,7 +92,11 @@ impl Operation {
 
     pub(super) fn placement(&self) -> Placement {
         match self {
-            Operation::Status | Operation::Alarm | Operation::MemberList { is_linearizable: false } => Placement::Local,
+            Operation::Status
+            | Operation::Alarm
+            | Operation::HashKv(_)
+            | Operation::Defragment
+            | Operation::MemberList { is_linearizable: false } => Placement::Local,
             Operation::Read(read) if read.is_serializable() => Placement::Anywhere,
             _ => Placement::Leader,
         }

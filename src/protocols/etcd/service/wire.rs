@@ -10,7 +10,7 @@ use crate::service::format::ReplySummary;
 use apexkv_client::protocol::Status as Summary;
 
 /// The methods that are forwarded. Their positions are their numbers on the link, so further ones go to the end.
-const METHODS: [Method; 12] = [
+const METHODS: [Method; 13] = [
     Method::Range,
     Method::Put,
     Method::DeleteRange,
@@ -23,6 +23,7 @@ const METHODS: [Method; 12] = [
     Method::LeaseLeases,
     Method::MemberList,
     Method::Authenticate,
+    Method::MoveLeader,
 ];
 
 const UNKNOWN_METHOD: Status =

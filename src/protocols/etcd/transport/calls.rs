@@ -91,16 +91,16 @@ impl Calls {
             return Err(Status::TOO_MANY_REQUESTS);
         }
         let Head { method, deadline, .. } = head;
-        if method.is_streaming() && self.counts.streaming.get() >= ETCD_STREAMING_CALLS_MAX {
+        if method.is_open_ended() && self.counts.streaming.get() >= ETCD_STREAMING_CALLS_MAX {
             let text = format!(
-                "a connection may have {ETCD_STREAMING_CALLS_MAX} streams of watches and keep-alives; close some, or \
-                 open another connection"
+                "a connection may have {ETCD_STREAMING_CALLS_MAX} streams of watches and keep-alives, and calls that \
+                 wait for a lock; close some, or open another connection"
             );
             return Err(Status::new(Code::ResourceExhausted, text));
         }
         let call = self.service.open(head)?;
         self.counts.open.update(|open| open + 1);
-        if method.is_streaming() {
+        if method.is_open_ended() {
             self.counts.metrics.streams.raise();
             self.counts.streaming.update(|streaming| streaming + 1);
             if self.counts.streaming.get() > ETCD_CALLS_MAX / 2 {
@@ -143,7 +143,7 @@ impl OpenCall {
     /// Drops a call that the service has ended.
     pub(super) fn finish(mut self, outcome: Code, now: Instant) {
         self.outcome = outcome;
-        if !self.method.is_streaming() {
+        if !self.method.is_open_ended() {
             self.counts.metrics.observe(self.method, now - self.began);
         }
     }
@@ -153,11 +153,11 @@ impl Drop for OpenCall {
     fn drop(&mut self) {
         self.counts.open.update(|open| open - 1);
         let is_due = |deadline| Instant::now() + DEADLINE_MARGIN >= deadline;
-        if self.outcome == Code::Cancelled && !self.method.is_streaming() && self.deadline.is_some_and(is_due) {
+        if self.outcome == Code::Cancelled && !self.method.is_open_ended() && self.deadline.is_some_and(is_due) {
             self.outcome = Code::DeadlineExceeded;
         }
         self.counts.metrics.count(Some(self.method), self.outcome);
-        if self.method.is_streaming() {
+        if self.method.is_open_ended() {
             self.counts.metrics.streams.lower();
             self.counts.streaming.update(|streaming| streaming - 1);
         }

@@ -29,7 +29,6 @@ const SHORT_REPLY_BYTES: usize = 512;
 /// How often a large message asks for its memory.
 const MEMORY_RETRY: Duration = Duration::from_millis(5);
 
-const STOPPED: Status = Status::constant(Code::Unavailable, "etcdserver: server stopped");
 const DEADLINE_EXCEEDED: Status = Status::constant(Code::DeadlineExceeded, "context deadline exceeded");
 const NO_MESSAGE: Status = Status::constant(Code::Internal, "the request has no message");
 pub(super) const TOO_SLOW: Status =
@@ -288,7 +287,7 @@ impl Exchange {
             }
             (None, _) => Err(Status::constant(
                 Code::Unimplemented,
-                "unknown method: ApexKV serves etcd's KV, Watch and Lease services",
+                "unknown method: ApexKV serves etcd's KV, Watch, Lease, Lock and Election services",
             )),
         };
         self.stage = match opened {
@@ -313,11 +312,11 @@ impl Exchange {
             }
             (self.is_held, due) = running.deliver(&mut self.requests, &calls.limits, now)?;
         }
-        if running.has_all_requests && !method.is_streaming() {
+        if running.has_all_requests && !method.is_open_ended() {
             return Ok(None);
         }
-        if calls.is_stopping && (method == Method::Watch || !self.requests.has_ended()) {
-            return Err(STOPPED);
+        if calls.is_stopping && (method.waits() || !self.requests.has_ended()) && !running.open.call.wind_down() {
+            return Err(Status::STOPPED);
         }
         if is_overdue {
             return Err(DEADLINE_EXCEEDED);

@@ -4,58 +4,47 @@ use crate::protocols::etcd::call::Method;
 
 /// The prefixes of the gateway's paths. Clients of etcd 3.3 use the second, and etcd still serves it.
 const GATEWAY_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
-const GRPC_PREFIX: &[u8] = b"/etcdserverpb.";
 
-/// Each method with its gRPC path and its paths in the gateway, after the prefixes.
+/// Each method with its gRPC path and its paths in the gateway, after its prefix.
 const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
-    (Method::Range, "KV/Range", &["kv/range"]),
-    (Method::Put, "KV/Put", &["kv/put"]),
-    (Method::Txn, "KV/Txn", &["kv/txn"]),
-    (Method::DeleteRange, "KV/DeleteRange", &["kv/deleterange"]),
-    (Method::Compact, "KV/Compact", &["kv/compaction"]),
-    (Method::Watch, "Watch/Watch", &["watch"]),
-    (Method::LeaseGrant, "Lease/LeaseGrant", &["lease/grant"]),
-    (Method::LeaseRevoke, "Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
-    (Method::LeaseKeepAlive, "Lease/LeaseKeepAlive", &["lease/keepalive"]),
-    (Method::LeaseTimeToLive, "Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
-    (Method::LeaseLeases, "Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
-    (Method::MemberList, "Cluster/MemberList", &["cluster/member/list"]),
-    (Method::Status, "Maintenance/Status", &["maintenance/status"]),
-    (Method::Alarm, "Maintenance/Alarm", &["maintenance/alarm"]),
-    (Method::Authenticate, "Auth/Authenticate", &["auth/authenticate"]),
+    (Method::Range, "/etcdserverpb.KV/Range", &["kv/range"]),
+    (Method::Put, "/etcdserverpb.KV/Put", &["kv/put"]),
+    (Method::Txn, "/etcdserverpb.KV/Txn", &["kv/txn"]),
+    (Method::DeleteRange, "/etcdserverpb.KV/DeleteRange", &["kv/deleterange"]),
+    (Method::Compact, "/etcdserverpb.KV/Compact", &["kv/compaction"]),
+    (Method::Watch, "/etcdserverpb.Watch/Watch", &["watch"]),
+    (Method::LeaseGrant, "/etcdserverpb.Lease/LeaseGrant", &["lease/grant"]),
+    (Method::LeaseRevoke, "/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
+    (Method::LeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"]),
+    (Method::LeaseTimeToLive, "/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
+    (Method::LeaseLeases, "/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
+    (Method::MemberList, "/etcdserverpb.Cluster/MemberList", &["cluster/member/list"]),
+    (Method::Status, "/etcdserverpb.Maintenance/Status", &["maintenance/status"]),
+    (Method::Alarm, "/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"]),
+    (Method::Authenticate, "/etcdserverpb.Auth/Authenticate", &["auth/authenticate"]),
+    (Method::MoveLeader, "/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"]),
+    (Method::HashKV, "/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"]),
+    (Method::Defragment, "/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"]),
+    (Method::Lock, "/v3lockpb.Lock/Lock", &["lock/lock"]),
+    (Method::Unlock, "/v3lockpb.Lock/Unlock", &["lock/unlock"]),
+    (Method::Campaign, "/v3electionpb.Election/Campaign", &["election/campaign"]),
+    (Method::Proclaim, "/v3electionpb.Election/Proclaim", &["election/proclaim"]),
+    (Method::Leader, "/v3electionpb.Election/Leader", &["election/leader"]),
+    (Method::Observe, "/v3electionpb.Election/Observe", &["election/observe"]),
+    (Method::Resign, "/v3electionpb.Election/Resign", &["election/resign"]),
 ];
 
 /// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and
 /// what to do instead.
-const UNSERVED: [(&str, &str, &str); 9] = [
+const UNSERVED: [(&str, &str, &str); 5] = [
     ("/etcdserverpb.Cluster/", "cluster/member/", "change the members with `apexkv-client member`"),
     ("/etcdserverpb.Auth/", "auth/", "manage users and their permissions with `apexkv-client user`"),
     ("/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", "use `apexkv-client backup`"),
-    ("/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", "use `apexkv-client transfer`"),
-    (
-        "/etcdserverpb.Maintenance/Defragment",
-        "maintenance/defragment",
-        "nodes free space by themselves; see `apexkv-client status`",
-    ),
-    (
-        "/etcdserverpb.Maintenance/Hash",
-        "maintenance/hash",
-        "nodes compare their data by themselves; see `apexkv-client status`",
-    ),
+    ("/etcdserverpb.Maintenance/Hash", "maintenance/hash", "use HashKV"),
     (
         "/etcdserverpb.Maintenance/Downgrade",
         "maintenance/downgrade",
         "see `apexkv-client upgrade --help` for feature levels",
-    ),
-    (
-        "/v3lockpb.Lock/",
-        "lock/",
-        "use `etcdctl lock`, the concurrency package of etcd's client, or `apexkv-client lock`",
-    ),
-    (
-        "/v3electionpb.Election/",
-        "election/",
-        "use `etcdctl elect`, the concurrency package of etcd's client, or `apexkv-client elect`",
     ),
 ];
 
@@ -102,9 +91,7 @@ pub(super) fn route(target: &[u8]) -> Route {
         let unserved = UNSERVED.iter().find(|(_, start, _)| rest.starts_with(start.as_bytes()));
         return unserved.map_or(Route::Unknown, |(.., remedy)| Route::Unserved(remedy, Encoding::Json));
     }
-    if let Some(rest) = path.strip_prefix(GRPC_PREFIX)
-        && let Some((method, ..)) = SERVED.iter().find(|(_, known, _)| known.as_bytes() == rest)
-    {
+    if let Some((method, ..)) = SERVED.iter().find(|(_, known, _)| known.as_bytes() == path) {
         return Route::Call(*method, Encoding::Grpc);
     }
     match path {

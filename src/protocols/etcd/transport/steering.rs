@@ -94,7 +94,7 @@ impl Steering {
         if self.library == Library::Go && !self.requires_leader { Standing::Leaderless } else { Standing::Withdrawn }
     }
 
-    /// **Only a call that has had no effect is dismissed.**
+    /// **Only a call that has had no effect is dismissed,** or one that waits in a queue and finds its place again.
     pub(super) fn dismissal(self, status: &Status, standing: Standing) -> Dismissal {
         let lacks_leader = *status == Status::NO_LEADER;
         let is_unserved = lacks_leader || (self.is_watch && *status == Status::TIMED_OUT);

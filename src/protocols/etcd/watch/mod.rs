@@ -12,7 +12,7 @@ mod cursor;
 pub(super) mod fixture;
 mod stream;
 
-use super::call::{Call, Head, ReplyMessage, Step};
+use super::call::{Call, ReplyMessage, Step};
 use super::header::Headers;
 use super::kv::may_read;
 use super::messages::ResponseHeader;
@@ -114,9 +114,10 @@ impl WatchCall {
         principal: Arc<Principal>,
         headers: Arc<Headers>,
         metrics: Arc<Metrics>,
-        head: Head,
+        wake: Waker,
+        requires_leader: bool,
+        is_grpc: bool,
     ) -> WatchCall {
-        let Head { wake, requires_leader, is_grpc, .. } = head;
         let signals = Arc::new(Signals { wake, queued_at: AtomicU64::new(0), is_evicted: AtomicBool::new(false) });
         let watcher = Arc::clone(&signals) as Arc<dyn Watcher>;
         let stream =
@@ -159,6 +160,10 @@ impl Call for WatchCall {
 
     fn cancel(&mut self) -> bool {
         false
+    }
+
+    fn wind_down(&mut self) -> bool {
+        self.stream.wind_down(machine_time())
     }
 
     fn is_evicted(&self) -> bool {

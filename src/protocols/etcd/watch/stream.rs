@@ -25,6 +25,8 @@ const FIRST_POLL_MS: u64 = 10;
 /// The interval of `progress_notify`. It is also how long a progress request waits for a start revision in the future;
 /// etcd drops it.
 const PROGRESS_MS: u64 = 5_000;
+/// How long a stream that must end waits for its watches to reach the barrier.
+const WIND_DOWN_MS: u64 = 200;
 /// The maximum pause before something is tried again whose end nothing signals.
 const RETRY_MS_MAX: u64 = 32;
 /// With `fragment`, a message ends before the event that takes it above this size: etcd's default limit for requests.
@@ -97,6 +99,8 @@ pub(super) struct WatchStream<V> {
     progress_at: Option<u64>,
     /// The last change of a user that the watches were checked against.
     users: u64,
+    /// Once the stream must end: when it does at the latest.
+    ends_at: Option<u64>,
 }
 
 impl<V: Viewer> WatchStream<V> {
@@ -127,6 +131,7 @@ impl<V: Viewer> WatchStream<V> {
             barrier: None,
             progress_at: None,
             users: 0,
+            ends_at: None,
         }
     }
 
@@ -144,10 +149,24 @@ impl<V: Viewer> WatchStream<V> {
         self.has_all_requests = true;
     }
 
+    /// Makes the stream end after a progress reply. Quiet watches then resume from the present, which the next node
+    /// has in its history. Returns false once the time for that is over.
+    pub(super) fn wind_down(&mut self, now: u64) -> bool {
+        if self.ends_at.is_none() {
+            self.requests.clear();
+            self.progress_wanted_until = Some(now + WIND_DOWN_MS);
+        }
+        now < *self.ends_at.get_or_insert(now + WIND_DOWN_MS)
+    }
+
     /// Returns what to send next.
     pub(super) fn next(&mut self, now: u64) -> Next {
         if let Some((bytes, memory)) = self.unsent.pop_front() {
             return Next::Send(bytes, Some(memory));
+        }
+        let has_wound_down = self.progress_wanted_until.is_none() && self.barrier.is_none();
+        if self.ends_at.is_some() && (has_wound_down || self.open.is_empty() || !self.watches.may_serve(now)) {
+            return Next::End(Status::STOPPED);
         }
         if self.is_spent() {
             // After OK, jetcd would tell the listener of a closed watcher a second time that it is complete.
@@ -175,7 +194,7 @@ impl<V: Viewer> WatchStream<V> {
         if !self.retrying.is_empty() || !self.requests.is_empty() || owes_progress {
             self.retry_at.get_or_insert(now + self.retry_ms);
         }
-        Next::Wait(self.retry_at.into_iter().chain(self.progress_at).min())
+        Next::Wait(self.retry_at.into_iter().chain(self.progress_at).chain(self.ends_at).min())
     }
 
     /// Whether it has no watch, and can get none.

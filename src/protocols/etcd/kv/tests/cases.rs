@@ -356,7 +356,11 @@ fn invalid_shapes_get_the_errors_of_etcd() {
         (put(&"k".repeat(Limits::default().key_bytes_max as usize + 1)), Some(Status::TOO_LARGE)),
         (Request::RequestRange(RangeRequest { sort_target: 5, ..range("a", "") }), Some(Status::INVALID_SORT)),
         (all(vec![put("a"), put("a")]), Some(Status::DUPLICATE_KEY)),
-        (all(vec![put("b"), all(vec![delete("a", "\0")])]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![put("b"), all(vec![delete("a", "c")])]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![delete("a", "\0"), put("b")]), None),
+        (all(vec![delete("a", "\0"), get("b", ""), put("b")]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![all(vec![put("b")]), all(vec![delete("b", "")])]), None),
+        (all(vec![all(vec![delete("b", "")]), all(vec![put("b")])]), Some(Status::DUPLICATE_KEY)),
         (all(vec![delete("a", "c"), put("b")]), Some(Status::DUPLICATE_KEY)),
         (all(vec![delete("a", "c"), delete("b", ""), put("c")]), None),
         (all(vec![put("a"), put("c"), delete("b", ""), delete("c", "a"), delete("d", "\0")]), None),
@@ -503,4 +507,24 @@ fn a_compare_of_many_keys_names_only_some_and_any_change_of_them_voids_its_entry
     }
     assert_eq!(fixture::apply(&mut node.storage, &entry).effect, crate::storage::index::applier::Effect::Written);
     assert!(node.values.store.lookup(b"a").is_some());
+}
+
+/// Runs one batch of three puts of an existing key, and returns the outcomes of their entries and the key's version.
+fn chain_of_three(mut after_first: impl FnMut(&mut Node)) -> (Vec<bool>, i64) {
+    let mut node = Node::new();
+    node.set("a", "");
+    let _calls = [(); 3].map(|()| node.start(&put("a")));
+    node.batch();
+    let mut outcomes = Vec::from_iter(node.commit());
+    after_first(&mut node);
+    outcomes.extend(std::iter::from_fn(|| node.commit()));
+    node.settle();
+    let Ok(Response::ResponseRange(found)) = node.call(&get("a", "")) else { panic!("the key is readable") };
+    (outcomes.iter().map(|outcome| matches!(outcome, Outcome::Written { .. })).collect(), found.kvs[0].version)
+}
+
+#[test]
+fn puts_of_one_key_share_a_batch_and_run_again_if_another_write_comes_between() {
+    assert_eq!(chain_of_three(|_| ()), (vec![true; 3], 4));
+    assert_eq!(chain_of_three(|node| _ = node.set("a", "")), (vec![true, false, false], 3));
 }

@@ -1,12 +1,17 @@
 use super::*;
+use crate::service::users::Users;
 use apexkv_client::user::Hash;
+use prost::Message as _;
+use std::time::Duration;
 
 const SECRET: &str = "a secret: it may contain a colon";
 
 /// Returns the logins of an unencrypted connection from `address`, on a node with a root secret.
 fn logins(address: &str) -> Logins {
     let users = Arc::new(Users::new(Some(Hash::of(SECRET.as_bytes())), false));
-    Logins::new(Arc::new(Caller::new(users, address.parse().expect("an address"))))
+    let tokens = Tokens::new(Duration::from_secs(3_600));
+    tokens.learn_key(&[1; KEY_BYTES]);
+    Logins::new(Arc::new(Caller::new(users, address.parse().expect("an address"))), Arc::new(tokens))
 }
 
 fn request() -> Vec<u8> {
@@ -25,16 +30,16 @@ fn token() -> Vec<u8> {
 fn a_secret_or_token_that_crossed_the_network_unencrypted_is_refused() {
     assert!(
         logins("127.0.0.1")
-            .principal(Some(token()))
+            .principal(Some(token()), true)
             .is_ok_and(|principal| principal.permissions().include(Need::Admin))
     );
     let remote = logins("192.0.2.1");
-    for refused in [remote.requested(&request()), remote.principal(Some(token()))] {
+    for refused in [remote.requested(&request()), remote.principal(Some(token()), true)] {
         assert!(
             refused.is_err_and(|status| status.message.contains("unencrypted") && !status.message.contains(SECRET))
         );
     }
-    assert!(remote.principal(None).is_ok_and(|principal| principal.identity.name().is_none()));
+    assert!(remote.principal(None, true).is_ok_and(|principal| principal.identity.name().is_none()));
 }
 
 #[test]
@@ -43,10 +48,12 @@ fn each_wrong_token_counts_once_and_after_three_no_other_is_tried() {
     for wrong in ["first", "first", "first", "second", "third"] {
         assert!(!logins.has_failed_too_often());
         assert!(
-            logins.principal(Some(wrong.into())).is_ok_and(|principal| !principal.permissions().include(Need::User))
+            logins
+                .principal(Some(wrong.into()), true)
+                .is_ok_and(|principal| !principal.permissions().include(Need::User))
         );
     }
-    assert!(logins.has_failed_too_often() && logins.principal(Some(token())).is_err());
+    assert!(logins.has_failed_too_often() && logins.principal(Some(token()), true).is_err());
 }
 
 #[test]
@@ -63,4 +70,15 @@ fn wrong_secrets_count_before_the_leader_has_answered() {
         );
     }
     assert!(logins.has_failed_too_often() && logins.requested(&request()).is_err());
+}
+
+#[test]
+fn an_expired_token_has_no_permissions_and_is_no_guess() {
+    let logins = logins("127.0.0.1");
+    for issued in 0..5 {
+        let token = logins.tokens.issue("root", SECRET.as_bytes(), issued).into_bytes();
+        let principal = logins.principal(Some(token), true).expect("the connection stays open");
+        assert!(!principal.permissions().include(Need::User));
+    }
+    assert!(!logins.has_failed_too_often());
 }

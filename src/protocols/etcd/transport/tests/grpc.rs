@@ -35,9 +35,19 @@ fn calls_are_answered_in_any_order_however_their_bytes_arrive() {
 fn each_method_has_its_path() {
     let mut client = Http2Client::new();
     for (number, method) in Method::ALL.into_iter().enumerate() {
-        let services = [("KV", 5), ("Watch", 6), ("Lease", 11), ("Cluster", 12), ("Maintenance", 14), ("Auth", 15)];
+        let services = [
+            ("etcdserverpb.KV", 5),
+            ("etcdserverpb.Watch", 6),
+            ("etcdserverpb.Lease", 11),
+            ("etcdserverpb.Cluster", 12),
+            ("etcdserverpb.Maintenance", 14),
+            ("etcdserverpb.Auth", 15),
+            ("etcdserverpb.Maintenance", 18),
+            ("v3lockpb.Lock", 20),
+            ("v3electionpb.Election", 25),
+        ];
         let (service, _) = services.into_iter().find(|(_, end)| number < *end).expect("each method has a service");
-        client.open(&format!("/etcdserverpb.{service}/{method:?}"), &[]);
+        client.open(&format!("/{service}/{method:?}"), &[]);
         assert_eq!((client.call(number).head.method, method as usize), (method, number));
     }
 }
@@ -49,9 +59,7 @@ fn other_methods_name_what_to_use_instead() {
         ("/etcdserverpb.Cluster/MemberAdd", "apexkv-client member"),
         ("/etcdserverpb.Auth/RoleList", "apexkv-client user"),
         ("/etcdserverpb.Maintenance/Snapshot", "apexkv-client backup"),
-        ("/etcdserverpb.Maintenance/MoveLeader", "apexkv-client transfer"),
-        ("/etcdserverpb.Maintenance/HashKV", "apexkv-client status"),
-        ("/v3lockpb.Lock/Lock", "apexkv-client lock"),
+        ("/etcdserverpb.Maintenance/Hash", "HashKV"),
         ("/grpc.health.v1.Health/Watch", "unknown method"),
     ] {
         let id = client.unary(path, b"");

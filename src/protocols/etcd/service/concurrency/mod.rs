@@ -1,0 +1,103 @@
+//! The Lock and Election services. The client's node runs the recipes of etcd's `concurrency` package on the client's
+//! behalf, as KV calls and watches with its permissions. So they exclude all other users of these recipes, and a change
+//! of leader is as invisible as for those calls.
+//!
+//! A name has a *queue*: the keys `NAME/LEASE`, in the order of their creation. The first one holds the lock, or leads.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `queue` | the KV requests on a queue |
+//! | `changes` | waits for a key to change |
+//! | `contender` | Lock and Campaign |
+//! | `observer` | Observe |
+//! | `single` | Unlock, Proclaim, Resign and Leader, which are one KV call each |
+
+mod changes;
+mod contender;
+mod observer;
+mod queue;
+mod single;
+
+use crate::protocols::etcd::call::{Call, Method, ReplyMessage, Step};
+use crate::protocols::etcd::service::unary::{Origin, Sender};
+use crate::protocols::etcd::status::{Code, Status};
+use std::time::Instant;
+
+/// Starts a call of these services. Its request follows.
+pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {
+    if let Origin::Client { is_grpc, .. } = &mut sender.origin {
+        // The replies to the steps are decoded here, so they must arrive whole.
+        *is_grpc = false;
+    }
+    Box::new(RecipeCall { method, stage: Stage::Open(sender) })
+}
+
+/// The steps that answer a request. Dropping it abandons them.
+trait Recipe {
+    /// As [`Call::poll`].
+    fn poll(&mut self, now: Instant) -> Result<Step, Status>;
+}
+
+struct RecipeCall {
+    method: Method,
+    stage: Stage,
+}
+
+enum Stage {
+    Open(Sender),
+    Running(Box<dyn Recipe>),
+    Ended(Status),
+}
+
+fn start(sender: Sender, method: Method, request: &[u8]) -> Result<Box<dyn Recipe>, Status> {
+    Ok(match method {
+        Method::Lock | Method::Campaign => Box::new(contender::Contender::new(sender, method, request)?),
+        Method::Observe => Box::new(observer::Observer::new(sender, request)?),
+        _ => Box::new(single::Single::new(sender, method, request)?),
+    })
+}
+
+/// Decodes the reply to a step.
+fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
+    M::decode(&reply.bytes[..]).map_err(|error| Status::new(Code::Internal, format!("a reply is malformed: {error}")))
+}
+
+/// In these services etcd gives no error a code. Those on which clients log in or try again keep theirs.
+fn as_in_etcd(status: Status) -> Status {
+    if status == Status::LEASE_NOT_FOUND || status == Status::EMPTY_KEY {
+        Status { code: Code::Unknown, ..status }
+    } else {
+        status
+    }
+}
+
+impl Call for RecipeCall {
+    fn wants_request(&self) -> bool {
+        matches!(self.stage, Stage::Open(_))
+    }
+
+    fn receive(&mut self, message: Vec<u8>) {
+        if let Stage::Open(sender) = &self.stage {
+            self.stage = start(sender.clone(), self.method, &message).map_or_else(Stage::Ended, Stage::Running);
+        }
+    }
+
+    fn end_requests(&mut self) {
+        if self.wants_request() {
+            self.stage = Stage::Ended(Status::NO_REQUEST);
+        }
+    }
+
+    fn poll(&mut self, now: Instant) -> Step {
+        let step = match &mut self.stage {
+            Stage::Open(_) => Ok(Step::Pending(None)),
+            Stage::Running(recipe) => recipe.poll(now),
+            Stage::Ended(status) => Err(status.clone()),
+        };
+        step.unwrap_or_else(|status| Step::End(as_in_etcd(status)))
+    }
+
+    fn cancel(&mut self) -> bool {
+        false
+    }
+}

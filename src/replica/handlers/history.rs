@@ -1,0 +1,122 @@
+//! How long the history keeps files on the disk.
+//!
+//! Startup rebuilds the history from the log that has no hints, and only hinted segments are retired or merged. So a
+//! node with a [`HistoryBudget`] *withholds* the hint of a segment until its last entry is below the compact revision.
+//! It also keeps the inputs of merges in which the history has previous values.
+//!
+//! **Every revision since the compact revision is then readable, unless a budget is exceeded or the disk is low.** In
+//! that case the oldest revisions go. Without a budget, hints are prompt, and the inputs of a merge stay for a while.
+
+use crate::replica::Replica;
+use crate::replica::maintenance::{HistoryBudget, HistoryRelease};
+
+/// The default budget, which is at most `1 / DISK_DIVISOR` of the disk.
+const DISK_BYTES: u64 = 2 << 30;
+const DISK_DIVISOR: u64 = 4;
+/// A corrupt entry without a hint stops a sole voter, which has no peer to repair it.
+const SOLE_VOTER_BYTES: u64 = 256 << 20;
+/// The time and the memory that startup takes follow the changes, not their bytes. So each counts at least this much.
+const CHANGE_BYTES_MIN: u64 = 1 << 10;
+/// A segment without a hint keeps its file descriptor.
+const SEGMENTS_MAX: usize = 128;
+/// Without a budget, the history may keep the inputs of a merge for this long.
+const PIN_MS: u64 = 600_000;
+/// It keeps nothing while the disk has less free space than this many segments, and the withheld hints.
+const LOW_DISK_SEGMENTS: u64 = 16;
+
+impl<C: Clone> Replica<C> {
+    /// Returns `None` if hints are prompt.
+    fn history_budget_bytes(&self) -> Option<u64> {
+        let disk = self.headroom.own;
+        let default = if self.membership().is_sole_voter(self.node.id()) { SOLE_VOTER_BYTES } else { DISK_BYTES };
+        match self.maintenance.history_budget {
+            HistoryBudget::None => None,
+            HistoryBudget::Default if disk.size == 0 => Some(default),
+            HistoryBudget::Default => Some(default.min(disk.size / DISK_DIVISOR)),
+            HistoryBudget::Bytes(bytes) => Some(bytes),
+        }
+    }
+
+    /// The first revision that anybody may still read.
+    fn first_wanted_revision(&self) -> u64 {
+        let history = self.applier.store().history();
+        history.compact_revision().max(history.oldest())
+    }
+
+    /// The first revision for which files are kept. Those before it are compacted, or would not survive a restart.
+    fn first_kept_revision(&self) -> u64 {
+        self.first_wanted_revision().max(self.log.hinted() + 1)
+    }
+
+    /// What counts against the budget.
+    pub(crate) fn history_disk_bytes(&self) -> u64 {
+        let log_bytes = self.log.unhinted().bytes.max(CHANGE_BYTES_MIN * self.applier.unhinted_changes());
+        log_bytes + self.log.bytes_pinned_from(self.first_kept_revision())
+    }
+
+    fn is_history_over_budget(&self) -> bool {
+        self.history_budget_bytes().is_some_and(|budget| self.history_disk_bytes() > budget)
+            || self.log.unhinted().segments > SEGMENTS_MAX
+    }
+
+    /// No space is reclaimed until all earlier hints are written, and a hint can be as large as its segment.
+    fn is_disk_low_for_history(&self) -> bool {
+        let hint_bytes = if self.history_budget_bytes().is_some() { self.log.unhinted().bytes } else { 0 };
+        self.is_disk_low()
+            || self.log.merges_lack_room()
+            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + hint_bytes
+    }
+
+    /// Whether the oldest revisions must go.
+    pub(crate) fn must_shorten_history(&self) -> bool {
+        self.is_disk_low_for_history() || self.is_history_over_budget() || self.maintenance.corruption.is_some()
+    }
+
+    /// Whether the hint of the segment that ends with the entry `last` must wait.
+    pub(super) fn withholds_hint_of(&self, last: u64) -> bool {
+        self.maintenance.history_budget != HistoryBudget::None
+            && last >= self.first_wanted_revision()
+            && !self.must_shorten_history()
+    }
+
+    /// Whether some sealed segment gets its hint only if the budget runs out.
+    pub(super) fn withholds_hints(&self) -> bool {
+        self.maintenance.history_budget != HistoryBudget::None
+            && self.log.unhinted().last_sealed >= Some(self.first_wanted_revision())
+            && !self.is_disk_low_for_history()
+    }
+
+    /// The length of the log, as far as it is not kept for the history.
+    pub(super) fn log_bytes_without_history(&self) -> u64 {
+        self.log.log_bytes() - if self.withholds_hints() { self.log.unhinted().bytes } else { 0 }
+    }
+
+    /// Called after a merge, whose inputs the history may pin.
+    pub(super) fn note_merged_inputs(&mut self) {
+        if self.maintenance.history_budget == HistoryBudget::None {
+            let revision = self.applier.store().history().pins_dropped();
+            self.maintenance.history_releases.push_back(HistoryRelease { due_at: self.now + PIN_MS, revision });
+        }
+    }
+
+    /// Compacts the history past the changes that pin files which must go. Returns false while chunks are left to free.
+    pub(super) fn release_dropped_files(&mut self) -> bool {
+        let history = self.applier.store().history();
+        let due = |release: &mut HistoryRelease| release.due_at <= self.now;
+        while let Some(release) = self.maintenance.history_releases.pop_front_if(due) {
+            history.compact(release.revision);
+        }
+        if self.is_disk_low_for_history() {
+            history.compact(history.pins_dropped());
+        } else if self.maintenance.history_budget != HistoryBudget::None {
+            let first_kept = self.first_kept_revision();
+            history.compact(self.log.pinning_revisions().filter(|pin| *pin < first_kept).max().unwrap_or(0));
+            // Hints go first, since they give up older revisions.
+            if self.log.unhinted().last_sealed.is_none() && self.is_history_over_budget() {
+                history.compact(self.log.pinning_revisions().filter(|pin| *pin >= first_kept).min().unwrap_or(0));
+            }
+        }
+        let has_chunks_left = history.trim();
+        !has_chunks_left
+    }
+}

@@ -1,0 +1,53 @@
+//! The part of the log that has no hints, and the inputs of merges that the history pins.
+
+use crate::storage::log::Log;
+
+/// The segments without a hint, including the active one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unhinted {
+    pub(crate) segments: usize,
+    /// Up to the end of their entries.
+    pub(crate) bytes: u64,
+    /// The last entry of the last one that is sealed.
+    pub(crate) last_sealed: Option<u64>,
+}
+
+/// A file that a merge has dropped, and that the history may pin.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::storage) struct HistoryPin {
+    /// The last revision that points into it.
+    pub(in crate::storage) revision: u64,
+    pub(in crate::storage) bytes: u64,
+}
+
+impl Log {
+    pub(crate) fn unhinted(&self) -> Unhinted {
+        let segments = self.segments.range(self.segments.partition_point(|holder| holder.hinted)..);
+        Unhinted {
+            segments: segments.len(),
+            bytes: segments.clone().map(|holder| holder.end).sum(),
+            last_sealed: segments.rev().find(|holder| holder.sealed.is_some()).map(|holder| holder.next() - 1),
+        }
+    }
+
+    /// The last entry of the first segment without a hint, if that is sealed.
+    pub(crate) fn next_hint_end(&self) -> Option<u64> {
+        let holder = self.segments.get(self.segments.partition_point(|holder| holder.hinted))?;
+        holder.sealed.map(|_| holder.next() - 1)
+    }
+
+    /// For each dropped file that the history pins, the last revision that does so.
+    pub(crate) fn pinning_revisions(&self) -> impl Iterator<Item = u64> {
+        self.merging.history_pins.iter().map(|pin| pin.revision)
+    }
+
+    /// The length of the dropped files that the revisions from `first` on pin.
+    pub(crate) fn bytes_pinned_from(&self, first: u64) -> u64 {
+        self.merging.history_pins.iter().filter(|pin| pin.revision >= first).map(|pin| pin.bytes).sum()
+    }
+
+    /// Tells merges whether hints lag far behind on purpose; see [`merge`](crate::storage::compaction::merge).
+    pub(crate) fn set_hints_withheld(&mut self, are_withheld: bool) {
+        self.merging.are_hints_withheld = are_withheld;
+    }
+}
