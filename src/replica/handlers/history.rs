@@ -9,6 +9,7 @@
 
 use crate::replica::Replica;
 use crate::replica::maintenance::{HistoryBudget, HistoryRelease};
+use crate::storage::log::jobs::MergeJob;
 
 /// The default budget, which is at most `1 / DISK_DIVISOR` of the disk.
 const DISK_BYTES: u64 = 2 << 30;
@@ -48,10 +49,15 @@ impl<C: Clone> Replica<C> {
         self.first_wanted_revision().max(self.log.hinted() + 1)
     }
 
+    /// The inputs of merges that only the history keeps on the disk.
+    fn pinned_history_bytes(&self) -> u64 {
+        self.log.bytes_pinned_from(self.first_kept_revision())
+    }
+
     /// What counts against the budget.
     pub(crate) fn history_disk_bytes(&self) -> u64 {
         let log_bytes = self.log.unhinted().bytes.max(CHANGE_BYTES_MIN * self.applier.unhinted_changes());
-        log_bytes + self.log.bytes_pinned_from(self.first_kept_revision())
+        log_bytes + self.pinned_history_bytes()
     }
 
     fn is_history_over_budget(&self) -> bool {
@@ -59,17 +65,22 @@ impl<C: Clone> Replica<C> {
             || self.log.unhinted().segments > SEGMENTS_MAX
     }
 
-    /// No space is reclaimed until all earlier hints are written, and a hint can be as large as its segment.
-    fn is_disk_low_for_history(&self) -> bool {
-        let hint_bytes = if self.history_budget_bytes().is_some() { self.log.unhinted().bytes } else { 0 };
+    /// Whether the disk would be low with so many more bytes on it.
+    fn is_disk_low_with(&self, bytes: u64) -> bool {
         self.is_disk_low()
             || self.log.merges_lack_room()
-            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + hint_bytes
+            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + bytes
+    }
+
+    /// No space is reclaimed until all earlier hints are written, and a hint can be as large as its segment.
+    fn is_disk_low_for_hints(&self) -> bool {
+        self.is_disk_low_with(self.log.unhinted().bytes)
     }
 
     /// Whether the oldest revisions must go.
     pub(crate) fn must_shorten_history(&self) -> bool {
-        self.is_disk_low_for_history() || self.is_history_over_budget() || self.maintenance.corruption.is_some()
+        let must_retire_corruption = self.log.hinted() < self.maintenance.corrupt_through;
+        self.is_disk_low_for_hints() || self.is_history_over_budget() || must_retire_corruption
     }
 
     /// Whether the hint of the segment that ends with the entry `last` must wait.
@@ -83,12 +94,22 @@ impl<C: Clone> Replica<C> {
     pub(super) fn withholds_hints(&self) -> bool {
         self.maintenance.history_budget != HistoryBudget::None
             && self.log.unhinted().last_sealed >= Some(self.first_wanted_revision())
-            && !self.is_disk_low_for_history()
+            && !self.is_disk_low_for_hints()
     }
 
     /// The length of the log, as far as it is not kept for the history.
     pub(super) fn log_bytes_without_history(&self) -> u64 {
-        self.log.log_bytes() - if self.withholds_hints() { self.log.unhinted().bytes } else { 0 }
+        self.log.log_bytes() - if self.history_budget_bytes().is_some() { self.log.unhinted().bytes } else { 0 }
+    }
+
+    /// Puts off a merge whose inputs the history would pin beyond its budget. Returns whether it did. Such a merge
+    /// frees nothing yet, and would push out the very revisions that have made the garbage.
+    pub(super) fn defer_merge(&mut self, job: &MergeJob) -> bool {
+        if self.maintenance.history_budget == HistoryBudget::None || self.is_disk_low_for_hints() {
+            return false;
+        }
+        let room = self.history_budget_bytes().unwrap_or(0).saturating_sub(self.history_disk_bytes());
+        self.log.defer_pinned_inputs(job, self.first_kept_revision(), room)
     }
 
     /// Called after a merge, whose inputs the history may pin.
@@ -106,13 +127,14 @@ impl<C: Clone> Replica<C> {
         while let Some(release) = self.maintenance.history_releases.pop_front_if(due) {
             history.compact(release.revision);
         }
-        if self.is_disk_low_for_history() {
+        if self.is_disk_low_with(0) {
             history.compact(history.pins_dropped());
         } else if self.maintenance.history_budget != HistoryBudget::None {
             let first_kept = self.first_kept_revision();
             history.compact(self.log.pinning_revisions().filter(|pin| *pin < first_kept).max().unwrap_or(0));
             // Hints go first, since they give up older revisions.
-            if self.log.unhinted().last_sealed.is_none() && self.is_history_over_budget() {
+            let pins_too_much = self.history_budget_bytes() < Some(self.pinned_history_bytes());
+            if self.log.unhinted().last_sealed.is_none() && pins_too_much {
                 history.compact(self.log.pinning_revisions().filter(|pin| *pin >= first_kept).min().unwrap_or(0));
             }
         }

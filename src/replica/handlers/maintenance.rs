@@ -146,6 +146,7 @@ impl<C: Clone> Replica<C> {
         self.log.set_hints_withheld(are_hints_withheld);
         if self.maintenance.merge.may_begin(self.now)
             && let Some(job) = self.log.next_merge(self.is_disk_low()).or_else(|| self.tombstone_merge())
+            && !self.defer_merge(&job)
         {
             self.maintenance.merge.running = true;
             self.actions.merge = Some(job);

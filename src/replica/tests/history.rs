@@ -248,3 +248,21 @@ fn writes_that_change_no_key_of_a_client_compact_no_revision() {
     assert!(node.replica.log.first() > revision + 50);
     assert_eq!(node.replica.applier.store().history().oldest(), revision + 1);
 }
+
+#[test]
+fn merges_do_not_push_out_the_revision_before_a_large_delete() {
+    let mut node = lasting_node(4 << 20);
+    overwrite(&mut node, 0..=255, 1);
+    node.replica.applier.store().history().set_compact_revision(u64::MAX);
+    let (before, _) = overwrite(&mut node, [255; 150], 1);
+    node.replica.applier.store().history().set_compact_revision(before);
+    let keys: Vec<u8> = (0..255).filter(|key| key % 4 < 3).collect();
+    propose(&mut node, &keys.chunks(1).map(|key| Operation::Remove { key }).collect::<Vec<_>>());
+    pass(&mut node, 60_000);
+    assert_eq!(byte_at(&node, before), Some(1));
+
+    node.replica.applier.store().history().set_compact_revision(u64::MAX);
+    pass(&mut node, 60_000);
+    let (file_bytes, live_bytes) = node.replica.log.file_bytes();
+    assert!(file_bytes < 2 * live_bytes, "{file_bytes} bytes hold {live_bytes}");
+}
