@@ -712,6 +712,10 @@ impl<J: Job> Scheduler<J> {
             let is_contested = queue.conflicts >= conflicts_to_contest
                 && !queue.waiting.is_empty()
                 && group.repetition != Repetition::Futile;
+            // Of a chain of puts, only the last has the key in its group.
+            let link = queue.waiting.front().filter(|task| is_contested && task.job.may_follow());
+            let link_key: Option<Arc<[Key]>> =
+                link.and_then(|task| task.job.likely_key()).map(|key| [key.into()].into());
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             } else if is_conflict {
@@ -719,7 +723,7 @@ impl<J: Job> Scheduler<J> {
             } else {
                 self.turns.push_back(client);
             }
-            self.set_contest(client, is_contested.then_some(&group.keys));
+            self.set_contest(client, is_contested.then_some(link_key.as_ref().unwrap_or(&group.keys)));
             if !is_contested {
                 continue;
             }
