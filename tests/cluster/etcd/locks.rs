@@ -156,3 +156,18 @@ fn an_observer_sees_each_value_of_each_leader() {
     call(&mut client, "election/campaign", &campaign(3, "e"));
     expect("e");
 }
+
+#[test]
+fn a_call_that_was_repeated_meanwhile_writes_the_key_again_before_it_succeeds() {
+    let etcd = with_leases();
+    let mut client = etcd.gateway(0);
+    call(&mut client, "lock/lock", &lock(1));
+    let waiter = etcd.call_aside(1, "lock/lock", lock(2));
+    etcd.wait_for_queue(0, &[1, 2]);
+    // The late write of an abandoned call, whose removal depends on this revision.
+    let late = revision(&call(&mut client, "kv/put", &json!({"key": encode("l/2"), "lease": 2})));
+    etcd.unlock(0, 1);
+    joined(waiter).expect("it is next");
+    let held = call(&mut client, "kv/range", &json!({"key": encode("l/2")}));
+    assert!(number(&held["kvs"][0]["mod_revision"]) > late);
+}

@@ -37,7 +37,7 @@ pub(super) fn hash(job: &Job, revision: i64, context: &kv::Context<'_>) -> Resul
     require_admin(job).map_err(kv::Failure::Status)?;
     let (_, headers) = job.member();
     let reported = headers.revision();
-    let revision = if revision > 0 { revision as u64 } else { reported };
+    let revision = if revision > 0 { revision } else { context.header.revision } as u64;
     if revision <= reported && revision > context.values.store.applied() {
         return Err(kv::Failure::Later);
     }

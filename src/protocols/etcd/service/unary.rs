@@ -182,6 +182,11 @@ impl Unary {
         }
     }
 
+    /// Whether it is between two attempts, and so has had no effect.
+    pub(super) fn is_paused(&self) -> bool {
+        matches!(self.state, UnaryState::Paused(..))
+    }
+
     /// Abandons the reply. Returns whether work for the call is still under way, here or at the leader.
     pub(super) fn cancel(&self) -> bool {
         self.job.is_abandoned.store(true, Relaxed);

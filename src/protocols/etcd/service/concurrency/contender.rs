@@ -1,12 +1,12 @@
 //! Lock and Campaign: enter the queue, and answer once no key is ahead.
 //!
-//! A call that its client abandons takes its key out of the queue. One that ends because this node stops or has no
-//! leader leaves it, so that a repetition at another node finds its place. **Each call writes the key, and removes only
+//! A call that its client abandons takes its key out of the queue. One that ends because this node stops or is cut
+//! off leaves it, so that a repetition at another node finds its place. **Each call writes the key, and removes only
 //! what it has written:** a node may notice long after such a repetition that its own connection is dead.
 
 use super::changes::{Change, Changes};
 use super::queue::{self, Queue, Sighting};
-use super::{Recipe, parse};
+use super::recipe::{Recipe, outwaits, parse};
 use crate::protocols::etcd::call::{Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::{
     CampaignRequest, CampaignResponse, FilterType, KeyValue, LeaderKey, LeaseGrantRequest, LeaseGrantResponse,
@@ -16,7 +16,6 @@ use crate::protocols::etcd::service::job::message;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::workers::BoxedTask;
-use crate::service::standing::Standing;
 use prost::Message as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -38,6 +37,8 @@ pub(super) struct Contender {
     phase: Phase,
     /// The key as this call has written it, while it must go if the call is abandoned.
     written: Option<KeyValue>,
+    /// The request has named no lease, so no repetition can find the key.
+    has_own_lease: bool,
 }
 
 enum Phase {
@@ -61,7 +62,9 @@ impl Contender {
             *deadline = None;
         }
         let queue = Queue::named(&request.name);
-        let mut contender = Contender { sender, method, request, queue, phase: Phase::Ended, written: None };
+        let has_own_lease = request.lease == 0;
+        let mut contender =
+            Contender { sender, method, request, queue, phase: Phase::Ended, written: None, has_own_lease };
         contender.phase = contender.next_call()?;
         Ok(contender)
     }
@@ -99,7 +102,7 @@ impl Contender {
             };
             let ended = std::mem::replace(&mut self.phase, Phase::Ended);
             self.phase = match (result, ended) {
-                (Err(status), _) if status == Status::TIMED_OUT && self.is_node_serving() => self.next_call()?,
+                (Err(status), _) if outwaits(&self.sender, &status) => self.next_call()?,
                 (Err(status), _) => return Err(status),
                 (Ok(reply), Phase::Granting(_)) => {
                     self.request.lease = parse::<LeaseGrantResponse>(&reply)?.id;
@@ -118,17 +121,18 @@ impl Contender {
                     let Sighting { header, own, other: ahead } = parse::<TxnResponse>(&reply)?.into();
                     let created = self.written.as_ref().map(|written| written.create_revision);
                     let own = own.filter(|own| Some(own.create_revision) == created).ok_or(EXPIRED)?;
-                    let Some(ahead) = ahead else { return Ok(self.succeed(header, own)) };
-                    let deletions = [ahead.key, own.key].map(|key| deletion_of(key, header.revision));
-                    Phase::Waiting(Changes::watch(&self.sender, deletions.into())?)
+                    if let Some(ahead) = ahead {
+                        let deletions = [ahead.key, own.key].map(|key| deletion_of(key, header.revision));
+                        Phase::Waiting(Changes::watch(&self.sender, deletions.into())?)
+                    } else if self.written.take().is_some_and(|written| written.mod_revision == own.mod_revision) {
+                        return Ok(self.succeed(header, own));
+                    } else {
+                        // Another call has written the key since, and could still remove it.
+                        self.next_call()?
+                    }
                 }
             };
         }
-    }
-
-    fn is_node_serving(&self) -> bool {
-        let services = &self.sender.services;
-        services.standing() == Standing::Serving && !services.node().is_stopping.load(SeqCst)
     }
 
     fn succeed(&mut self, header: ResponseHeader, own: KeyValue) -> Step {
@@ -154,7 +158,7 @@ impl Recipe for Contender {
         let step = self.advance(now);
         if let Err(status) = &step {
             self.phase = Phase::Ended;
-            if status.code == Code::Unavailable {
+            if status.code == Code::Unavailable && !self.has_own_lease {
                 self.written = None;
             }
         }
@@ -165,7 +169,7 @@ impl Recipe for Contender {
 impl Drop for Contender {
     fn drop(&mut self) {
         let entering = match std::mem::replace(&mut self.phase, Phase::Ended) {
-            Phase::Entering(call) => Some(call),
+            Phase::Entering(call) if !call.is_paused() => Some(call),
             _ => None,
         };
         let written = self.written.take();

@@ -6,6 +6,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `recipe` | what all calls share |
 //! | `queue` | the KV requests on a queue |
 //! | `changes` | waits for a key to change |
 //! | `contender` | Lock and Campaign |
@@ -16,11 +17,13 @@ mod changes;
 mod contender;
 mod observer;
 mod queue;
+mod recipe;
 mod single;
 
-use crate::protocols::etcd::call::{Call, Method, ReplyMessage, Step};
+use crate::protocols::etcd::call::{Call, Method, Step};
 use crate::protocols::etcd::service::unary::{Origin, Sender};
 use crate::protocols::etcd::status::{Code, Status};
+use recipe::Recipe;
 use std::time::Instant;
 
 /// Starts a call of these services. Its request follows.
@@ -30,12 +33,6 @@ pub(super) fn open(mut sender: Sender, method: Method) -> Box<dyn Call> {
         *is_grpc = false;
     }
     Box::new(RecipeCall { method, stage: Stage::Open(sender) })
-}
-
-/// The steps that answer a request. Dropping it abandons them.
-trait Recipe {
-    /// As [`Call::poll`].
-    fn poll(&mut self, now: Instant) -> Result<Step, Status>;
 }
 
 struct RecipeCall {
@@ -55,11 +52,6 @@ fn start(sender: Sender, method: Method, request: &[u8]) -> Result<Box<dyn Recip
         Method::Observe => Box::new(observer::Observer::new(sender, request)?),
         _ => Box::new(single::Single::new(sender, method, request)?),
     })
-}
-
-/// Decodes the reply to a step.
-fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
-    M::decode(&reply.bytes[..]).map_err(|error| Status::new(Code::Internal, format!("a reply is malformed: {error}")))
 }
 
 /// In these services etcd gives no error a code. Those on which clients log in or try again keep theirs.

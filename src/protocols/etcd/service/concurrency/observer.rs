@@ -2,7 +2,7 @@
 
 use super::changes::{Change, Changes};
 use super::queue::Queue;
-use super::{Recipe, parse};
+use super::recipe::{Recipe, outwaits, parse};
 use crate::protocols::etcd::call::{Method, Step};
 use crate::protocols::etcd::messages::{
     Event, EventType, KeyValue, LeaderRequest, LeaderResponse, RangeResponse, ResponseHeader, WatchCreateRequest,
@@ -95,6 +95,10 @@ impl Recipe for Observer {
                 Phase::Reading(call) => {
                     let mut reply: RangeResponse = match call.poll(now) {
                         UnaryStep::Pending(time) => return Ok(Step::Pending(Some(time))),
+                        UnaryStep::Done(Err(status)) if outwaits(&self.sender, &status) => {
+                            self.read_again()?;
+                            continue;
+                        }
                         UnaryStep::Done(result) => parse(&result?)?,
                     };
                     let first = reply.kvs.pop();

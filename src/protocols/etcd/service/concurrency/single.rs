@@ -1,7 +1,7 @@
 //! Unlock, Proclaim, Resign and Leader: one KV call each.
 
 use super::queue::{self, Queue};
-use super::{Recipe, parse};
+use super::recipe::{Recipe, parse};
 use crate::protocols::etcd::call::{Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::{
     DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,

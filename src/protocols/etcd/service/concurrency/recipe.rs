@@ -1,0 +1,25 @@
+//! What all recipes share.
+
+use crate::protocols::etcd::call::{ReplyMessage, Step};
+use crate::protocols::etcd::service::unary::{Origin, Sender};
+use crate::protocols::etcd::status::{Code, Status};
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Instant;
+
+/// The steps that answer a request. Dropping it abandons them.
+pub(super) trait Recipe {
+    /// As [`Call::poll`](crate::protocols::etcd::call::Call::poll).
+    fn poll(&mut self, now: Instant) -> Result<Step, Status>;
+}
+
+/// Decodes the reply to a step.
+pub(super) fn parse<M: prost::Message + Default>(reply: &ReplyMessage) -> Result<M, Status> {
+    M::decode(&reply.bytes[..]).map_err(|error| Status::new(Code::Internal, format!("a reply is malformed: {error}")))
+}
+
+/// Whether a waiting call goes on after a step has failed: it does unless its client is better off at another node.
+pub(super) fn outwaits(sender: &Sender, status: &Status) -> bool {
+    let Origin::Client { requires_leader, leaves_at, .. } = sender.origin else { return false };
+    let is_passing = *status == Status::TIMED_OUT || (*status == Status::NO_LEADER && !requires_leader);
+    is_passing && sender.services.standing() < leaves_at && !sender.services.node().is_stopping.load(SeqCst)
+}
