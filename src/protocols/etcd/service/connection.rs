@@ -1,11 +1,12 @@
 //! The calls of one connection.
 
 use crate::protocols::etcd::call::{Call, Head, Method, Service, Step};
+use crate::protocols::etcd::service::catch_up::AfterCatchUp;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::{self, Logins};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
-use crate::protocols::etcd::service::{cluster, concurrency};
+use crate::protocols::etcd::service::{cluster, concurrency, token};
 use crate::protocols::etcd::status::Status;
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
@@ -50,10 +51,36 @@ impl Services {
     }
 }
 
+#[derive(Clone)]
 struct Connection {
     services: Arc<Services>,
     logins: Arc<Logins>,
     address: IpAddr,
+}
+
+impl Connection {
+    fn sender(&self, head: &Head, principal: Arc<Principal>) -> Sender {
+        let Head { deadline, requires_leader, leaves_at, is_grpc, .. } = *head;
+        let origin = Origin::Client { deadline, requires_leader, leaves_at, is_grpc };
+        Sender { services: Arc::clone(&self.services), principal, origin, wake: Arc::clone(&head.wake) }
+    }
+
+    fn start(&self, mut head: Head) -> Result<Box<dyn Call>, Status> {
+        let method = head.method;
+        let principal = self.logins.principal(head.token.take(), method)?;
+        if method == Method::Watch {
+            return Ok(self.services.watch(principal, head.wake, head.requires_leader, head.is_grpc)?);
+        }
+        let sender = self.sender(&head, principal);
+        if method == Method::LeaseKeepAlive {
+            return Ok(Box::new(KeepAlives::new(sender)));
+        }
+        if method.is_recipe() {
+            return Ok(concurrency::open(sender, method));
+        }
+        let login = (method == Method::Authenticate).then(|| (Arc::clone(&self.logins), Arc::clone(&sender.principal)));
+        Ok(Box::new(UnaryCall { method, stage: Stage::Open(sender), login }))
+    }
 }
 
 impl Service for Connection {
@@ -63,25 +90,24 @@ impl Service for Connection {
             return Err(Status::NO_LEADER);
         }
         // A client that logs in again may still send its old token.
-        let token = if head.method == Method::Authenticate { None } else { head.token.take() };
-        if token.is_some() {
-            login::load_key(&self.services);
+        if head.method == Method::Authenticate {
+            head.token = None;
         }
-        let principal = self.logins.principal(token, self.services.member().is_some())?;
-        let Head { method, deadline, requires_leader, leaves_at, is_grpc, wake, .. } = head;
-        if method == Method::Watch {
-            return Ok(self.services.watch(principal, wake, requires_leader, is_grpc)?);
+        let lacks_key = head.token.as_deref().is_some_and(token::is_encrypted) && !login::load_key(&self.services);
+        if !lacks_key {
+            return self.start(head);
         }
-        let origin = Origin::Client { deadline, requires_leader, leaves_at, is_grpc };
-        let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake };
-        if method == Method::LeaseKeepAlive {
-            return Ok(Box::new(KeepAlives::new(sender)));
+        if head.method == Method::Watch && self.services.member().is_none() {
+            // It fails in the way that makes its client resume it.
+            return self.start(head);
         }
-        if method.is_recipe() {
-            return Ok(concurrency::open(sender, method));
-        }
-        let login = (method == Method::Authenticate).then(|| (Arc::clone(&self.logins), Arc::clone(&sender.principal)));
-        Ok(Box::new(UnaryCall { method, stage: Stage::Open(sender), login }))
+        let sender = self.sender(&head, self.logins.principal(None, head.method)?);
+        let connection = self.clone();
+        let start = move || {
+            login::load_key(&connection.services);
+            connection.start(head)
+        };
+        AfterCatchUp::open(sender, Box::new(start))
     }
 
     fn must_close(&self) -> bool {

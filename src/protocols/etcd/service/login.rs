@@ -1,11 +1,11 @@
 //! Who makes a call: the user in its token, else the user in the client's certificate, else nobody.
 
 use crate::dispatch::token_key;
-use crate::protocols::etcd::call::ReplyMessage;
+use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback, message};
 use crate::protocols::etcd::service::node::Services;
-use crate::protocols::etcd::service::token::{KEY_BYTES, Login, Tokens, Unusable};
+use crate::protocols::etcd::service::token::{KEY_BYTES, Tokens, Unusable};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::users::caller::{Caller, Principal, is_certifiable};
 use crate::service::users::identity::ClientIdentity;
@@ -63,38 +63,31 @@ impl Logins {
 
     /// Returns the principal of a call. A wrong token gives one without permissions, and counts as a failed login: the
     /// node that runs the call denies it, since this one may not know the user yet.
-    pub(super) fn principal(&self, token: Option<Vec<u8>>, has_state: bool) -> Result<Arc<Principal>, Status> {
+    pub(super) fn principal(&self, token: Option<Vec<u8>>, method: Method) -> Result<Arc<Principal>, Status> {
         let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(Arc::clone(&self.certified)) };
         let now = unix_seconds();
         let mut last = self.last.lock();
-        let known = last.as_mut().filter(|known| known.token == token);
-        let opened = match &known {
-            Some(known) if known.opened_at == now => None,
-            _ => Some(self.tokens.open(&token, now)),
-        };
-        match (opened, known) {
-            (Some(Err(Unusable::NoKey)), _) if !has_state => Err(Status::NO_LEADER),
-            (Some(Err(_)), _) => {
-                *last = None;
-                self.candidate(&[], &[])
+        if let Some(known) = last.as_mut().filter(|known| known.token == token)
+            && (known.opened_at == now || self.tokens.open(&token, now).is_ok())
+        {
+            known.opened_at = now;
+            if self.caller.is_unauthenticated() {
+                self.caller.try_log_in(&known.principal);
             }
-            (_, Some(known)) => {
-                known.opened_at = now;
-                if self.caller.is_unauthenticated() {
-                    self.caller.try_log_in(&known.principal);
-                }
-                Ok(Arc::clone(&known.principal))
-            }
-            (opened, None) => {
-                let Login { name, secret } = opened.and_then(Result::ok).unwrap_or_default();
-                let principal = self.candidate(&name, &secret)?;
-                if !self.caller.try_log_in(&principal) {
-                    self.fail();
-                }
-                *last = Some(KnownToken { token, principal: Arc::clone(&principal), opened_at: now });
-                Ok(principal)
-            }
+            return Ok(Arc::clone(&known.principal));
         }
+        let (login, opened_at) = match self.tokens.open(&token, now) {
+            Ok(login) => (login, now),
+            // etcd needs no token for a keep-alive, so libraries do not log in again, and would lose their leases.
+            Err(Unusable::Expired(login)) if method == Method::LeaseKeepAlive => (login, 0),
+            Err(_) => return self.candidate(&[], &[]),
+        };
+        let principal = self.candidate(&login.name, &login.secret)?;
+        if !self.caller.try_log_in(&principal) {
+            self.fail();
+        }
+        *last = Some(KnownToken { token, principal: Arc::clone(&principal), opened_at });
+        Ok(principal)
     }
 
     /// Says why the client's certificate does not log in, and what would help, unless the client logs in otherwise.
@@ -170,18 +163,17 @@ impl Logins {
 /// Returns the key of the tokens, if this node has applied it.
 fn stored_key(services: &Services) -> Option<Vec<u8>> {
     let (attached, _) = services.member()?;
-    let found = attached.values.store.lookup(TOKEN_KEY)?;
-    let mut key = Vec::new();
-    attached.values.read(TOKEN_KEY, &found, 0..found.value_bytes, &mut key).ok()?;
-    Some(key)
+    attached.values.get(TOKEN_KEY).map(|(_, key)| key)
 }
 
-pub(super) fn load_key(services: &Services) {
+/// Returns whether this node has the key now.
+pub(super) fn load_key(services: &Services) -> bool {
     if !services.tokens.has_key()
         && let Some(key) = stored_key(services)
     {
         services.tokens.learn_key(&key);
     }
+    services.tokens.has_key()
 }
 
 /// Whether the leader must create the key of the tokens.

@@ -16,12 +16,14 @@
 //! | `connection`, `login`, `token` | the calls of a connection, and who makes them |
 //! | `operation`, `job` | a decoded unary call; what its attempts share, and why they fail |
 //! | `unary` | finds the leader, and tries again while that is safe |
+//! | `catch_up` | holds a call back until this node is up to date |
 //! | `attempt`, `remote` | one try on this node, and one at another |
 //! | `wire`, `forwarded` | calls on the forwarding link, and the thread that polls those of other nodes |
 //! | `lease`, `keep_alive`, `cluster` | the Lease service; Status, MemberList, Alarm and health |
 //! | `concurrency`, `maintenance` | the Lock and Election services; the calls of operators' tools |
 
 mod attempt;
+mod catch_up;
 mod cluster;
 mod concurrency;
 mod connection;

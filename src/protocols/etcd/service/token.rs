@@ -31,7 +31,7 @@ pub(super) struct Login {
 /// Why a token stands for no login, although it is no guess.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Unusable {
-    Expired,
+    Expired(Login),
     /// This node does not have the key yet.
     NoKey,
 }
@@ -88,7 +88,7 @@ impl Tokens {
         let id = (login.name.clone(), issued);
         let last = uses.last.get(&id).map_or(issued, |last| issued.max(*last));
         if now > last.saturating_add(self.ttl) {
-            return Err(Unusable::Expired);
+            return Err(Unusable::Expired(login));
         }
         uses.last.insert(id, now);
         if uses.last.len() >= uses.sweep_at {
@@ -97,6 +97,10 @@ impl Tokens {
         }
         Ok(login)
     }
+}
+
+pub(super) fn is_encrypted(token: &[u8]) -> bool {
+    token.starts_with(PREFIX.as_bytes())
 }
 
 /// Returns the time of the login, and the login.

@@ -30,16 +30,16 @@ fn token() -> Vec<u8> {
 fn a_secret_or_token_that_crossed_the_network_unencrypted_is_refused() {
     assert!(
         logins("127.0.0.1")
-            .principal(Some(token()), true)
+            .principal(Some(token()), Method::Range)
             .is_ok_and(|principal| principal.permissions().include(Need::Admin))
     );
     let remote = logins("192.0.2.1");
-    for refused in [remote.requested(&request()), remote.principal(Some(token()), true)] {
+    for refused in [remote.requested(&request()), remote.principal(Some(token()), Method::Range)] {
         assert!(
             refused.is_err_and(|status| status.message.contains("unencrypted") && !status.message.contains(SECRET))
         );
     }
-    assert!(remote.principal(None, true).is_ok_and(|principal| principal.identity.name().is_none()));
+    assert!(remote.principal(None, Method::Range).is_ok_and(|principal| principal.identity.name().is_none()));
 }
 
 #[test]
@@ -49,11 +49,11 @@ fn each_wrong_token_counts_once_and_after_three_no_other_is_tried() {
         assert!(!logins.has_failed_too_often());
         assert!(
             logins
-                .principal(Some(wrong.into()), true)
+                .principal(Some(wrong.into()), Method::Range)
                 .is_ok_and(|principal| !principal.permissions().include(Need::User))
         );
     }
-    assert!(logins.has_failed_too_often() && logins.principal(Some(token()), true).is_err());
+    assert!(logins.has_failed_too_often() && logins.principal(Some(token()), Method::Range).is_err());
 }
 
 #[test]
@@ -73,11 +73,13 @@ fn wrong_secrets_count_before_the_leader_has_answered() {
 }
 
 #[test]
-fn an_expired_token_has_no_permissions_and_is_no_guess() {
+fn an_expired_token_only_keeps_leases_alive_and_is_no_guess() {
     let logins = logins("127.0.0.1");
     for issued in 0..5 {
         let token = logins.tokens.issue("root", SECRET.as_bytes(), issued).into_bytes();
-        let principal = logins.principal(Some(token), true).expect("the connection stays open");
+        let renewing = logins.principal(Some(token.clone()), Method::LeaseKeepAlive);
+        assert!(renewing.is_ok_and(|principal| principal.permissions().include(Need::User)));
+        let principal = logins.principal(Some(token), Method::Range).expect("the connection stays open");
         assert!(!principal.permissions().include(Need::User));
     }
     assert!(!logins.has_failed_too_often());

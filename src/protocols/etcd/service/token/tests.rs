@@ -27,8 +27,8 @@ fn a_token_lasts_at_each_node_while_it_is_used_there() {
     for now in [990, 1_300, 1_600, 1_900] {
         assert_eq!(used.open(token.as_bytes(), now), ann());
     }
-    assert_eq!(used.open(token.as_bytes(), 2_201), Err(Unusable::Expired));
-    assert_eq!(node(1).open(token.as_bytes(), 1_301), Err(Unusable::Expired));
+    assert_eq!(used.open(token.as_bytes(), 2_201), ann().and_then(|login| Err(Unusable::Expired(login))));
+    assert_eq!(node(1).open(token.as_bytes(), 1_301), ann().and_then(|login| Err(Unusable::Expired(login))));
 }
 
 #[test]
