@@ -46,6 +46,11 @@
 //! value. The server's `docs/storage-format.md` lists the types, and the system keys that hold the elements of
 //! collections and the other Redis databases.
 //!
+//! A *time record* sets the system key `ff "apexkv" 00 09 "backup-time"` to the cluster's clock and the Unix time of
+//! the state (u64 each, in ms). It counts only if its version is the index in the header.
+//!
+//! `etcdctl snapshot save` gets a backup, zeros up to a multiple of 512 bytes, and the SHA-256 of both.
+//!
 //! A program that was written for release 0.1.0 stores the same records under version 2. That file restores just as
 //! well, because the level record decides. Release 0.1.0 refuses both: the first as too new, the second as corrupt.
 
@@ -187,7 +192,7 @@ impl Trailer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OpenedBackup {
     id: u64,
-    header: Header,
+    pub(crate) header: Header,
     bytes: u64,
 }
 
@@ -206,7 +211,7 @@ pub(crate) fn decode_opened(status: Status, payload: &[u8]) -> Result<OpenedBack
 /// A backup stream; see [`crate::Client::backup`]. The node keeps the snapshot until the connection closes.
 #[derive(Debug)]
 pub struct Backup {
-    connection: Connection,
+    pub(crate) connection: Connection,
     opened: OpenedBackup,
     timeout: Duration,
     position: u64,

@@ -123,7 +123,7 @@ impl Client {
     }
 
     /// Tells the cluster that a backup is safely stored, for the metric `apexkv_last_backup_timestamp_seconds`. `age`
-    /// is the time since the call of [`Client::backup`]. Needs an admin and feature level 2.
+    /// is the time since the call of [`Client::backup`]. Needs feature level 2.
     pub fn record_backup(&mut self, age: Duration) -> Result<(), Error> {
         let kind = Kind { effect: Effect::Harmless, ..Kind::read(Command::Backup) };
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);

@@ -14,12 +14,15 @@
 //! | `lease`, `lease_id` | [`Lease`], [`Lock`] and [`Registration`] |
 //! | `cancel`, `clock` | [`Cancel`]; a clock that runs during suspend |
 //! | [`backup`], `backup_file` | backups as a stream and as a file |
+//! | `archive` | continuous backups: their requests and files; needs the cargo feature `backup-file` |
 //! | `user` | users and permissions; needs the cargo feature `users`, which logging in does not |
 //! | [`tls`] | certificates and TLS sessions; needs the cargo feature `tls` |
 //! | `input` | lenient parsing of user input, for the ApexKV binaries |
 //! | [`text`], [`testing`] | bytes as printable text; an in-memory node for tests |
 #![doc = include_str!("../README.md")]
 
+#[cfg(feature = "backup-file")]
+pub mod archive;
 mod attempt;
 pub mod backup;
 #[cfg(feature = "backup-file")]

@@ -164,6 +164,7 @@
 //! closes the connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request
 //! has no effect.
 
+pub mod archive;
 pub mod coordination;
 pub mod export;
 

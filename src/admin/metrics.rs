@@ -7,6 +7,7 @@ use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::{RoleName, quorum};
 use crate::replica::position::Position;
 use crate::runtime::log_output;
+use crate::service::archivers;
 use crate::service::clock::machine_time;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::LAST_BACKUP;
@@ -132,6 +133,17 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
             let help = "When the last stored backup began, in seconds since the Unix epoch; 0 if none is recorded.";
             text.gauge("last_backup_timestamp_seconds", help, (began_ms / 1000) as f64);
         }
+    }
+    for (user, archive) in archivers::list(&member.store, member.cluster) {
+        let labels = format!("{{user=\"{}\",archive=\"{}\"}}", label(&user), archive.id);
+        let help = "The newest time that a continuous backup can restore, in seconds since the Unix epoch.";
+        text.gauge(&format!("archive_timestamp_seconds{labels}"), help, (archive.unix_ms / 1000) as f64);
+        text.gauge(
+            &format!("archive_revision{labels}"),
+            "The last revision in a continuous backup.",
+            archive.index as f64,
+        );
+        text.gauge(&format!("archive_gaps{labels}"), "Number of gaps in a continuous backup.", archive.gaps as f64);
     }
     if position.role != Some(RoleName::Leader) {
         return;

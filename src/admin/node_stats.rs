@@ -16,6 +16,7 @@ use crate::replica::headroom::DiskSpace;
 use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
+use crate::service::archivers;
 use crate::service::topology::DOWN_AFTER;
 use crate::storage::files::membership::{LEVEL_MAX, Member, Role};
 use parking_lot::Mutex;
@@ -106,6 +107,9 @@ impl StatsBoard {
         loop {
             self.publish_majority_space();
             self.publish_compact_revision();
+            if let Some(member) = self.status.member.get() {
+                archivers::publish(&member.store, member.cluster);
+            }
             let pause = self.space_interval();
             let left = end.saturating_duration_since(Instant::now());
             std::thread::sleep(pause.min(left));

@@ -77,8 +77,8 @@ pub(crate) struct AddedFlags {
     /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
-    /// Disk space with which the history lasts until etcd's Compact, also across restarts; 0 for none [default: with
-    /// --listen-etcd 2GiB, at most 1/4 of the disk, and 256MiB on a sole voter; otherwise 0]
+    /// Disk space with which the history lasts until etcd's Compact, and until `backup --follow` has it; 0 for none
+    /// [default: with --listen-etcd or such a backup 2GiB, at most 1/4 of the disk, and 256MiB on a sole voter; otherwise 0]
     ///
     /// A change counts as at least 1KiB. Beyond this size or 128 segments, and on a low disk, the oldest revisions go.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_DISK_BYTES", display_order = 29)]

@@ -327,6 +327,9 @@ const EXAMPLES: &str = "Three nodes on one machine, one per terminal:\n  \
     apexkv forget DIR PEER                          readmit a peer that is refused as an old copy\n  \
     apexkv backup DIR FILE                          back up a survivor after permanent quorum loss\n  \
     apexkv restore FILE [flags of the node]         create a member of a new cluster from a backup\n\n\
+    Tools for the directory of apexkv-client backup --follow:\n  \
+    apexkv timeline DIR                             show what can be restored, and find an accident\n  \
+    apexkv export DIR [PREFIX] --until TIME         print earlier keys, for apexkv-client import\n\n\
     Files for systemd, Docker and Kubernetes: apexkv deploy --help";
 
 /// Validated settings. Where a field has the same name as a flag, use the field: it has the default applied.

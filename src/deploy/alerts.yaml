@@ -156,6 +156,18 @@ groups:
         for: 28h
         labels: { severity: warning }
         annotations: { summary: "No backup of the cluster is recorded: schedule apexkv-client backup" }
+      - alert: ApexKVArchiveLags
+        expr: time() - max by (cluster, user, archive) (apexkv_archive_timestamp_seconds) > 120
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup is {{ $value | humanizeDuration }} behind: read its log, or run apexkv-client backup --forget"
+      - alert: ApexKVArchiveGap
+        # For an hour after each new gap. The count falls when retention deletes one.
+        expr: >-
+          max by (cluster, user, archive) (apexkv_archive_gaps)
+          > min by (cluster, user, archive) (min_over_time(apexkv_archive_gaps[1h]))
+        labels: { severity: warning }
+        annotations: { summary: "The continuous backup has a new gap: apexkv timeline shows what cannot be restored" }
       - alert: ApexKVVersionsDiffer
         expr: count by (cluster) (count by (cluster, version) (apexkv_build_info)) > 1
         for: 1d

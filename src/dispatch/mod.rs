@@ -17,8 +17,11 @@
 //! | `lease`, `session`, `token_key` | the requests for leases, sessions and logins, in the steps of `blocking` |
 //! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
 //! | `admin` | membership requests, and pinning the state for a backup |
+//! | `backup`, `archiver` | reads a pinned state; the requests of continuous backups |
 
 pub(crate) mod admin;
+pub(crate) mod archiver;
+pub(crate) mod backup;
 pub(crate) mod blocking;
 mod emit;
 mod execute;

@@ -2,9 +2,10 @@
 //! share a key or a client form a *group*, and each group becomes one log entry.
 
 use crate::keyspace::elements::delta::Delta;
-use crate::keyspace::solo_entry::{ChainLink, SoloEntry};
+use crate::keyspace::solo_entry::SoloEntry;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::feature::Feature;
+use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
 use crate::storage::files::space_use::SpaceUse;

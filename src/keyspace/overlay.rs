@@ -12,7 +12,7 @@ use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
-use crate::keyspace::solo_entry::{ChainLink, SoloEntry, claimed_keys};
+use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
 use crate::keyspace::txn::{
     AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
 };
@@ -25,6 +25,7 @@ use crate::service::senders::{ConnectionId, Senders};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
+use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::files::summary;

@@ -5,17 +5,7 @@ use crate::keyspace::blind::WriteSize;
 use crate::keyspace::txn::Stop;
 use crate::storage::files::record::{Change, Op, RecordLimits, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
-use crate::storage::files::value_type::Counters;
 use crate::storage::index::history_range::KeyRange;
-
-/// A put that a later put of its key in the same batch may follow; see [`put_chain`](crate::storage::files::put_chain).
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ChainLink {
-    /// 0 for the first put of the key.
-    pub(crate) position: u64,
-    /// What it stores.
-    pub(crate) counters: Counters,
-}
 
 #[derive(Debug)]
 pub(crate) struct SoloEntry {

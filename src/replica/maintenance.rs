@@ -79,6 +79,8 @@ pub(crate) struct Maintenance {
     /// When a step towards free space was last made, or the disks became full.
     pub(super) progress_at: u64,
     pub(crate) history_budget: HistoryBudget,
+    /// Takes its place while an archiver is registered.
+    pub(crate) archive_budget: HistoryBudget,
     /// Without a budget: one for each merge whose inputs the history may still pin, oldest first.
     pub(super) history_releases: VecDeque<HistoryRelease>,
     pub(super) clearing_floor: bool,

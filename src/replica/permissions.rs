@@ -47,6 +47,13 @@ impl Permissions {
         }
     }
 
+    pub(crate) fn may_back_up(&self) -> bool {
+        match self {
+            Permissions::User(record) => record.user.as_ref().is_some_and(User::may_back_up),
+            other => other.include(Need::Admin),
+        }
+    }
+
     /// Whether these permissions are unchanged in a state whose last change to any user was entry `users`. `version_of`
     /// returns the version of a user's record, if it is known for certain.
     pub fn hold(&self, users: u64, version_of: impl Fn(&[u8]) -> Option<u64>) -> bool {

@@ -6,7 +6,7 @@ use apexkv_client::protocol::TXN_LIFE_MAX;
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// The leader time and the freshness of the applied state, as published by the Raft thread.
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ impl PublishedTime {
     /// Returns the wall clock minus the leader time `now`, in milliseconds. Small drift is ignored, so that a client
     /// reads back exactly the expiry time that it set.
     fn wall_offset(&self, now: u64) -> i64 {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+        let wall = unix_ms() as i64;
         let present = wall - now as i64;
         let known = self.wall_offset.load(Ordering::Relaxed);
         if (present - known).abs() <= DRIFT_MAX {
@@ -102,6 +102,11 @@ impl PublishedTime {
         let age = age_at(now, fresh_at)?;
         Some(age.min(age_at(now, last_fresh_at).unwrap_or(u64::MAX)))
     }
+}
+
+/// Returns the milliseconds since 1970.
+pub(crate) fn unix_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// Returns the time since boot. Unlike [`Instant`], this clock keeps running while the machine is suspended.

@@ -271,6 +271,8 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
+/// Registered continuous backups. Each node reads their positions every second, and has metrics for each.
+pub(crate) const ARCHIVES_MAX: usize = 1_000;
 /// Open exports of a node: this many of admins, and as many of other users.
 pub(crate) const EXPORTS_MAX: usize = 4;
 /// A user who has no open export may exceed that, up to this many.

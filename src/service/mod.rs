@@ -11,12 +11,13 @@
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget`, `excess` | every limit that a client can hit; the node's memory for clients |
 //! | `long_work`, `running_script` | by how much long work puts deadlines off; stopping a script |
-//! | `export_slots` | who may open an export |
+//! | `export_slots`, `archivers` | who may open an export; how far continuous backups have come |
 //! | `space`, `senders` | how full the disks are; which clients are a queue's workers |
 //! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 
+pub(crate) mod archivers;
 pub(crate) mod chunks;
 pub(crate) mod clock;
 pub(crate) mod cluster;

@@ -3,9 +3,11 @@
 use super::certs::CertsArguments;
 use super::deploy;
 use super::output::OutputFormat;
+use super::times::{self, TypedTime, Until};
 use crate::config::Flags;
 use crate::config::added_flags::AddedFlags;
 use clap::{Args, Parser, Subcommand};
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 #[derive(Debug, Parser)]
@@ -47,6 +49,9 @@ pub(super) enum Tool {
     /// A file, or - for standard input, is verified as `apexkv restore` would, without restoring it: zcat
     /// state.backup.gz | apexkv check -
     ///
+    /// In the directory of `apexkv-client backup --follow`, each damaged or missing file is named with the revisions
+    /// that it costs.
+    ///
     /// Exit codes: 0 a start or a restore would work; 2 usage; 7 corrupt, in use, unreadable, not a backup, or written
     /// by a newer version.
     Check {
@@ -87,6 +92,20 @@ pub(super) enum Tool {
     /// Exit codes: 0 this node can run; 1 there is a [-]; 2 wrong usage.
     #[command(after_help = "")]
     Doctor(Box<NodeFlags>),
+    /// Print the keys of a backup, as they were at some time, for `apexkv-client import`
+    ///
+    /// This undoes an accident while the cluster serves: apexkv export DIR shop: --until '10m ago' | apexkv-client import -
+    ///
+    /// The import replaces these keys one by one, and keeps all others. The keys are first copied to TMPDIR.
+    ///
+    /// Exit codes: 0 printed; 2 usage; 7 a damaged or missing file, or a point that the backup does not have.
+    Export(OfflineExportArguments),
+    /// Show what a continuous backup can restore, and its writes and deletes over time
+    ///
+    /// Names the revision before each of the largest bursts of deletes, for --until. Expired keys count as deletes.
+    ///
+    /// Exit codes: 0 printed; 2 usage; 7 unreadable, or no such backup.
+    Timeline(TimelineArguments),
     /// Readmit a peer that this node refuses as an old copy
     ///
     /// Clears the boot count, process and term that the stopped node of DIR has recorded for PEER. Run this on each
@@ -103,14 +122,13 @@ pub(super) enum Tool {
     },
     /// Restore a backup into the data directory of a member of a new cluster
     ///
-    /// FILE is a backup written by `apexkv-client backup FILE` or `apexkv backup DIR FILE`. Takes the server's flags,
-    /// environment and config file: insert `restore FILE` after `apexkv` in the command that starts the node. Run this
-    /// for each member, with the same FILE, the same members and an empty directory, before starting any node. The new
-    /// cluster's id is derived from the file and the members, so the nodes need no contact beforehand.
+    /// FILE is a backup, or the directory of `apexkv-client backup --follow`. Takes the server's flags, environment and
+    /// config file: insert `restore FILE --now TIME` after `apexkv` in the command that starts the node. Run this for
+    /// each member, with the same FILE, TIME and members, and an empty directory, before starting any node. The new
+    /// cluster's id is derived from these, so the nodes need no contact beforehand.
     ///
-    /// Keys keep their versions. New versions are higher than any that the old cluster can have assigned since the
-    /// backup. If clients have already used a cluster restored from the same FILE, add --again 2 (then --again 3, and
-    /// so on) on all members.
+    /// Keys keep their versions. With --now, new versions are higher than those of any earlier cluster, and TTLs count
+    /// the time since the backup.
     ///
     /// The whole file is verified before anything is created. Its checksums detect corruption, and --sha256 also
     /// detects tampering. The data directory must be empty. An interrupted restore leaves a directory that is empty or
@@ -174,13 +192,60 @@ pub(super) struct DumpArguments {
 }
 
 #[derive(Debug, Args)]
+pub(super) struct PointArguments {
+    /// The last state to include: '2026-12-26 14:05', with or without a zone, '10m ago', or a revision [default: the
+    /// newest]
+    #[arg(long, value_name = "TIME|REVISION", value_parser = times::until)]
+    pub(super) until: Option<Until>,
+    /// Give TTLs and leases the time that they had left, instead of counting the time since
+    #[arg(long)]
+    pub(super) pause_ttls: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct OfflineExportArguments {
+    /// The directory of a continuous backup, or a backup
+    #[arg(value_name = "DIR|FILE")]
+    pub(super) source: PathBuf,
+    /// Only the keys with this prefix, in all databases
+    #[arg(default_value = "", hide_default_value = true)]
+    pub(super) prefix: OsString,
+    #[command(flatten)]
+    pub(super) point: PointArguments,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct TimelineArguments {
+    /// The directory of `apexkv-client backup --follow`
+    pub(super) dir: PathBuf,
+    /// Count only the keys with this prefix
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub(super) prefix: OsString,
+    /// Begin the chart here: '2026-12-26 14:05', 14:05 or '10m ago'
+    #[arg(long, value_name = "TIME", value_parser = times::time)]
+    pub(super) since: Option<TypedTime>,
+    /// End the chart here
+    #[arg(long, value_name = "TIME", value_parser = times::time)]
+    pub(super) until: Option<TypedTime>,
+    /// Output format
+    #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
+    pub(super) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
 pub(super) struct RestoreArguments {
-    /// The backup, or - for standard input
+    /// The backup, - for standard input, or the directory of a continuous backup
     pub(super) file: PathBuf,
+    #[command(flatten)]
+    pub(super) point: PointArguments,
+    /// The present, the same on all members and with a zone, as from `date -Iseconds`; a sole member may leave TIME out
+    #[arg(long, value_name = "TIME", value_parser = times::time, num_args = 0..=1, default_missing_value = "now")]
+    #[arg(conflicts_with = "again")]
+    pub(super) now: Option<TypedTime>,
     /// Expected SHA-256 of the backup, as printed when it was written
     #[arg(long, value_name = "HEX", value_parser = sha256)]
     pub(super) sha256: Option<String>,
-    /// Use N for the Nth cluster restored from FILE, if clients have used an earlier one
+    /// Without --now: use N for the Nth cluster restored from FILE, if clients have used an earlier one
     #[arg(
         long,
         value_name = "N",

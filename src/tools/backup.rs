@@ -9,6 +9,7 @@ use crate::error::{Error, Result};
 use crate::raft::{EntryId, quorum};
 use crate::storage::files::data_file::encode_record;
 use crate::storage::files::membership::{LEVEL, Member, Role};
+use crate::storage::files::reserved::split_element;
 use crate::storage::inspect::{Inspected, LogReport};
 use apexkv_client::backup::{Header, level_record};
 use apexkv_client::backup_file::{BackupFile, BackupSummary};
@@ -87,7 +88,11 @@ fn each_record(
     }
     let mut bytes = Vec::new();
     let mut renamed_keys = 0;
+    let orphans = if inspected.is_legacy { Vec::new() } else { inspected.store()?.orphaned_collections() };
     inspected.puts(|written, op| {
+        if split_element(op.key()).is_some_and(|(id, _)| orphans.binary_search(&id).is_ok()) {
+            return Ok(());
+        }
         let name = renamed(op.key(), inspected.is_legacy)?;
         if name != op.key() {
             renamed_keys += 1;

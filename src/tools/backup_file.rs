@@ -7,10 +7,14 @@
 //! file and members therefore yield the same cluster on every machine, and a different file or list yields a different
 //! cluster. The uuids prove membership: computing them requires the file, and the cluster id alone is not enough.
 //!
-//! Restoring the same file for the same members again yields the same identity, unless `--again` is given. In either
+//! Restoring the same file for the same members again yields the same identity, unless `--again` or `--now` differs. In any
 //! case all members must be restored, because the others would refuse a single restored member as an old copy.
 
-use super::backup_reader::{BackupContents, ProgressFn, RecordReader, hash_key, renamed, verify, with_key};
+use super::ageing::Ageing;
+use super::archive::Replay;
+use super::backup_reader::{
+    BackupContents, ProgressFn, RecordLocation, RecordReader, hash_key, renamed, verify, with_key,
+};
 use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -25,17 +29,33 @@ use std::io::{BufWriter, Seek, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// A backup that has been verified.
+/// With `--now`, the log starts at so many revisions for each millisecond since 2020. That exceeds twenty restores
+/// without it, fits the 14 digits of Lua's numbers until 2051, and outruns a cluster with 100,000 entries a second.
+const REVISIONS_PER_MS: u64 = 100;
+const YEAR_2020_MS: u64 = 1_577_836_800_000;
+
+/// A backup that has been verified, and what is to be made of it.
 #[derive(Debug)]
 pub(super) struct VerifiedBackup {
     /// A regular file, which can be read a second time.
     input: BackupInput,
-    contents: BackupContents,
+    pub(super) contents: BackupContents,
+    /// The changes of an archive that follow the file.
+    replay: Option<Replay>,
+    /// The time of the restore (`--now`).
+    now_ms: Option<u64>,
+    /// The leader time of the new cluster; 0 if TTLs pause.
+    clock: u64,
     /// How often this file has been restored, including this time (`--again`).
     restore_count: u64,
 }
 
 impl VerifiedBackup {
+    /// `input` is a regular file with these contents.
+    pub(super) fn new(input: BackupInput, contents: BackupContents) -> VerifiedBackup {
+        VerifiedBackup { input, contents, replay: None, now_ms: None, clock: 0, restore_count: 1 }
+    }
+
     /// Verifies every byte of a backup, and its SHA-256 if one is given. A pipe can be read only once, so it is copied
     /// to an unnamed file on the disk of `data_dir`.
     ///
@@ -54,7 +74,7 @@ impl VerifiedBackup {
         };
         if input.length.is_some() {
             let contents = verify(&input, sha256, &mut |_| Ok(()), progress).map_err(unrestored)?;
-            return Ok(VerifiedBackup { input, contents, restore_count: 1 });
+            return Ok(VerifiedBackup::new(input, contents));
         }
         let folder = nearest_existing(data_dir);
         let failed = |source| Error::Io {
@@ -65,13 +85,47 @@ impl VerifiedBackup {
         let contents = verify(&input, sha256, &mut |bytes| spool.write_all(bytes).map_err(failed), progress)
             .map_err(unrestored)?;
         input.file = spool.into_inner().map_err(|error| failed(error.into_error()))?;
-        Ok(VerifiedBackup { input, contents, restore_count: 1 })
+        Ok(VerifiedBackup::new(input, contents))
     }
 
     /// Sets how often this file has been restored, including this time, so that no version is assigned twice.
     pub(super) fn with_restore_count(self, restore_count: u64) -> Result<VerifiedBackup> {
         self.contents.check_index(&self.input.name, restore_count)?;
         Ok(VerifiedBackup { restore_count, ..self })
+    }
+
+    /// Verifies the changes after this base, and adds them.
+    pub(super) fn with_changes(mut self, replay: Replay, progress: ProgressFn<'_>) -> Result<VerifiedBackup> {
+        self.contents.advance(&replay, progress)?;
+        Ok(VerifiedBackup { replay: Some(replay), ..self })
+    }
+
+    /// Lets revisions follow from the time of the restore. Returns false if those of the backup are ahead of it.
+    pub(super) fn start_revisions_at(&mut self, now_ms: u64) -> bool {
+        self.now_ms = Some(now_ms);
+        self.timed_index().is_some()
+    }
+
+    /// Lets TTLs count the time up to this one. Returns false if the backup does not say when it was made.
+    pub(super) fn age_ttls_to(&mut self, now_ms: u64) -> bool {
+        let Some(time) = self.contents.time.filter(|time| time.leader_ms > 0) else { return false };
+        self.clock = time.leader_ms + now_ms.saturating_sub(time.unix_ms);
+        true
+    }
+
+    /// Returns the last entry in the file itself.
+    pub(super) fn base_index(&self) -> u64 {
+        self.replay.as_ref().map_or(self.last().index, |replay| replay.base)
+    }
+
+    fn timed_index(&self) -> Option<u64> {
+        Some(self.now_ms?.saturating_sub(YEAR_2020_MS) * REVISIONS_PER_MS).filter(|index| *index > self.last().index)
+    }
+
+    /// Returns the entry after which the log of the new cluster starts.
+    pub(super) fn log_base(&self) -> EntryId {
+        let last = self.last();
+        self.timed_index().map_or(goes_on_after(last, self.restore_count), |index| EntryId { index, ..last })
     }
 
     /// Returns the last entry that the backup's state includes.
@@ -106,51 +160,78 @@ impl VerifiedBackup {
             }
             hash.update(self.contents.secret);
             hash.update(self.restore_count.to_le_bytes());
+            if let Some(now_ms) = self.now_ms {
+                hash.update([now_ms, self.clock].map(u64::to_le_bytes).concat());
+            }
             hash.finalize().first_chunk().copied().map_or(1, u128::from_le_bytes).max(1)
         };
         let member = |id: &String| InitialMember { id: id.clone(), uuid: derive_id("member", id) };
         BootstrapRecord { cluster: derive_id("cluster", ""), members: members.iter().map(member).collect() }
     }
 
-    /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves
-    /// behind.
+    /// Creates the data directory of the member `id`, with the keys that are wanted. See
+    /// [`crate::storage::recovery::restore`] for what a crash leaves behind.
     pub(super) fn restore(
         &self,
         disk: Arc<dyn Disk>,
         id: &str,
         members: &[String],
+        is_wanted: &dyn Fn(&[u8]) -> bool,
         progress: ProgressFn<'_>,
-    ) -> Result<BootstrapRecord> {
+    ) -> Result<Ageing> {
         let bootstrap = self.bootstrap_record(members);
-        let goes_on_at = goes_on_after(self.last(), self.restore_count);
-        let mut restorer = Restorer::begin(disk, id, bootstrap.clone(), goes_on_at)?.with_level(self.level());
-        self.copy_values(&mut restorer, progress)?;
+        let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
+        let mut ageing = Ageing::to(self.clock);
+        let copied = self.each_value(progress, |written, op| {
+            if is_wanted(op.key()) { restorer.append_op(written, ageing.apply(op)) } else { Ok(()) }
+        });
+        if let Err(error) = copied {
+            restorer.abandon();
+            return Err(error);
+        }
         restorer.finish()?;
-        Ok(bootstrap)
+        Ok(ageing)
     }
 
-    /// Copies all values, in file order.
-    fn copy_values(&self, restorer: &mut Restorer, progress: ProgressFn<'_>) -> Result<()> {
+    /// Passes all live values to `visit`, in file order.
+    pub(super) fn each_value(
+        &self,
+        progress: ProgressFn<'_>,
+        mut visit: impl FnMut(EntryId, Op<'_>) -> Result<()>,
+    ) -> Result<()> {
         let BackupInput { file, name, .. } = &self.input;
-        (&*file).rewind().map_err(Error::io(format!("read {name} again")))?;
-        let mut records = RecordReader::new(&self.input);
-        for location in &self.contents.locations {
-            let changed = || {
-                let reason =
-                    "the file was changed while it was read; empty the data directory and restore again".to_owned();
-                Error::Corrupt { file: name.clone(), offset: location.offset, reason }
-            };
-            records.skip_to(location.offset)?;
-            let (_, bytes) = records.next()?.ok_or_else(changed)?;
+        let changed = |location: &RecordLocation| {
+            let reason =
+                "the file was changed while it was read; empty the data directory and restore again".to_owned();
+            Error::Corrupt { file: name.clone(), offset: location.offset, reason }
+        };
+        let end = self.contents.locations.last().map_or(0, |location| location.offset);
+        let mut take = |location: &RecordLocation, bytes: &[u8]| {
             let (record, _) = record::view(bytes);
             let same = |op: &Op<'_>| record.id.index == location.version && hash_key(op.key()) == location.key_hash;
             let op = only_op(&record)
                 .filter(|op| same(op) && op.untyped().change() != Some(Change::Removed))
-                .ok_or_else(changed)?;
-            restorer.append_op(record.id, with_key(op, &renamed(op.key(), self.contents.is_legacy)?))?;
-            progress(location.offset, self.contents.bytes);
+                .ok_or_else(|| changed(location))?;
+            progress(location.offset, end);
+            visit(record.id, with_key(op, &renamed(op.key(), self.contents.is_legacy)?))
+        };
+        (&*file).rewind().map_err(Error::io(format!("read {name} again")))?;
+        let mut records = RecordReader::new(&self.input);
+        let mut locations = self.contents.locations.iter().peekable();
+        while let Some(location) = locations.next_if(|location| location.offset < self.contents.bytes) {
+            records.skip_to(location.offset)?;
+            let (_, bytes) = records.next()?.ok_or_else(|| changed(location))?;
+            take(location, bytes)?;
         }
-        Ok(())
+        if let Some(replay) = &self.replay {
+            let mut offset = self.contents.bytes;
+            replay.run(|record| {
+                let location = locations.next_if(|location| location.offset == offset);
+                offset += record.bytes.len() as u64;
+                location.map_or(Ok(()), |location| take(location, record.bytes))
+            })?;
+        }
+        locations.next().map_or(Ok(()), |location| Err(changed(location)))
     }
 }
 

@@ -1,13 +1,14 @@
 //! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the
 //! input's length, so the input may be a pipe.
 
+use super::archive::Replay;
 use super::streams::{BackupInput, file_reader, foreign_error, is_standard_input};
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::files::data_file::{only_op, operation};
 use crate::storage::files::membership::{LEVEL, LEVEL_MAX};
-use crate::storage::files::record::{self, Change, MAX_KEY, Op, TypedPut};
-use crate::storage::files::reserved::{RENAMED, rename_legacy, split_database};
+use crate::storage::files::record::{self, Change, MAX_KEY, Op, Operation, TypedPut};
+use crate::storage::files::reserved::{BACKUP_TIME, RENAMED, rename_legacy, split_database};
 use crate::storage::recovery::restore::goes_on_after;
 use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer, level_of};
 use apexkv_client::input::FileReader;
@@ -29,11 +30,15 @@ const MAGIC: &[u8] = b"ApexKVbk";
 const END_MAGIC: &[u8] = b"ApexKVbe";
 /// The format version written by commit 5e1ee27.
 const LEGACY_VERSION: u32 = 1;
+/// What `etcdctl snapshot save` gets is padded to a multiple of this, before its SHA-256.
+const SNAPSHOT_ALIGNMENT: u64 = 512;
+/// Superseded locations are dropped once there are this many, and twice as many as were left the last time.
+const LOCATIONS_MIN: usize = 64;
 
 /// Progress callback, called with the bytes done and the total.
 pub(super) type ProgressFn<'a> = &'a dyn Fn(u64, u64);
 
-/// The location of a record in the backup.
+/// The location of a record in the backup, or in the changes that follow it as if they were appended.
 #[derive(Debug)]
 pub(super) struct RecordLocation {
     /// The first half of the key's SHA-256. The key itself may be too long to keep in memory.
@@ -46,6 +51,44 @@ pub(super) struct RecordLocation {
     reserved: bool,
     /// Whether the key is restored under another name.
     renamed: bool,
+}
+
+impl RecordLocation {
+    fn new(id: EntryId, op: Op<'_>, offset: u64, is_legacy: bool) -> Result<RecordLocation> {
+        let restored = renamed(op.key(), is_legacy)?;
+        Ok(RecordLocation {
+            key_hash: hash_key(op.key()),
+            version: id.index,
+            offset,
+            is_tombstone: op.untyped().change() == Some(Change::Removed),
+            reserved: split_database(&restored).is_none(),
+            renamed: restored != op.key(),
+        })
+    }
+}
+
+/// Keeps the newest record of each key, unless it is a tombstone. No older record may be added afterwards.
+fn drop_superseded(locations: &mut Vec<RecordLocation>) {
+    locations.sort_unstable_by_key(|location| (location.key_hash, Reverse((location.version, location.offset))));
+    locations.dedup_by_key(|location| location.key_hash);
+    locations.retain(|location| !location.is_tombstone);
+}
+
+/// One moment on the cluster's clock and on the wall clock, at or after the last entry of a state.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BackupTime {
+    /// 0 if it is unknown.
+    pub(super) leader_ms: u64,
+    pub(super) unix_ms: u64,
+}
+
+impl BackupTime {
+    fn in_record(op: Op<'_>) -> Option<BackupTime> {
+        let Op::Plain(Operation::Set { key: BACKUP_TIME, value }) = op else { return None };
+        let value: &[u8; 16] = value.first_chunk()?;
+        let time = BackupTime { leader_ms: LE::read_u64(value), unix_ms: LE::read_u64(&value[8..]) };
+        (time.leader_ms.max(time.unix_ms) <= NUMBER_MAX).then_some(time)
+    }
 }
 
 /// Returns the first half of the key's SHA-256.
@@ -87,6 +130,7 @@ pub(super) struct BackupContents {
     pub(super) is_legacy: bool,
     /// The feature level of the cluster.
     pub(super) level: u32,
+    pub(super) time: Option<BackupTime>,
     pub(super) records: u64,
     /// The length of the file.
     pub(super) bytes: u64,
@@ -112,6 +156,34 @@ impl BackupContents {
     /// Returns the number of keys that a restore renames.
     pub(super) fn renamed(&self) -> usize {
         self.locations.iter().filter(|location| location.renamed).count()
+    }
+
+    /// Verifies the changes after this base, and advances the state by them.
+    pub(super) fn advance(&mut self, replay: &Replay, progress: ProgressFn<'_>) -> Result<()> {
+        let mut secret = Sha256::new_with_prefix(self.secret).chain_update(replay.revision.to_le_bytes());
+        let mut offset = self.bytes;
+        let end = offset + replay.bytes();
+        let mut live = self.locations.len();
+        let frame = replay.run(|record| {
+            secret.update(record.bytes);
+            self.locations.push(RecordLocation::new(record.id, record.op, offset, false)?);
+            offset += record.bytes.len() as u64;
+            if self.locations.len() >= LOCATIONS_MIN.max(2 * live) {
+                drop_superseded(&mut self.locations);
+                live = self.locations.len();
+            }
+            progress(offset, end);
+            Ok(())
+        })?;
+        drop_superseded(&mut self.locations);
+        self.locations.sort_unstable_by_key(|location| location.offset);
+        self.header = Header { term: frame.term.max(self.header.term), index: replay.revision, ..self.header };
+        self.level = frame.level.max(self.level);
+        // An earlier frame would count an outage in between, during which TTLs have paused.
+        self.time = Some(BackupTime { leader_ms: frame.leader_ms, unix_ms: frame.unix_ms });
+        secret.update([frame.term, frame.level.into()].map(u64::to_le_bytes).concat());
+        self.secret = secret.finalize().into();
+        Ok(())
     }
 
     /// Checks that a cluster would have log indexes left after the file `name` has been restored `restore_count` times.
@@ -272,6 +344,7 @@ pub(super) fn verify(
     let mut locations = Vec::new();
     copy(&front)?;
     let mut level = LEVEL;
+    let mut time = None;
     while let Some((offset, bytes)) = records.next()? {
         trailer.add(1, bytes);
         sum.update(bytes);
@@ -290,16 +363,10 @@ pub(super) fn verify(
         let op = only_op(&record)
             .filter(|op| known && (op.typed().is_none() || level > LEVEL))
             .ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
-        let key = op.key();
-        let restored = renamed(key, is_legacy)?;
-        locations.push(RecordLocation {
-            key_hash: hash_key(key),
-            version: id.index,
-            offset,
-            is_tombstone: op.untyped().change() == Some(Change::Removed),
-            reserved: split_database(&restored).is_none(),
-            renamed: restored != key,
-        });
+        if id.index == header.index && level > LEVEL {
+            time = time.or(BackupTime::in_record(op));
+        }
+        locations.push(RecordLocation::new(id, op, offset, is_legacy)?);
         progress(offset, input.length.unwrap_or(offset));
     }
     let end = HEADER_BYTES as u64 + trailer.record_bytes;
@@ -307,7 +374,12 @@ pub(super) fn verify(
         return Err(corrupt(name, end, "the trailer does not match the records"));
     }
     let bytes = end + TRAILER_BYTES as u64;
-    if records.at > bytes {
+    sum.update(trailer.encode());
+    let mut suffix = vec![0; (bytes.next_multiple_of(SNAPSHOT_ALIGNMENT) - bytes) as usize];
+    suffix.extend(sum.clone().chain_update(&suffix).finalize());
+    records.fill(TRAILER_BYTES + suffix.len() + 1)?;
+    let rest = &records.bytes[TRAILER_BYTES..];
+    if !rest.is_empty() && rest != suffix {
         return Err(corrupt(
             name,
             bytes,
@@ -315,21 +387,19 @@ pub(super) fn verify(
         ));
     }
     copy(&records.bytes)?;
-    let found = hex(&sum.chain_update(&records.bytes).finalize());
+    let found = hex(&sum.chain_update(rest).finalize());
     if let Some(expected) = sha256.filter(|expected| !found.eq_ignore_ascii_case(expected)) {
         return Err(corrupt(name, 0, format!("its SHA-256 is {found}, and --sha256 says {expected}")));
     }
-    // Keep only the newest record of each key, which sorts first.
-    locations.sort_unstable_by_key(|location| (location.key_hash, Reverse((location.version, location.offset))));
-    locations.dedup_by_key(|location| location.key_hash);
-    locations.retain(|location| !location.is_tombstone);
+    drop_superseded(&mut locations);
     locations.sort_unstable_by_key(|location| location.offset);
     Ok(BackupContents {
         header,
         is_legacy,
         level,
+        time,
         records: trailer.records,
-        bytes,
+        bytes: records.at,
         sha256: found,
         secret: secret.finalize().into(),
         locations,

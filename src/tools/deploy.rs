@@ -6,7 +6,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
 
 /// Name, purpose and text of each file.
-const FILES: [(&str, &str, &str); 7] = [
+const FILES: [(&str, &str, &str); 9] = [
     ("config", "Sample config file for /etc/apexkv/apexkv.toml", include_str!("../deploy/apexkv.toml")),
     (
         "docker",
@@ -19,11 +19,21 @@ const FILES: [(&str, &str, &str); 7] = [
         include_str!("../deploy/kubernetes.yaml"),
     ),
     (
+        "kubernetes-archive",
+        "Manifest for a continuous backup of these nodes",
+        include_str!("../deploy/kubernetes-archive.yaml"),
+    ),
+    (
         "kubernetes-backup",
         "Manifest for daily backups of these nodes",
         include_str!("../deploy/kubernetes-backup.yaml"),
     ),
     ("systemd", "Unit for /etc/systemd/system/apexkv.service", include_str!("../deploy/apexkv.service")),
+    (
+        "systemd-archive",
+        "Unit for /etc/systemd/system/apexkv-archive.service",
+        include_str!("../deploy/apexkv-archive.service"),
+    ),
     (
         "systemd-backup",
         "Unit for /etc/systemd/system/apexkv-backup.service",

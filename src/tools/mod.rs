@@ -5,30 +5,40 @@
 //! |---|---|---|
 //! | `backup.rs` | `apexkv backup` | [`crate::storage::inspect`], [`apexkv_client::backup_file`] |
 //! | `certs.rs` | `apexkv certs` | [`crate::net::tls::ca`] |
-//! | `check.rs` | `apexkv check` | [`crate::storage::inspect`], `backup_reader.rs` |
+//! | `check.rs`, `check_archive.rs` | `apexkv check` | [`crate::storage::inspect`], `backup_reader.rs` |
 //! | `deploy.rs` | `apexkv deploy` | the files in `src/deploy/` |
 //! | `doctor/` | `apexkv doctor` | the settings, and the server's own checks of disk, system and peers |
 //! | `dump.rs` | `apexkv dump` | [`crate::storage::inspect`] |
+//! | `export.rs` | `apexkv export` | what `restore.rs` uses, and [`crate::protocols::export`] |
 //! | `forget.rs` | `apexkv forget` | [`crate::peers::members::watermarks`] |
 //! | `manual.rs` | `apexkv man`, `apexkv completions` | the command line |
 //! | `restore.rs` | `apexkv restore` | `backup_file.rs`, `backup_reader.rs`, [`crate::storage::recovery::restore`] |
-//! | `arguments.rs`, `output.rs` | | command line definitions; output helpers |
+//! | `timeline/` | `apexkv timeline` | `archive/` |
+//! | `source.rs`, `archive/`, `ageing.rs` | | the state of a backup or an archive at some point; its TTLs |
+//! | `arguments.rs`, `times.rs`, `output.rs` | | command line definitions; typed times; output helpers |
 //! | `streams.rs` | | backups on standard input and output |
 
+mod ageing;
+mod archive;
 mod arguments;
 mod backup;
 mod backup_file;
 mod backup_reader;
 mod certs;
 mod check;
+mod check_archive;
 mod deploy;
 mod doctor;
 mod dump;
+mod export;
 mod forget;
 mod manual;
 mod output;
 mod restore;
+mod source;
 mod streams;
+mod timeline;
+mod times;
 
 use crate::runtime::log_output;
 use apexkv_client::input;
@@ -65,6 +75,8 @@ fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
             doctor::run(all, &mut output)
         }
         Tool::Dump(arguments) => dump::run(arguments, &mut output),
+        Tool::Export(arguments) => export::run(arguments, &mut output),
+        Tool::Timeline(arguments) => timeline::run(arguments, &mut output),
         Tool::Forget { dir, peer } => forget::run(dir, peer, &mut output),
         Tool::Restore(arguments) => {
             all.remove(1);

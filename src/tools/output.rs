@@ -51,6 +51,10 @@ impl ToolOutput {
         writeln!(self.0, "{line}").map_err(write_failed)
     }
 
+    pub(super) fn bytes(&mut self, bytes: &[u8]) -> std::result::Result<(), EarlyExit> {
+        self.0.write_all(bytes).map_err(write_failed)
+    }
+
     pub(super) fn lines(&mut self, lines: &[String]) -> std::result::Result<(), EarlyExit> {
         for line in lines {
             self.line(line)?;
@@ -81,9 +85,12 @@ pub(super) fn terminal_bar() -> (ProgressBar, impl Fn(u64, u64)) {
     let style = ProgressStyle::with_template("{msg} {bar:40} {bytes} of {total_bytes}, {eta} left");
     let bar = bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let moving = bar.clone();
+    let is_shown = !bar.is_hidden();
     let progress = move |done, all| {
-        moving.set_length(all);
-        moving.set_position(done);
+        if is_shown {
+            moving.set_length(all);
+            moving.set_position(done);
+        }
     };
     (bar, progress)
 }
@@ -102,6 +109,10 @@ pub(super) fn inspect_directory(dir: &Path) -> Result<Inspected> {
 /// Writes a line to standard error. Errors are ignored: it may be closed, and the exit code carries the result.
 pub(super) fn note(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
+}
+
+pub(super) fn warn(text: &str) {
+    note(&format!("apexkv: warning: {}", escape(text.as_bytes())));
 }
 
 /// Warns if keys from commit 5e1ee27 are renamed.

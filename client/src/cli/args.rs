@@ -245,6 +245,10 @@ pub(crate) enum Command {
     ///
     /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest
     /// backups that --keep has made of the same cluster are deleted. Other files stay.
+    ///
+    /// With --follow, FILE is a directory that gets full backups and every change between them, so that `apexkv restore`
+    /// and `apexkv export` can go back to any second. It waits out failovers and full disks, and continues where it
+    /// stopped.
     Backup(BackupArguments),
     /// Write keys of all types and databases to standard output as JSON lines, from one consistent state
     ///
@@ -454,8 +458,8 @@ pub(crate) struct StatusArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
-    /// The file to write, which must not exist; - for standard output; with --keep, a directory
-    #[arg(required_unless_present = "record")]
+    /// The file to write, which must not exist; - for standard output; with --keep or --follow, a directory
+    #[arg(required_unless_present_any = ["record", "forget"])]
     pub(crate) file: Option<PathBuf>,
     /// Replace the file if it exists
     #[arg(long)]
@@ -467,6 +471,22 @@ pub(crate) struct BackupArguments {
     /// does that itself
     #[arg(long, conflicts_with_all = ["file", "force", "keep"])]
     pub(crate) record: bool,
+    /// Keep the directory FILE within a second of the cluster, until interrupted
+    #[arg(long, conflicts_with_all = ["force", "keep", "record"])]
+    pub(crate) follow: bool,
+    /// With --follow: how far back a restore can go
+    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "7d", requires = "follow")]
+    pub(crate) retain: Duration,
+    /// With --follow: how often a change file is completed, and so ready to be copied elsewhere
+    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1m", requires = "follow")]
+    pub(crate) file_every: Duration,
+    /// With --follow: how often a full backup is added
+    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1d", requires = "follow")]
+    pub(crate) base_every: Duration,
+    /// Make no backup; release the log that the nodes keep for this user's --follow, which is gone for good. An admin
+    /// releases that of all users
+    #[arg(long, conflicts_with_all = ["file", "force", "keep", "record", "follow"])]
+    pub(crate) forget: bool,
 }
 
 #[derive(Debug, Args)]

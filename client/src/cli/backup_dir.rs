@@ -46,12 +46,8 @@ impl BackupDir {
     /// Locks the directory, and deletes what interrupted runs have left. Errors from this and all other methods name
     /// the file.
     pub(crate) fn open(path: &Path) -> io::Result<BackupDir> {
-        let lock = File::open(path).map_err(naming(path))?;
         // Without locks in the file system, two runs can make each other fail or keep a backup too many, but lose none.
-        if let Err(TryLockError::WouldBlock) = lock.try_lock() {
-            let reason = "another process is writing a backup to this directory; wait for it to finish";
-            return Err(naming(path)(io::Error::new(ErrorKind::ResourceBusy, reason)));
-        }
+        let lock = lock(path)?;
         let mut backups = Vec::new();
         for entry in fs::read_dir(path).map_err(naming(path))? {
             let entry = entry.map_err(naming(path))?;
@@ -94,18 +90,28 @@ impl BackupDir {
     }
 }
 
+/// Locks a directory of backups, if its file system has locks.
+pub(crate) fn lock(path: &Path) -> io::Result<File> {
+    let lock = File::open(path).map_err(naming(path))?;
+    if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+        let reason = "another process is writing a backup to this directory; wait for it to finish";
+        return Err(naming(path)(io::Error::new(ErrorKind::ResourceBusy, reason)));
+    }
+    Ok(lock)
+}
+
 fn short_id(cluster: u128) -> String {
     format!("{:08x}", cluster >> 96)
 }
 
 /// Removes a file, unless someone has moved it away meanwhile.
-fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(naming(path)(error)),
         _ => Ok(()),
     }
 }
 
-fn naming(path: &Path) -> impl Fn(io::Error) -> io::Error {
+pub(crate) fn naming(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

@@ -6,6 +6,7 @@
 //! | `keys`, `transaction`, `scan`, `status`, `member`, `check`, `backup`, `users` | run these commands |
 //! | `delete` | runs `del` |
 //! | `backup_dir` | names and deletes the files of `backup --keep` |
+//! | `archiver` | runs `backup --follow` and `backup --forget` |
 //! | `watch`, `lock`, `lease` | run `watch`; `lock`, `elect` and `leader`; `lease` and `register` |
 //! | `transfer` | runs `export` and `import` |
 //! | `job` | runs their COMMAND |
@@ -19,6 +20,7 @@
 //! | `output` | prints results and errors as text, or as JSON with `json`; no other file writes to standard output |
 //! | `exit` | defines errors and exit codes |
 
+mod archiver;
 mod args;
 mod backup;
 mod backup_dir;
@@ -158,6 +160,8 @@ fn execute(
         Command::ReadLeases { switch: Some(switch) } => {
             member::switch_read_leases(client, output, switch, change_timeout)
         }
+        Command::Backup(options) if options.follow => archiver::follow(client, options),
+        Command::Backup(options) if options.forget => archiver::forget(client, output),
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
         Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),

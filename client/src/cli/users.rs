@@ -30,6 +30,9 @@ enum UserCommand {
         /// Make the user an admin, who may do everything
         #[arg(long)]
         admin: bool,
+        /// Allow the user to take backups, which hold all keys
+        #[arg(long)]
+        backup: bool,
         /// Create no secret; the user logs in with a certificate (see apexkv certs user)
         #[arg(long, conflicts_with = "secret_from")]
         no_secret: bool,
@@ -44,7 +47,7 @@ enum UserCommand {
     Grant {
         /// The user
         name: String,
-        /// read:PREFIX, write:PREFIX or read-write:PREFIX
+        /// read:PREFIX, write:PREFIX, read-write:PREFIX or backup
         #[arg(value_name = "MAY:PREFIX", value_parser = grant, required = true)]
         grants: Vec<Grant>,
     },
@@ -102,8 +105,15 @@ fn grant(text: &str) -> Result<Grant, String> {
 }
 
 fn parse_permission(text: &str) -> Result<Grant, String> {
+    if text == "backup" {
+        return Ok(Grant::backup());
+    }
     let found = text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes()));
     found.ok_or_else(|| "expected read:PREFIX, write:PREFIX or read-write:PREFIX".to_owned())
+}
+
+fn permission_text(grant: &Grant) -> String {
+    if *grant == Grant::backup() { "backup".to_owned() } else { format!("{}:{}", grant.may(), escape(&grant.prefix)) }
 }
 
 /// Adds a permission to a user, merging it with an existing grant on the same prefix.
@@ -126,7 +136,7 @@ fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     let lacks_read = old.read && !matching.iter().any(|held| held.read);
     let lacks_write = old.write && !matching.iter().any(|held| held.write);
     if lacks_read || lacks_write {
-        let text = format!("the user has no permission {}:{}; see user list", old.may(), escape(&old.prefix));
+        let text = format!("the user has no permission {}; see user list", permission_text(old));
         return Err(Error::Usage(text).into());
     }
     for held in matching {
@@ -160,7 +170,7 @@ struct NewSecret<'a> {
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, CliError> {
     match &arguments.action {
-        UserCommand::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
+        UserCommand::Add { name, grants, admin, backup, no_secret, secret_from, secret_to } => {
             let former = client.users()?.into_iter().find(|entry| entry.name == *name);
             if former.as_ref().is_some_and(|entry| !entry.removed) {
                 return Err(
@@ -172,6 +182,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             let mut user = User { secrets, grants: Vec::new(), admin: *admin, disabled: false };
             for new in grants {
                 add_grant(&mut user, new);
+            }
+            if *backup {
+                add_grant(&mut user, &Grant::backup());
             }
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
             store(client, output, name, former.map_or(0, |entry| entry.version), &user, secret)
@@ -306,7 +319,7 @@ fn is_world_readable_file(output: &Output) -> bool {
 }
 
 fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
-    let grants = user.grants.iter().map(|grant| format!("{}:{}", grant.may(), escape(&grant.prefix)));
+    let grants = user.grants.iter().map(permission_text);
     if output.is_json() {
         let mut object = json::object(true, "OK");
         object.insert("user".to_owned(), json!(name));

@@ -28,6 +28,8 @@ pub const SECRET_BYTES_MIN: usize = 32;
 pub const SECRET_BYTES_MAX: usize = 1024;
 /// The maximum number of grants per user. Every request is checked against all of them.
 const GRANTS_MAX: usize = 1000;
+/// The prefix of [`Grant::backup`]. It is reserved, so it covers no key.
+const BACKUP_PREFIX: &[u8] = b"\xffapexkv\0backup";
 
 /// A permission that a request requires. A request may require several, and the user must have all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,6 +138,11 @@ impl User {
         }
     }
 
+    /// Whether the user may take backups, which hold all keys and the hashes of all secrets.
+    pub fn may_back_up(&self) -> bool {
+        !self.disabled && (self.admin || self.grants.contains(&Grant::backup()))
+    }
+
     /// Encodes the record as JSON.
     pub fn encode(&self) -> Vec<u8> {
         let grants = self.grants.iter().map(|grant| {
@@ -173,6 +180,11 @@ impl User {
 }
 
 impl Grant {
+    /// Returns the permission to take backups. No other grant includes it.
+    pub fn backup() -> Grant {
+        Grant { prefix: BACKUP_PREFIX.to_vec(), read: true, write: false }
+    }
+
     /// Returns the name of the permission: `read`, `write` or `read-write`.
     pub fn may(&self) -> &'static str {
         match (self.read, self.write) {

@@ -35,11 +35,12 @@ pub(crate) enum Method {
     Leader,
     Observe,
     Resign,
+    Snapshot,
 }
 
 impl Method {
     /// In the order of their declaration.
-    pub(crate) const ALL: [Method; 25] = {
+    pub(crate) const ALL: [Method; 26] = {
         use Method::*;
         [
             Range,
@@ -67,12 +68,13 @@ impl Method {
             Leader,
             Observe,
             Resign,
+            Snapshot,
         ]
     };
 
     /// Whether it has any number of requests and replies. All other methods are unary: they have one of each.
     pub(crate) fn is_streaming(self) -> bool {
-        matches!(self, Method::Watch | Method::LeaseKeepAlive | Method::Observe)
+        matches!(self, Method::Watch | Method::LeaseKeepAlive | Method::Observe | Method::Snapshot)
     }
 
     /// Whether it waits for what other clients do, which may take any time.

@@ -5,13 +5,14 @@
 //! |---|---|
 //! | `parse` | parses and validates requests |
 //! | `commands`, `transaction`, `update` | the commands on keys; TXN; UPDATE |
-//! | `admin`, `backup` | logins, users and members; backups |
+//! | `admin`, `backup`, `archive` | logins, users and members; backups; continuous backups |
 //! | `coordination` | LEASE and SESSION |
 //! | `export` | exports as JSON lines |
 //! | `encode` | encodes replies |
 //! | `watch` | WATCH, and the connections that are dedicated to it |
 
 mod admin;
+mod archive;
 mod backup;
 mod commands;
 mod coordination;
@@ -26,6 +27,7 @@ use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
 use crate::connection::socket::ClientSocket;
+use crate::dispatch::blocking::Failure;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::protocols::native::backup::OpenBackup;
@@ -35,6 +37,7 @@ use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
+use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use apexkv_client::user::Need;
 use std::time::Duration;
@@ -111,8 +114,14 @@ impl Protocol for Native {
         client.pipeline.wait_for_replies()?;
         let principal = client.session.caller.principal();
         let permissions = client.session.caller.permissions();
-        let need = if matches!(local, LocalRequest::Export(_)) { Need::User } else { Need::Admin };
-        if !permissions.include(need) {
+        let is_permitted = match local {
+            LocalRequest::Export(_) => permissions.include(Need::User),
+            LocalRequest::OpenBackup | LocalRequest::BackupPart { .. } => permissions.may_back_up(),
+            // It checks them after ReadIndex.
+            LocalRequest::Archive(_) => true,
+            _ => permissions.include(Need::Admin),
+        };
+        if !is_permitted {
             client.call(self, request(&admin::DENY), &principal)?;
             return Ok(Flow::Continue);
         }
@@ -121,6 +130,11 @@ impl Protocol for Native {
             LocalRequest::Export(request) => export::run(&mut self.export, client, request, timeout_ms)?,
             LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
             LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
+            LocalRequest::Archive(request) => match request.run(&mut self.backup, client, timeout_ms) {
+                Ok(payload) => Ok(Reply::Bytes(payload.into())),
+                Err(Failure::Fault(fault)) => Err(fault),
+                Err(Failure::Closed) => return Err(Closed),
+            },
             LocalRequest::Login(_) | LocalRequest::Coordination(_) | LocalRequest::Watch(_) => {
                 unreachable!("these need no admin, and are handled above")
             }
@@ -159,7 +173,7 @@ impl Protocol for Native {
     }
 
     fn poll(&mut self, _: &ConnectedClient) {
-        self.backup.take_if(|backup| backup.is_abandoned());
+        self.backup.take_if(|backup| backup.stream.is_abandoned());
         self.export.take_if(|export| export.is_abandoned());
     }
 }

@@ -8,6 +8,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command as Row};
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::native::admin::{self, LIST_USERS, PUT_USER};
+use crate::protocols::native::archive::ArchiveRequest;
 use crate::protocols::native::backup::RECORD_BACKUP;
 use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest, session_of};
 use crate::protocols::native::coordination::{Coordination, FENCE};
@@ -67,6 +68,7 @@ pub(super) enum LocalRequest {
     Coordination(Coordination),
     OpenBackup,
     BackupPart { id: u64, position: u64 },
+    Archive(ArchiveRequest),
     Export(ExportRequest),
     Watch(WatchCommand),
 }
@@ -307,6 +309,9 @@ fn check_user(name: &[u8], record: &[u8], context: &Context<'_>) -> Result<(), F
 }
 
 fn parse_backup(value: &[u8]) -> Result<LocalRequest, Fault> {
+    if let Some(request) = ArchiveRequest::parse(value) {
+        return Ok(LocalRequest::Archive(request));
+    }
     match value {
         [BACKUP_OPEN] => Ok(LocalRequest::OpenBackup),
         [BACKUP_NEXT, rest @ ..] if rest.len() == 16 => {

@@ -2,7 +2,8 @@
 //!
 //! Startup rebuilds the history from the log that has no hints, and only hinted segments are retired or merged. So a
 //! node with a [`HistoryBudget`] *withholds* the hint of a segment until its last entry is below the compact revision.
-//! It also keeps the inputs of merges in which the history has previous values.
+//! Archivers read that log too, so they must have passed the segment as well. The node
+//! also keeps the inputs of merges in which the history has previous values.
 //!
 //! **Every revision since the compact revision is then readable, unless a budget is exceeded or the disk is low.** In
 //! that case the oldest revisions go. Without a budget, hints are prompt, and the inputs of a merge stay for a while.
@@ -30,12 +31,30 @@ impl<C: Clone> Replica<C> {
     fn history_budget_bytes(&self) -> Option<u64> {
         let disk = self.headroom.own;
         let default = if self.membership().is_sole_voter(self.node.id()) { SOLE_VOTER_BYTES } else { DISK_BYTES };
-        match self.maintenance.history_budget {
+        let has_archiver = self.first_unarchived().is_some();
+        match if has_archiver { self.maintenance.archive_budget } else { self.maintenance.history_budget } {
             HistoryBudget::None => None,
             HistoryBudget::Default if disk.size == 0 => Some(default),
             HistoryBudget::Default => Some(default.min(disk.size / DISK_DIVISOR)),
             HistoryBudget::Bytes(bytes) => Some(bytes),
         }
+    }
+
+    /// Whether the history lasts until it is compacted.
+    fn has_lasting_history(&self) -> bool {
+        self.maintenance.history_budget != HistoryBudget::None
+    }
+
+    /// The first entry that is kept for an archiver.
+    fn first_unarchived(&self) -> Option<u64> {
+        let archived = self.applier.store().history().archived();
+        archived.filter(|_| self.maintenance.archive_budget != HistoryBudget::None).map(|index| index + 1)
+    }
+
+    /// The first entry that should have no hint.
+    fn first_withheld(&self) -> u64 {
+        let for_history = if self.has_lasting_history() { self.first_wanted_revision() } else { u64::MAX };
+        for_history.min(self.first_unarchived().unwrap_or(u64::MAX))
     }
 
     /// The first revision that anybody may still read.
@@ -51,7 +70,7 @@ impl<C: Clone> Replica<C> {
 
     /// The inputs of merges that only the history keeps on the disk.
     fn pinned_history_bytes(&self) -> u64 {
-        self.log.bytes_pinned_from(self.first_kept_revision())
+        if self.has_lasting_history() { self.log.bytes_pinned_from(self.first_kept_revision()) } else { 0 }
     }
 
     /// What counts against the budget.
@@ -85,16 +104,12 @@ impl<C: Clone> Replica<C> {
 
     /// Whether the hint of the segment that ends with the entry `last` must wait.
     pub(super) fn withholds_hint_of(&self, last: u64) -> bool {
-        self.maintenance.history_budget != HistoryBudget::None
-            && last >= self.first_wanted_revision()
-            && !self.must_shorten_history()
+        last >= self.first_withheld() && !self.must_shorten_history()
     }
 
     /// Whether some sealed segment gets its hint only if the budget runs out.
     pub(super) fn withholds_hints(&self) -> bool {
-        self.maintenance.history_budget != HistoryBudget::None
-            && self.log.unhinted().last_sealed >= Some(self.first_wanted_revision())
-            && !self.is_disk_low_for_hints()
+        self.log.unhinted().last_sealed >= Some(self.first_withheld()) && !self.is_disk_low_for_hints()
     }
 
     /// The length of the log, as far as it is not kept for the history.
@@ -105,7 +120,7 @@ impl<C: Clone> Replica<C> {
     /// Puts off a merge whose inputs the history would pin beyond its budget. Returns whether it did. Such a merge
     /// frees nothing yet, and would push out the very revisions that have made the garbage.
     pub(super) fn defer_merge(&mut self, job: &MergeJob) -> bool {
-        if self.maintenance.history_budget == HistoryBudget::None || self.is_disk_low_for_hints() {
+        if !self.has_lasting_history() || self.is_disk_low_for_hints() {
             return false;
         }
         let room = self.history_budget_bytes().unwrap_or(0).saturating_sub(self.history_disk_bytes());
@@ -114,7 +129,7 @@ impl<C: Clone> Replica<C> {
 
     /// Called after a merge, whose inputs the history may pin.
     pub(super) fn note_merged_inputs(&mut self) {
-        if self.maintenance.history_budget == HistoryBudget::None {
+        if !self.has_lasting_history() {
             let revision = self.applier.store().history().pins_dropped();
             self.maintenance.history_releases.push_back(HistoryRelease { due_at: self.now + PIN_MS, revision });
         }
@@ -129,7 +144,7 @@ impl<C: Clone> Replica<C> {
         }
         if self.is_disk_low_with(0) {
             history.compact(history.pins_dropped());
-        } else if self.maintenance.history_budget != HistoryBudget::None {
+        } else if self.has_lasting_history() {
             let first_kept = self.first_kept_revision();
             history.compact(self.log.pinning_revisions().filter(|pin| *pin < first_kept).max().unwrap_or(0));
             // Hints go first, since they give up older revisions.

@@ -55,12 +55,13 @@ impl<C: Clone> Replica<C> {
                     self.maintenance.check_at = self.now;
                     self.maintenance.merge.retry_at = self.now;
                 }
-                self.applier.forget_effects(self.log.hinted());
+                self.applier.note_hinted(self.log.hinted());
             }
             Completion::Retired(retirement) => {
                 self.maintenance.retiring = false;
                 self.maintenance.check_at = self.now;
                 self.node.compacted(retirement.last());
+                self.applier.forget_effect_flags(self.log.first() - 1);
             }
             Completion::Merged(_) => {
                 self.note_merged_inputs();

@@ -4,7 +4,11 @@ use crate::raft::ReadTicket;
 use crate::replica::Replica;
 use crate::replica::event::BackupRequest;
 use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
-use crate::replica::reads::EarlyRead;
+use crate::replica::reads::{EarlyRead, PinRequest};
+use crate::storage::compaction::backup::StateAt;
+
+/// An archiver gets about this much of the log at a time.
+const CHANGES_BYTES: u64 = 4 << 20;
 
 impl<C: Clone> Replica<C> {
     /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during
@@ -87,6 +91,28 @@ impl<C: Clone> Replica<C> {
     pub fn serving(&self) -> u64 {
         let current = self.node.leads_from().is_some_and(|first| self.applier.applied() >= first);
         if current && !self.is_without_state() && !self.awaits_first_upgrade() { self.node.term() } else { 0 }
+    }
+
+    /// Answers the confirmed reads, and pins the state for backups. All applied entries must be frozen.
+    pub(crate) fn release_reads(&mut self, confirmed_round: u64) {
+        let leader_ms = self.known_time();
+        let timed = |mut state: StateAt| {
+            state.leader_ms = leader_ms;
+            state
+        };
+        // Within an entry, nobody could tell which values were live before it.
+        let pin = (!self.applier.is_within_entry()).then_some(|| timed(self.log.state_at(&self.applier)));
+        self.waiting.release_reads(confirmed_round, self.applier.applied(), pin, &mut self.actions.replies);
+        let Some(pin) = pin else { return };
+        let has_state = !self.without_state && !self.snapshots.is_installing();
+        for PinRequest { after, answer } in self.pins.drain(..).filter(|_| has_state) {
+            let pinned = match after {
+                Some(after) => self.log.changes_after(&self.applier, after, CHANGES_BYTES).map(timed),
+                None => Ok(pin()),
+            };
+            // Ignore errors: the client may have disconnected.
+            let _ = answer.try_send(pinned);
+        }
     }
 
     /// Registers a backup. Like a read, it waits for a ReadIndex round, and until all writes acknowledged before it are

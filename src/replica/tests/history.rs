@@ -7,6 +7,7 @@ use crate::replica::fixture::Fixture;
 use crate::replica::maintenance::HistoryBudget;
 use crate::replica::maintenance::tests::{LeaderFixture, SECOND};
 use crate::replica::start::Limits;
+use crate::storage::compaction::backup::NoChanges;
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::index::history_range::{KeyRange, RangeAt};
 
@@ -265,4 +266,32 @@ fn merges_do_not_push_out_the_revision_before_a_large_delete() {
     pass(&mut node, 60_000);
     let (file_bytes, live_bytes) = node.replica.log.file_bytes();
     assert!(file_bytes < 2 * live_bytes, "{file_bytes} bytes hold {live_bytes}");
+}
+
+#[test]
+fn the_log_waits_for_an_archiver_within_the_budget_and_is_read_beyond_it_until_it_is_retired() {
+    let mut node = Fixture::of_cluster(
+        1,
+        Vec::new(),
+        Settings::default(),
+        Limits { retain_log_bytes: 6 << 20, ..Limits::default() },
+    );
+    node.replica.maintenance.archive_budget = HistoryBudget::Bytes(3 << 20);
+    pass(&mut node, 1_000);
+    let position = node.replica.log.last();
+    node.replica.applier.store().history().set_archived(Some(position.index));
+    let changes = |node: &Fixture, after| {
+        node.replica.log.changes_after(&node.replica.applier, after, 1).map(|changes| changes.last.index)
+    };
+    overwrite(&mut node, 0..120, 1);
+    assert_eq!(node.replica.log.hinted(), 0);
+    assert_eq!(changes(&node, crate::raft::EntryId { term: 99, ..position }), Err(NoChanges::Diverged));
+    overwrite(&mut node, 0..80, 2);
+    assert!(node.replica.log.hinted() > position.index);
+    assert_eq!(changes(&node, position), Ok(position.index + 1));
+    overwrite(&mut node, 0..250, 3);
+    assert_eq!(changes(&node, position), Err(NoChanges::Gap));
+    node.replica.applier.store().history().set_archived(None);
+    pass(&mut node, 3_000);
+    assert_eq!(node.replica.log.unhinted().last_sealed, None);
 }

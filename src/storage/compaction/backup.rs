@@ -26,13 +26,26 @@ pub struct StateAt {
     pub last: EntryId,
     /// The feature level at that entry.
     pub(crate) level: u32,
+    /// The leader time at which it was pinned; 0 if that is unknown.
+    pub(crate) leader_ms: u64,
+    /// Whether that entry was the last applied one.
+    pub(crate) is_newest: bool,
     snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
     slices: Vec<LogSlice>,
     /// For each of these entries, whether its operations took effect.
     effects: Vec<bool>,
-    /// `None` if the state was pinned within an entry. All records are then read.
+    /// `None` for mere changes, and if the state was pinned within an entry. All records are then read.
     live: Option<LiveVersions>,
+}
+
+/// Why a node cannot send the changes after an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoChanges {
+    /// They have left the log, or it is no longer known which of them took effect.
+    Gap,
+    /// The node has not applied that entry.
+    Diverged,
 }
 
 impl StateAt {
@@ -48,18 +61,52 @@ impl Log {
         let applied = applier.applied();
         let hinted = self.hinted();
         assert!(hinted <= applied, "hints cover the entries up to {hinted}, but only {applied} is applied");
+        let live = (!applier.is_within_entry()).then(|| LiveVersions::pin(&self.store));
+        StateAt { snapshot: self.snapshot(), live, ..self.entries_between(applier, hinted, applied) }
+    }
+
+    /// Pins only the applied entries that follow `after`: about `budget` bytes of them, and all of one feature level.
+    pub(crate) fn changes_after(
+        &self,
+        applier: &Applier,
+        after: EntryId,
+        budget: u64,
+    ) -> std::result::Result<StateAt, NoChanges> {
+        let applied = applier.applied();
+        let first = after.index.saturating_add(1);
+        if first < self.first().max(applier.first_effect_flag()) {
+            return Err(NoChanges::Gap);
+        }
+        if after.index > applied || self.term_of(after.index) != after.term {
+            return Err(NoChanges::Diverged);
+        }
+        let mut last = after.index + if first <= applied { self.fit(first, applied, budget) } else { 0 };
+        let level_at = |index| self.membership_at(index).membership.level;
+        while last > first && level_at(last) != level_at(first) {
+            last = self.membership_at(last).id.index - 1;
+        }
+        Ok(self.entries_between(applier, after.index, last))
+    }
+
+    /// Pins the entries in `(after, last]`.
+    fn entries_between(&self, applier: &Applier, after: u64, last: u64) -> StateAt {
         let mut slices = Vec::new();
-        let mut next = hinted + 1;
-        while next <= applied {
-            let count = self.fit(next, applied, SLICE_BYTES);
+        let mut next = after + 1;
+        while next <= last {
+            let count = self.fit(next, last, SLICE_BYTES);
             slices.extend(self.pieces(next, count));
             next += count;
         }
-        let effects = if applied > hinted { applier.effects(hinted + 1, applied) } else { Vec::new() };
-        let last = EntryId { term: self.term_of(applied), index: applied };
-        let level = self.membership_at(applied).membership.level;
-        let live = (!applier.is_within_entry()).then(|| LiveVersions::pin(&self.store));
-        StateAt { last, level, snapshot: self.snapshot(), slices, effects, live }
+        StateAt {
+            last: EntryId { term: self.term_of(last), index: last },
+            level: self.membership_at(last).membership.level,
+            leader_ms: 0,
+            is_newest: last == applier.applied(),
+            snapshot: None,
+            slices,
+            effects: if last > after { applier.effects(after + 1, last) } else { Vec::new() },
+            live: None,
+        }
     }
 }
 

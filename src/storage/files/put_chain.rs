@@ -8,6 +8,7 @@
 use crate::storage::files::record::{self, HEADER_BYTES, Op, Operation};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::files::summary;
+use crate::storage::files::value_type::Counters;
 use byteorder::{ByteOrder, LE};
 use std::collections::BTreeMap;
 
@@ -15,6 +16,15 @@ use std::collections::BTreeMap;
 const POSITION_BASE: u64 = 1 << 63;
 /// The version in a check follows its code and two lengths.
 const VERSION_AT: usize = 9;
+
+/// A put that a later put of its key in the same batch may follow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChainLink {
+    /// 0 for the first put of the key.
+    pub(crate) position: u64,
+    /// What it stores.
+    pub(crate) counters: Counters,
+}
 
 /// Returns the version that the put at this position checks. The first put, at 0, checks a real one.
 pub(crate) fn version_before(position: u64) -> u64 {

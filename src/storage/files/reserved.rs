@@ -43,6 +43,12 @@ pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 /// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
 pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
 
+/// The key of the time record of a backup.
+pub(crate) const BACKUP_TIME: &[u8] = b"\xffapexkv\0\x09backup-time";
+
+/// The prefix of the keys with the positions of archivers.
+pub(crate) const ARCHIVERS: &[u8] = b"\xffapexkv\0\x09archiver:";
+
 /// The key whose value encrypts the tokens of the etcd API.
 pub(crate) const TOKEN_KEY: &[u8] = b"\xffapexkv\0\x09etcd-token-key";
 

@@ -13,14 +13,6 @@ pub(crate) struct Unhinted {
     pub(crate) last_sealed: Option<u64>,
 }
 
-/// A file that a merge has dropped, and that the history may pin.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::storage) struct HistoryPin {
-    /// The last revision that points into it.
-    pub(in crate::storage) revision: u64,
-    pub(in crate::storage) bytes: u64,
-}
-
 impl Log {
     pub(crate) fn unhinted(&self) -> Unhinted {
         let segments = self.segments.range(self.segments.partition_point(|holder| holder.hinted)..);

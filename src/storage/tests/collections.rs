@@ -328,7 +328,7 @@ fn a_large_record_is_read_only_a_few_times_whatever_the_order_of_its_keys() {
     let (_, job) = engine.log.next_scrub(0).expect("there is a file");
     engine.scrubber.scrub(&job, &mut |_| {}).expect("intact");
     drop(job);
-    assert!(engine.backup() == model);
+    assert!(engine.backup().is_empty(), "the elements have no head");
     assert!(engine.merge().expect("merged"));
     assert!(device.bytes_read() - before < 10 * bytes, "{} bytes were read for {bytes}", device.bytes_read() - before);
     engine.check_model(&model);

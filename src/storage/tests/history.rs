@@ -210,9 +210,11 @@ fn ranges_and_changes_equal_the_model_at_every_revision() {
             }
             run.continue_reads();
             let history = run.engine.store.history();
-            assert!(
-                !history.trim() && history.bytes() <= limit.max(2 << 10) && history.oldest() >= run.engine.log.first()
-            );
+            assert!(!history.trim() && history.bytes() <= limit.max(2 << 10));
+            let retired = run.engine.log.first() - 1;
+            if history.oldest() <= retired {
+                history.read(history.oldest(), retired, |change| panic!("{change:?} is retired")).expect("it is kept");
+            }
         }
         assert!(run.completed_reads > 0 || limit < HISTORY_BYTES);
     }

@@ -60,7 +60,8 @@ fn the_newest_value_of_each_key_wins_and_the_members_form_one_cluster() {
     let mut bootstraps = Vec::new();
     for id in MEMBERS {
         let device = SimulatedDisk::new(1);
-        bootstraps.push(backup.restore(device.boot(), id, &members(), &|_, _| {}).expect("restored"));
+        backup.restore(device.boot(), id, &members(), &|_| true, &|_, _| {}).expect("restored");
+        bootstraps.push(backup.bootstrap_record(&members()));
         let inspected =
             inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
         assert!(inspected.report.damage.is_empty(), "{:?}", inspected.report.damage);
@@ -114,7 +115,7 @@ fn contents(device: &Arc<SimulatedDisk>, id: &str, last: EntryId) -> BTreeMap<Ve
 fn this_release_reads_a_backup_of_0_1_0() {
     let backup = open(&std::fs::read(fixtures::path("0.1.0/backup")).expect("the file is kept")).expect("intact");
     let device = SimulatedDisk::new(1);
-    backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+    backup.restore(device.boot(), MEMBERS[0], &members(), &|_| true, &|_, _| {}).expect("restored");
     let newest: [(&[u8], &[u8]); 4] = [(b"a", b"newer"), (b"b", b"newer"), (b"empty", b""), (b"twice", b"second")];
     let found = contents(&device, MEMBERS[0], backup.last()).into_iter().map(|(key, (_, value))| (key, value));
     assert!(found.eq(newest.map(|(key, value)| (key.to_vec(), value.to_vec()))));
@@ -125,7 +126,7 @@ fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
     let mut bytes = std::fs::read(fixtures::path("5e1ee27/small.backup")).expect("the file is kept");
     let backup = open(&bytes).expect("intact");
     let device = SimulatedDisk::new(1);
-    backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+    backup.restore(device.boot(), MEMBERS[0], &members(), &|_| true, &|_, _| {}).expect("restored");
     assert_eq!(contents(&device, MEMBERS[0], backup.last()), fixtures::legacy_keys("small"));
 
     bytes[8] = 4;
@@ -201,7 +202,7 @@ fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() 
     {
         let backup = open(&file).expect("intact");
         let device = SimulatedDisk::new(1);
-        backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+        backup.restore(device.boot(), MEMBERS[0], &members(), &|_| true, &|_, _| {}).expect("restored");
         assert_eq!(contents(&device, MEMBERS[0], backup.last()).len(), keys);
         device.kill();
         let inspected =
@@ -248,7 +249,7 @@ fn types_and_ids_are_restored_and_need_level_2() {
     let backup = open(&file(level_record(2))).expect("intact");
     let device = SimulatedDisk::new(1);
     assert_eq!(backup.keys(), 3, "an element is not a key");
-    backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+    backup.restore(device.boot(), MEMBERS[0], &members(), &|_| true, &|_, _| {}).expect("restored");
     let inspected =
         inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
     assert_eq!(inspected.report.log.as_ref().and_then(|log| log.keys), Some(3));

@@ -49,9 +49,11 @@ fn the_backup_pod_reaches_every_node_and_is_not_taken_for_one() {
     let value_of = |name: &str, variable: &str| {
         settings(name).into_iter().find_map(|line| line.split_once(variable)).expect("it is set").1
     };
-    assert_eq!(
-        value_of("kubernetes-backup", "APEXKV_ENDPOINTS"),
-        value_of("kubernetes", "APEXKV_PEERS").replace(":8001", ":9001")
-    );
-    assert_ne!(value_of("kubernetes-backup", "labels:"), value_of("kubernetes", "matchLabels:"));
+    for name in ["kubernetes-archive", "kubernetes-backup"] {
+        assert_eq!(
+            value_of(name, "APEXKV_ENDPOINTS"),
+            value_of("kubernetes", "APEXKV_PEERS").replace(":8001", ":9001")
+        );
+        assert_ne!(value_of(name, "labels:"), value_of("kubernetes", "matchLabels:"));
+    }
 }

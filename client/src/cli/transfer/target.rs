@@ -64,6 +64,8 @@ pub(super) struct Target<'a> {
     connection: Option<(RespConnection, u8)>,
     pub(super) level: u64,
     pub(super) cluster_id: Option<u128>,
+    /// Its revision before the import.
+    pub(super) revision: u64,
     /// Whether the batch in flight was sent on `connection`.
     is_sent: bool,
 }
@@ -83,7 +85,8 @@ impl<'a> Target<'a> {
         };
         let level = status["feature_level"].as_u64().unwrap_or(1);
         let cluster_id = u128::from_str_radix(cluster_id, 16).ok();
-        Ok(Target { options, client, tls, connection: None, level, cluster_id, is_sent: false })
+        let revision = status["applied_index"].as_u64().unwrap_or(0);
+        Ok(Target { options, client, tls, connection: None, level, cluster_id, revision, is_sent: false })
     }
 
     /// Sends a batch without waiting for the replies. [`Target::settle`] deals with a failure.

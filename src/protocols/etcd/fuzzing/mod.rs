@@ -163,7 +163,7 @@ fn check_decoding(method: Method, request: &[u8]) {
         MemberList: MemberListRequest, Status: StatusRequest, Alarm: AlarmRequest, Authenticate: AuthenticateRequest,
         MoveLeader: MoveLeaderRequest, HashKV: HashKvRequest, Defragment: DefragmentRequest, Lock: LockRequest,
         Unlock: UnlockRequest, Campaign: CampaignRequest, Proclaim: ProclaimRequest, Leader: LeaderRequest,
-        Observe: LeaderRequest, Resign: ResignRequest
+        Observe: LeaderRequest, Resign: ResignRequest, Snapshot: SnapshotRequest
     );
 }
 

@@ -3,13 +3,13 @@
 use super::compact::{self, COMPACT_KEY};
 use super::scan::{Halt, Moment, Scanner, lease_of};
 use super::shape::{self, key_range};
-use crate::keyspace::solo_entry::ChainLink;
 use crate::protocols::etcd::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion,
 };
 use crate::protocols::etcd::status::Status;
 use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VALUE_BYTES_MAX};
 use crate::storage::files::put_chain;
+use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::{IdKey, LEASED, is_reserved, lease_key};
 use crate::storage::files::value_type::{Counters, ValueKind, ValueType};

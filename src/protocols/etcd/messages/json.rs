@@ -39,6 +39,7 @@ fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
         Method::Alarm => (AlarmRequest::fields(), AlarmResponse::fields()),
         Method::Authenticate => (AuthenticateRequest::fields(), AuthenticateResponse::fields()),
         Method::MoveLeader => (MoveLeaderRequest::fields(), HeaderResponse::fields()),
+        Method::Snapshot => (SnapshotRequest::fields(), SnapshotResponse::fields()),
         Method::HashKV => (HashKvRequest::fields(), HashKvResponse::fields()),
         Method::Defragment => (DefragmentRequest::fields(), HeaderResponse::fields()),
         Method::Lock => (LockRequest::fields(), LockResponse::fields()),

@@ -273,6 +273,12 @@ messages! {
         4 hash_revision: i64 = int64;
     };
     DefragmentRequest {};
+    SnapshotRequest {};
+    SnapshotResponse {
+        1 header: Option<ResponseHeader> = message;
+        2 remaining_bytes: u64 = uint64;
+        3 blob: Vec<u8> = bytes;
+    };
     LockRequest {
         1 name: Vec<u8> = bytes;
         2 lease: i64 = int64;

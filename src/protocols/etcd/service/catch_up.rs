@@ -13,6 +13,7 @@ type Start = Box<dyn FnOnce() -> Result<Box<dyn Call>, Status>>;
 
 pub(super) struct AfterCatchUp {
     sender: Sender,
+    method: Method,
     stage: CatchUpStage,
     start: Option<Start>,
     /// What the client has sent meanwhile.
@@ -22,7 +23,7 @@ pub(super) struct AfterCatchUp {
 
 enum CatchUpStage {
     /// A linearizable read that needs no permission.
-    Asking(Unary),
+    Asking(Box<Unary>),
     Applying {
         revision: u64,
         deadline: Instant,
@@ -31,10 +32,10 @@ enum CatchUpStage {
 }
 
 impl AfterCatchUp {
-    pub(super) fn open(sender: Sender, start: Start) -> Result<Box<dyn Call>, Status> {
+    pub(super) fn open(sender: Sender, method: Method, start: Start) -> Result<Box<dyn Call>, Status> {
         let read = MemberListRequest { linearizable: true }.encode_to_vec();
-        let stage = CatchUpStage::Asking(Unary::new(sender.clone(), Method::MemberList, read)?);
-        Ok(Box::new(AfterCatchUp { sender, stage, start: Some(start), request: None, has_all_requests: false }))
+        let stage = CatchUpStage::Asking(Box::new(Unary::new(sender.clone(), Method::MemberList, read)?));
+        Ok(Box::new(AfterCatchUp { sender, method, stage, start: Some(start), request: None, has_all_requests: false }))
     }
 
     fn advance(&mut self, now: Instant) -> Result<Step, Status> {
@@ -44,6 +45,10 @@ impl AfterCatchUp {
                 CatchUpStage::Asking(read) => {
                     match read.poll(now) {
                         UnaryStep::Pending(time) => return Ok(Step::Pending(Some(time))),
+                        // The Go client resumes a watch after any error of this code but "no leader".
+                        UnaryStep::Done(Err(status)) if status == Status::NO_LEADER && self.method == Method::Watch => {
+                            return Err(Status::TIMED_OUT);
+                        }
                         UnaryStep::Done(result) => result?,
                     };
                     let (_, headers) = services.member().ok_or(Status::NO_LEADER)?;

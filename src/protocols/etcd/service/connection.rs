@@ -6,7 +6,7 @@ use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::{self, Logins};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
-use crate::protocols::etcd::service::{cluster, concurrency, token};
+use crate::protocols::etcd::service::{cluster, concurrency, snapshot, token};
 use crate::protocols::etcd::status::Status;
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
@@ -75,6 +75,9 @@ impl Connection {
         if method == Method::LeaseKeepAlive {
             return Ok(Box::new(KeepAlives::new(sender)));
         }
+        if method == Method::Snapshot {
+            return AfterCatchUp::open(sender.clone(), method, Box::new(move || snapshot::start(sender)));
+        }
         if method.is_recipe() {
             return Ok(concurrency::open(sender, method));
         }
@@ -102,12 +105,13 @@ impl Service for Connection {
             return self.start(head);
         }
         let sender = self.sender(&head, self.logins.principal(None, head.method)?);
+        let method = head.method;
         let connection = self.clone();
         let start = move || {
             login::load_key(&connection.services);
             connection.start(head)
         };
-        AfterCatchUp::open(sender, Box::new(start))
+        AfterCatchUp::open(sender, method, Box::new(start))
     }
 
     fn must_close(&self) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! | call | runs |
 //! |---|---|
-//! | Watch, Status, Alarm, MemberList, HashKV, Defragment, serializable reads | on the client's node |
+//! | Watch, Status, Alarm, MemberList, HashKV, Defragment, Snapshot, serializable reads | on the client's node |
 //! | other reads, Authenticate | at the leader, after ReadIndex |
 //! | KV writes | in the leader's executor |
 //! | leases, MoveLeader | at the leader, on a pool of threads that wait for their entries |
@@ -20,7 +20,7 @@
 //! | `attempt`, `remote` | one try on this node, and one at another |
 //! | `wire`, `forwarded` | calls on the forwarding link, and the thread that polls those of other nodes |
 //! | `lease`, `keep_alive`, `cluster` | the Lease service; Status, MemberList, Alarm and health |
-//! | `concurrency`, `maintenance` | the Lock and Election services; the calls of operators' tools |
+//! | `concurrency`, `maintenance`, `snapshot` | the Lock and Election services; the calls of operators' tools |
 
 mod attempt;
 mod catch_up;
@@ -36,6 +36,7 @@ mod maintenance;
 mod node;
 mod operation;
 mod remote;
+mod snapshot;
 mod token;
 mod unary;
 mod wire;

@@ -25,6 +25,7 @@ const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
     (Method::MoveLeader, "/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"]),
     (Method::HashKV, "/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"]),
     (Method::Defragment, "/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"]),
+    (Method::Snapshot, "/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"]),
     (Method::Lock, "/v3lockpb.Lock/Lock", &["lock/lock"]),
     (Method::Unlock, "/v3lockpb.Lock/Unlock", &["lock/unlock"]),
     (Method::Campaign, "/v3electionpb.Election/Campaign", &["election/campaign"]),
@@ -36,10 +37,9 @@ const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
 
 /// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and
 /// what to do instead.
-const UNSERVED: [(&str, &str, &str); 5] = [
+const UNSERVED: [(&str, &str, &str); 4] = [
     ("/etcdserverpb.Cluster/", "cluster/member/", "change the members with `apexkv-client member`"),
     ("/etcdserverpb.Auth/", "auth/", "manage users and their permissions with `apexkv-client user`"),
-    ("/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", "use `apexkv-client backup`"),
     ("/etcdserverpb.Maintenance/Hash", "maintenance/hash", "use HashKV"),
     (
         "/etcdserverpb.Maintenance/Downgrade",

@@ -51,6 +51,15 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
                 ));
             }
             request.revision = header.revision;
+            if header.revision.unsigned_abs() > loader.target.revision {
+                loader.warn(&format!(
+                    "the source is at revision {} and this cluster at {}, so the watches of clients that move here \
+                     without a restart would stay silent. To raise the revisions, run `apexkv-client backup FILE`, stop \
+                     the nodes, and restore each into an empty directory with `apexkv restore FILE --now TIME`",
+                    header.revision,
+                    loader.target.revision
+                ));
+            }
             loader.bar.set_message(format!(", of {}", indicatif::HumanCount(page.count.unsigned_abs())));
         }
         let average =

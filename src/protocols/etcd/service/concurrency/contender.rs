@@ -39,6 +39,8 @@ pub(super) struct Contender {
     written: Option<KeyValue>,
     /// The request has named no lease, so no repetition can find the key.
     has_own_lease: bool,
+    /// Whether an earlier step may have written the key.
+    may_have_entered: bool,
 }
 
 enum Phase {
@@ -63,8 +65,16 @@ impl Contender {
         }
         let queue = Queue::named(&request.name);
         let has_own_lease = request.lease == 0;
-        let mut contender =
-            Contender { sender, method, request, queue, phase: Phase::Ended, written: None, has_own_lease };
+        let mut contender = Contender {
+            sender,
+            method,
+            request,
+            queue,
+            phase: Phase::Ended,
+            written: None,
+            has_own_lease,
+            may_have_entered: false,
+        };
         contender.phase = contender.next_call()?;
         Ok(contender)
     }
@@ -101,6 +111,7 @@ impl Contender {
                 UnaryStep::Done(result) => result,
             };
             let ended = std::mem::replace(&mut self.phase, Phase::Ended);
+            self.may_have_entered |= matches!(ended, Phase::Entering(_));
             self.phase = match (result, ended) {
                 (Err(status), _) if outwaits(&self.sender, &status) => self.next_call()?,
                 (Err(status), _) => return Err(status),
@@ -169,7 +180,7 @@ impl Recipe for Contender {
 impl Drop for Contender {
     fn drop(&mut self) {
         let entering = match std::mem::replace(&mut self.phase, Phase::Ended) {
-            Phase::Entering(call) if !call.is_paused() => Some(call),
+            Phase::Entering(call) if self.may_have_entered || !call.is_paused() => Some(call),
             _ => None,
         };
         let written = self.written.take();

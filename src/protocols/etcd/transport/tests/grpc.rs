@@ -45,6 +45,7 @@ fn each_method_has_its_path() {
             ("etcdserverpb.Maintenance", 18),
             ("v3lockpb.Lock", 20),
             ("v3electionpb.Election", 25),
+            ("etcdserverpb.Maintenance", 26),
         ];
         let (service, _) = services.into_iter().find(|(_, end)| number < *end).expect("each method has a service");
         client.open(&format!("/{service}/{method:?}"), &[]);
@@ -58,7 +59,6 @@ fn other_methods_name_what_to_use_instead() {
     for (path, remedy) in [
         ("/etcdserverpb.Cluster/MemberAdd", "apexkv-client member"),
         ("/etcdserverpb.Auth/RoleList", "apexkv-client user"),
-        ("/etcdserverpb.Maintenance/Snapshot", "apexkv-client backup"),
         ("/etcdserverpb.Maintenance/Hash", "HashKV"),
         ("/grpc.health.v1.Health/Watch", "unknown method"),
     ] {

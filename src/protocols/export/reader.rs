@@ -1,13 +1,14 @@
 //! Turns the keys of a pinned state into lines, a few at a time.
 
 use crate::commands::contents::{Contents, ExportedItem, PinnedData, too_many_changes};
-use crate::protocols::native::export::lines::{self, KeyFields};
+use crate::protocols::export::lines::{self, KeyFields};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
+use crate::service::values::Values;
 use crate::storage::files::reserved::{
     DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database,
 };
-use crate::storage::index::pinned::PinnedScan;
+use crate::storage::index::pinned::{PinnedIndex, PinnedScan};
 use crate::storage::index::state::Located;
 use crate::storage::index::store::prefix_end;
 use std::collections::VecDeque;
@@ -25,7 +26,7 @@ struct OpenCollection {
     part: u64,
 }
 
-pub(super) struct ExportReader {
+pub(crate) struct ExportReader {
     data: PinnedData,
     /// The leader time of the state.
     now: LeaderTimeSample,
@@ -33,13 +34,13 @@ pub(super) struct ExportReader {
     scans: VecDeque<PinnedScan>,
     collection: Option<OpenCollection>,
     /// The number of keys that have begun.
-    pub(super) keys: u64,
-    pub(super) is_finished: bool,
+    pub(crate) keys: u64,
+    pub(crate) is_finished: bool,
 }
 
 impl ExportReader {
     /// Reads the keys with these prefixes, which must be ascending and disjoint.
-    pub(super) fn new(data: PinnedData, now: LeaderTimeSample, prefixes: &[&[u8]]) -> ExportReader {
+    pub(crate) fn new(index: PinnedIndex, values: Values, now: LeaderTimeSample, prefixes: &[&[u8]]) -> ExportReader {
         let mut scans = VecDeque::new();
         for database in 0..DATABASE_COUNT {
             for prefix in prefixes.iter().filter(|prefix| !is_reserved(prefix)) {
@@ -54,11 +55,11 @@ impl ExportReader {
                 }
             }
         }
-        ExportReader { data, now, scans, collection: None, keys: 0, is_finished: false }
+        ExportReader { data: PinnedData { index, values }, now, scans, collection: None, keys: 0, is_finished: false }
     }
 
     /// Appends lines until `out` has `bytes`, or the last line is written.
-    pub(super) fn read(&mut self, out: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
+    pub(crate) fn read(&mut self, out: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
         let mut last_key = None;
         while out.len() < bytes && !self.is_finished {
             if let Some(collection) = self.collection.take() {

@@ -1,14 +1,10 @@
 //! Exports: the keys that a user may read, from one state, as JSON lines. An export belongs to one connection, whose
-//! thread reads the values (`reader`) and writes the text (`lines`). It goes on if the node loses its leadership.
+//! thread reads the values and writes the text. It goes on if the node loses its leadership.
 
-mod lines;
-mod reader;
-
-use crate::commands::contents::PinnedData;
 use crate::connection::client::ConnectedClient;
 use crate::dispatch::admin::pin_state;
-use crate::protocols::native::backup::{IDLE_MAX, RATE_MIN, TIME_MIN};
-use crate::protocols::native::export::reader::ExportReader;
+use crate::dispatch::backup::{IDLE_MAX, RATE_MIN, TIME_MIN};
+use crate::protocols::export::{self, ExportReader};
 use crate::replica::permissions::Permissions;
 use crate::service::export_slots::{ExportSlot, Exporter};
 use crate::service::fault::Fault;
@@ -136,14 +132,14 @@ fn open(
     let is_restricted = prefixes != [prefix];
     let mut reply = index.index.to_le_bytes().to_vec();
     let mut text = Vec::new();
-    lines::header(&mut text, maker.cluster(), index.index, prefix, is_restricted);
+    export::header(&mut text, maker.cluster(), index.index, prefix, is_restricted);
     if is_restricted {
         // This depends only on the user's own record, so it tells nothing about the other keys, not even whether there
         // are any.
         let quoted: Vec<_> = prefixes.iter().map(|prefix| format!("'{}'", escape(prefix))).collect();
         reply.extend(quoted.join(", ").bytes());
     }
-    let reader = ExportReader::new(PinnedData { index, values }, now, &prefixes);
+    let reader = ExportReader::new(index, values, now, &prefixes);
     let used = Instant::now();
     let prefixes = prefixes.into_iter().map(<[u8]>::to_vec).collect();
     *current = Some(Box::new(OpenExport {

@@ -46,7 +46,7 @@ fn set(line: &mut Object, name: &str, value: impl Into<Value>) {
     line.insert(name.to_owned(), value.into());
 }
 
-pub(super) fn header(out: &mut Vec<u8>, cluster: u128, index: u64, prefix: &[u8], is_restricted: bool) {
+pub(crate) fn header(out: &mut Vec<u8>, cluster: u128, index: u64, prefix: &[u8], is_restricted: bool) {
     let mut line = Object::new();
     set(&mut line, "type", "header");
     set(&mut line, "format", FORMAT);

@@ -1,0 +1,57 @@
+//! The requests of archivers.
+
+use crate::dispatch::blocking::{Blocking, Failure};
+use crate::replica::permissions::Permissions;
+use crate::service::archivers::{self, ArchivePosition};
+use crate::service::clock::unix_ms;
+use crate::service::fault::Fault;
+use crate::service::limits::ARCHIVES_MAX;
+use crate::service::users::identity::DEFAULT;
+use crate::storage::files::record::Operation;
+use apexkv_client::user::Need;
+
+/// Confirms that this node leads, and that the client may back up. Returns the id of the cluster.
+pub(crate) fn confirm(request: &mut Blocking<'_>) -> Result<(u128, Permissions), Failure> {
+    request.read(|request, permissions| {
+        if !permissions.may_back_up() {
+            return Err(request.principal.denial());
+        }
+        Ok(request.node.backups.maker.get().ok_or(Fault::NO_LEADER)?.cluster())
+    })
+}
+
+/// Stores the position of one of the client's archives. Without a time, it keeps the one that it has.
+pub(crate) fn report(request: &mut Blocking<'_>, mut position: ArchivePosition) -> Result<(), Failure> {
+    let (cluster, permissions) = confirm(request)?;
+    if position.cluster != cluster {
+        return Err(Fault::failed("the archive belongs to another cluster").into());
+    }
+    let own = request.principal.identity.name().unwrap_or(DEFAULT);
+    let all = archivers::list(&request.attached.values.store, cluster);
+    let stored = all.iter().find(|(user, stored)| user == own && stored.id == position.id);
+    if stored.is_none() && all.len() >= ARCHIVES_MAX {
+        let text = format!("{ARCHIVES_MAX} archives are registered; run `apexkv-client backup --forget` as an admin");
+        return Err(Fault::failed(text).into());
+    }
+    if position.unix_ms == 0 {
+        position.unix_ms = stored.map_or_else(unix_ms, |(_, stored)| stored.unix_ms);
+    }
+    let key = archivers::key_of(position.id, own);
+    request.commit(&[Operation::Set { key: &key, value: &position.encode() }], None, permissions)?;
+    Ok(())
+}
+
+/// Removes the positions of the client's archives, or all positions if it is an admin. Returns their users.
+pub(crate) fn forget(request: &mut Blocking<'_>) -> Result<Vec<String>, Failure> {
+    let (cluster, permissions) = confirm(request)?;
+    let own = request.principal.identity.name().unwrap_or(DEFAULT);
+    let mut users = Vec::new();
+    for (user, position) in archivers::list(&request.attached.values.store, cluster) {
+        if user == own || permissions.include(Need::Admin) {
+            let key = archivers::key_of(position.id, &user);
+            request.commit(&[Operation::Remove { key: &key }], None, permissions.clone())?;
+            users.push(user);
+        }
+    }
+    Ok(users)
+}

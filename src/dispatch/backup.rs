@@ -1,0 +1,128 @@
+//! Backups in any protocol. The Raft thread only pins the state; the client's own thread reads the files.
+
+use crate::dispatch::node::NodeContext;
+use crate::error::{Error, OnCorruption};
+use crate::raft::EntryId;
+use crate::replica::event::Event;
+use crate::replica::reads::PinRequest;
+use crate::runtime::mailbox::bounded;
+use crate::service::clock::unix_ms;
+use crate::service::fault::Fault;
+use crate::service::limits::BACKUPS_MAX;
+use crate::storage::compaction::backup::{NoChanges, StateAt, StateReader};
+use crate::storage::files::data_file::encode_record;
+use crate::storage::files::membership::LEVEL;
+use crate::storage::files::record::{self, Operation};
+use crate::storage::files::reserved::BACKUP_TIME;
+use apexkv_client::backup::{Header, level_record};
+use apexkv_client::protocol::BACKUP_PART_BYTES;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::{Duration, Instant};
+
+/// A backup that the client does not read for this long is abandoned.
+pub(crate) const IDLE_MAX: Duration = Duration::from_secs(60);
+/// A backup may take this long, plus its size divided by [`RATE_MIN`]. Without a limit, a slow client could pin the
+/// files forever.
+pub(crate) const TIME_MIN: Duration = Duration::from_secs(3600);
+/// The minimum transfer rate, in bytes per second.
+pub(crate) const RATE_MIN: u64 = 1 << 20;
+
+/// Counts as an open backup until it is dropped.
+pub(crate) struct BackupPermit(Arc<NodeContext>);
+
+impl BackupPermit {
+    pub(crate) fn take(node: &Arc<NodeContext>) -> Result<BackupPermit, Fault> {
+        let others = node.backups.open.fetch_add(1, SeqCst);
+        let permit = BackupPermit(Arc::clone(node));
+        node.attached.get().ok_or(Fault::NO_LEADER)?;
+        if others >= BACKUPS_MAX || node.backups.maker.get().is_none() {
+            return Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"));
+        }
+        Ok(permit)
+    }
+}
+
+impl Drop for BackupPermit {
+    fn drop(&mut self) {
+        self.0.backups.open.fetch_sub(1, SeqCst);
+    }
+}
+
+/// Pins this node's applied state, or only its next changes `after` an entry. The caller makes sure that it is current.
+pub(crate) fn pin_applied(node: &NodeContext, after: Option<EntryId>) -> Result<Result<StateAt, NoChanges>, Fault> {
+    let raft = &node.attached.get().ok_or(Fault::NO_LEADER)?.raft;
+    let (answer, pinned) = bounded(1);
+    raft.read_index.request_pin(PinRequest { after, answer });
+    // Ignore errors: the process is stopping, and no answer comes.
+    let _ = raft.reads.send(Event::Reads(Arc::clone(&raft.read_index)));
+    let pinned = pinned.recv_timeout(node.shared.limits.request_timeout);
+    pinned.map_err(|_| Fault::overload("this node cannot be backed up at the moment; try again"))
+}
+
+/// The records of a pinned state, in parts.
+pub(crate) struct BackupStream {
+    pub(crate) header: Header,
+    /// An estimate of their size.
+    pub(crate) bytes: u64,
+    /// The level record and the time record, until they are read.
+    preface: Vec<u8>,
+    reader: StateReader,
+    used: Instant,
+    deadline: Instant,
+    on_corruption: OnCorruption,
+    _permit: Option<BackupPermit>,
+}
+
+impl BackupStream {
+    pub(crate) fn of_state(permit: BackupPermit, state: StateAt) -> Result<BackupStream, Fault> {
+        let mut preface = Vec::new();
+        if state.level > LEVEL {
+            preface = level_record(state.level);
+            let times = [state.leader_ms, unix_ms()].map(u64::to_le_bytes).concat();
+            encode_record(&mut preface, state.last, Operation::Set { key: BACKUP_TIME, value: &times }.into());
+        }
+        let stream = BackupStream::of_changes(&permit.0, state)?;
+        Ok(BackupStream { bytes: stream.bytes + preface.len() as u64, preface, _permit: Some(permit), ..stream })
+    }
+
+    /// Changes pin little, and must not wait for slow backups, so they need no permit.
+    pub(crate) fn of_changes(node: &NodeContext, state: StateAt) -> Result<BackupStream, Fault> {
+        let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
+        let bytes = state.bytes();
+        Ok(BackupStream {
+            header: Header { cluster: maker.cluster(), term: state.last.term, index: state.last.index },
+            bytes,
+            preface: Vec::new(),
+            reader: maker.read_state(state),
+            used: Instant::now(),
+            deadline: Instant::now() + TIME_MIN + Duration::from_secs(bytes / RATE_MIN),
+            on_corruption: Arc::clone(&attached.values.on_damage),
+            _permit: None,
+        })
+    }
+
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.used.elapsed() > IDLE_MAX || Instant::now() > self.deadline
+    }
+
+    /// Appends the next records to `out`, and returns their number, or 0 at the end.
+    pub(crate) fn read(&mut self, out: &mut Vec<u8>) -> Result<u32, Fault> {
+        let prefaced = record::split(&self.preface).count() as u32;
+        out.append(&mut self.preface);
+        let count = self.reader.read(BACKUP_PART_BYTES, out).map_err(|error| self.report_failure(&error))?;
+        self.used = Instant::now();
+        Ok(prefaced + count)
+    }
+
+    /// Reports an error of the reader, and returns what the client is told.
+    fn report_failure(&self, error: &Error) -> Fault {
+        log::error!(target: "backup_failed", "a backup failed: {error}");
+        if let Error::Corrupt { .. } = error {
+            (self.on_corruption)(error);
+        }
+        let remedy =
+            "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
+        Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
+    }
+}

@@ -1,0 +1,55 @@
+//! What each archiver has last reported. It is a setting, so every node keeps the log for it, and shows its lag.
+//!
+//! The key ends with the id of the archive, and the user. The value is an [`ArchivePosition`]. A restored cluster
+//! has another id, and so ignores the archivers of the old one.
+
+use crate::storage::files::reserved::ARCHIVERS;
+use crate::storage::index::store::{Store, prefix_end};
+use byteorder::{ByteOrder, LE};
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ArchivePosition {
+    pub(crate) cluster: u128,
+    /// The last entry that is durable in the archive.
+    pub(crate) index: u64,
+    /// The Unix time of the newest state that it can restore, by the leader's clock.
+    pub(crate) unix_ms: u64,
+    pub(crate) gaps: u64,
+    pub(crate) id: u64,
+}
+
+impl ArchivePosition {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let numbers = [self.index, self.unix_ms, self.gaps, self.id].map(u64::to_le_bytes).concat();
+        [&self.cluster.to_le_bytes()[..], &numbers].concat()
+    }
+
+    fn decode(value: &[u8]) -> Option<ArchivePosition> {
+        let value: &[u8; 48] = value.first_chunk()?;
+        let [index, unix_ms, gaps, id] = [16, 24, 32, 40].map(|at| LE::read_u64(&value[at..]));
+        Some(ArchivePosition { cluster: LE::read_u128(value), index, unix_ms, gaps, id })
+    }
+}
+
+pub(crate) fn key_of(id: u64, user: &str) -> Vec<u8> {
+    [ARCHIVERS, &id.to_le_bytes(), user.as_bytes()].concat()
+}
+
+/// Returns the archivers of this cluster, with their users. A corrupt record counts as absent.
+pub(crate) fn list(store: &Store, cluster: u128) -> Vec<(String, ArchivePosition)> {
+    let index = store.index();
+    let ranks = index.rank(ARCHIVERS)..index.rank(&prefix_end(ARCHIVERS).unwrap_or_default());
+    let records: Vec<_> = index.range(ranks).map(|entry| (entry.key().to_vec(), entry.pin())).collect();
+    drop(index);
+    let read = records.into_iter().filter_map(|(key, located)| {
+        let mut value = Vec::new();
+        store.read(&key, &located, &mut value).ok()?;
+        Some((String::from_utf8_lossy(key.get(ARCHIVERS.len() + 8..)?).into_owned(), ArchivePosition::decode(&value)?))
+    });
+    read.filter(|(_, position)| position.cluster == cluster).collect()
+}
+
+/// Tells the Raft thread, which reads no values, how far all archivers have come.
+pub(crate) fn publish(store: &Store, cluster: u128) {
+    store.history().set_archived(list(store, cluster).iter().map(|(_, position)| position.index).min());
+}

@@ -1,0 +1,50 @@
+//! Lets TTLs count the time since a backup, by advancing its clock record. Normal expiry does the rest.
+
+use crate::storage::files::record::{Change, Op, Operation};
+use crate::storage::files::reserved::{CLOCK, lease_in, lease_of_key, split_database};
+use std::collections::{HashMap, HashSet};
+
+/// Takes each value of a state.
+#[derive(Debug, Default)]
+pub(super) struct Ageing {
+    /// The leader time that the state is advanced to; 0 if TTLs pause.
+    target: u64,
+    /// The time of the clock record as it is restored.
+    pub(super) clock: u64,
+    overdue_keys: u64,
+    overdue_leases: HashSet<u64>,
+    leased_keys: HashMap<u64, u64>,
+}
+
+impl Ageing {
+    pub(super) fn to(target: u64) -> Ageing {
+        Ageing { target, ..Ageing::default() }
+    }
+
+    /// Returns what to restore for a value.
+    pub(super) fn apply<'a>(&mut self, op: Op<'a>) -> Op<'a> {
+        let Some(Change::Stored { value, life }) = op.untyped().change() else { return op };
+        if op.key() == CLOCK {
+            self.clock = life.max(self.target);
+            return if self.clock > life {
+                Operation::SetWithLife { key: CLOCK, value, life: self.clock }.into()
+            } else {
+                op
+            };
+        }
+        let is_overdue = (1..=self.target).contains(&life);
+        if split_database(op.key()).is_none() {
+            self.overdue_leases.extend(lease_of_key(op.key()).filter(|_| is_overdue));
+        } else if let Some(lease) = lease_in(life) {
+            *self.leased_keys.entry(lease).or_default() += 1;
+        } else if is_overdue {
+            self.overdue_keys += 1;
+        }
+        op
+    }
+
+    /// The number of clients' keys that expire at once.
+    pub(super) fn expired_keys(&self) -> u64 {
+        self.overdue_keys + self.overdue_leases.iter().filter_map(|lease| self.leased_keys.get(lease)).sum::<u64>()
+    }
+}

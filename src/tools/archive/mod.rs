@@ -1,0 +1,13 @@
+//! Reads the directories of `apexkv-client backup --follow`, also while that runs. [`apexkv_client::archive`] has
+//! their format.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `files` | the series in a directory, and their verified frames and records |
+//! | `point` | the revision that `--until` means |
+
+mod files;
+mod point;
+
+pub(super) use files::{ArchivedRecord, ArchivedSeries, ChangeFile, Replay, describe, find, require};
+pub(super) use point::{choose, time_of};
