@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record bench-stability scale-test
+.PHONY: differential differential-build record bench-stability bench-archive scale-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -49,6 +49,7 @@ help:
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo 'make bench-import  import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
+	@echo 'make bench-archive  SET beside a continuous backup; restores of one and ten million changes: five minutes'
 	@echo 'make bench-capacity  20 million keys on three nodes: memory, restarts, replacing a node; needs 8 GiB of memory and 20 GB of disk'
 	@echo 'make bench-stability  new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
@@ -218,6 +219,9 @@ bench-collections: bench-build
 bench-import: $(if $(NEW),,build)
 	@python3 -B tests/bench/transfer.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
+bench-archive: $(if $(NEW),,build)
+	@python3 -B tests/bench/archive.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
 bench-capacity: $(if $(NEW),,build)
 	@python3 -B tests/bench/capacity.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
@@ -245,7 +249,7 @@ model: cargo
 TARGET ?= all
 FUZZ_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))/fuzz
 FUZZ_TARGETS := commands client_frames redis_requests sealed_requests peer_frames handshake segments slots state_files core_messages \
-	etcd_frames etcd_gateway etcd_messages
+	change_files etcd_frames etcd_gateway etcd_messages
 fuzz: cargo
 	@$(CARGO) +nightly fuzz --version >/dev/null || { echo 'make: fuzzing needs a nightly compiler and cargo-fuzz:' \
 	'rustup toolchain install nightly && cargo install cargo-fuzz' >&2; exit 1; }

@@ -245,6 +245,10 @@ pub(crate) struct RunArguments {
     /// of these. In addition, members replaces, removes and adds nodes
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', default_value = "kill", value_parser = fault)]
     pub(crate) faults: Vec<FaultChoice>,
+    /// Keep a continuous backup, and kill its archiver too. Afterwards compare it with the cluster, undo a FLUSHALL, and
+    /// restore it. Needs apexkv-client beside the server
+    #[arg(long, conflicts_with = "endpoints")]
+    pub(crate) backup: bool,
     /// Load and check this running cluster instead of a scratch cluster, without faults
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls", "read_leases"])]

@@ -31,9 +31,10 @@ class Copy:
         """Writes only the files that differ, because cargo goes by their times."""
         contents = {name: (self.root / name).read_bytes() for name in files_in(self.root)}
         contents.update({name: text.encode() for name, text in planted.items()})
-        contents["src/bugbank.rs"] = contents["tests/bugs/planted.rs"]
-        # In the first line, so that the lines of errors are those of the project.
-        contents["src/lib.rs"] = b"#![allow(warnings)] " + contents["src/lib.rs"] + b"mod bugbank;\n"
+        for crate in ("src/lib.rs", "client/src/main.rs"):
+            contents[str(Path(crate).with_name("bugbank.rs"))] = contents["tests/bugs/planted.rs"]
+            # In the first line, so that the lines of errors are those of the project.
+            contents[crate] = b"#![allow(warnings)] " + contents[crate] + b"mod bugbank;\n"
         for name in files_in(self.tree) - contents.keys():
             (self.tree / name).unlink()
         for name, content in contents.items():

@@ -290,9 +290,10 @@ fn clients_that_fill_the_output_share_with_unread_results_are_evicted() {
     let mut client = server.connect();
     // Each is charged with half of the share.
     let mut slow = [server.connect(), server.connect(), server.connect()];
-    let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 40 do t[i] = s end return t";
+    let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 16 do t[i] = s end return t";
     for slow in &mut slow {
-        slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
+        // A run that touches fresh memory on a busy machine may exceed its time.
+        slow.queue_bytes(&array(&[b"EVAL", script, b"0"]).repeat(5)).flush();
     }
     wait_until("a client is evicted", || server.metrics.connections_cut.get() > 0);
     wait_until("others are served", || client.redis("INCR n") == r":1\r\n");

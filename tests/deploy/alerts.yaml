@@ -217,6 +217,19 @@ tests:
     promql_expr_test:
       - { expr: *firing, eval_time: 25h, exp_samples: [{ labels: '{alertname="ApexKVFeatureLevelOld",cluster="b"}', value: 1 }] }
 
+  - name: an archiver stops for ten minutes, and returns with a gap
+    interval: 1m
+    input_series:
+      - { series: 'up{job="apexkv",cluster="b",instance="n1"}', values: 1x120 }
+      - { series: 'apexkv_cluster_quorum_margin{job="apexkv",cluster="b",instance="n1"}', values: 1x120 }
+      - { series: 'apexkv_archive_timestamp_seconds{cluster="b",user="u"}', values: 0+60x9 540x9 1200+60x100 }
+      - { series: 'apexkv_archive_gaps{cluster="b",user="u"}', values: 0x19 1x100 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 10m, exp_samples: [] }
+      - { expr: *firing, eval_time: 15m, exp_samples: [{ labels: '{alertname="ApexKVArchiveLags",cluster="b",user="u"}', value: 1 }] }
+      - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="ApexKVArchiveGap",cluster="b",user="u"}', value: 1 }] }
+      - { expr: *firing, eval_time: 100m, exp_samples: [] }
+
   - name: nothing is scraped
     interval: 1m
     input_series: [{ series: 'up{job="web",instance="w1"}', values: 1x60 }]

@@ -1,13 +1,14 @@
 """Runs unmodified job queues, counters, a subscriber and kube-apiserver on scratch servers that fail.
 
 Start it with `make queue-tests`, which puts tests/bench into PYTHONPATH. It exits with 1 if a part's demand is not met.
-The first four parts are the default:
+The first five parts are the default:
 
   failover    at a surviving voter, while leaders are killed, frozen and cut off. Demands no error, nothing lost or
               repeated, and no exit of a worker
   redelivery  through Sentinel, so that the clients' own node is killed. Demands that each job reaches a worker
   full        at a follower, once a backlog has filled the disks or the index. Demands that the workers drain it
               without an error, and that deletes free the space. It needs root or user namespaces
+  undo        the manual's drill: FLUSHALL under BullMQ. Demands that every job from before it runs
   speed       BullMQ's speed, beside that on Redis
   learner     like failover, but at a learner, so that any voter is killed
   redis       on Redis with Sentinel, while primaries are killed. Only counts
@@ -31,6 +32,7 @@ from processes import Failure, Scratch, output
 from rounds import count, folder, positive
 from servers import FAULTS
 from stalls import compare_stalls
+from undo import undo_flush
 from workload import PROGRAMS
 
 
@@ -45,6 +47,7 @@ PARTS = {
     "failover": Part(at_voter, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "redelivery": Part(with_redelivery, ["bullmq", "celery"]),
     "full": Part(when_full, [*QUEUES, *DELETIONS]),
+    "undo": Part(undo_flush, ["bullmq"]),
     "speed": Part(compare_speed, ["bullmq"]),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "redis": Part(on_redis, COMMON),
@@ -63,7 +66,7 @@ def parse_flags() -> argparse.Namespace:
     add("--kube-apiserver", default="kube-apiserver", metavar="PROGRAM", help="the API server of Kubernetes")
     add("--scratch-in", type=Path, default="target", help="directory for the data and the logs, on a real disk")
     add("--keep", action="store_true", help="keep them after a success too")
-    add("--part", nargs="+", choices=PARTS, default=list(PARTS)[:4], help="the parts to run")
+    add("--part", nargs="+", choices=PARTS, default=list(PARTS)[:5], help="the parts to run")
     add("--only", nargs="+", choices=[*PROGRAMS, *DELETIONS, "speed"], help="what to run in them, instead of all")
     add("--changes", type=count, default=100, help="changes of leader in the parts failover, learner and redis")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")

@@ -112,6 +112,15 @@ impl ScratchCluster {
         self.cluster.members()[node].id()
     }
 
+    pub(crate) fn server(&self) -> &Path {
+        self.cluster.server()
+    }
+
+    /// Returns a node's flags.
+    pub(crate) fn arguments(&self, node: usize) -> Vec<std::ffi::OsString> {
+        self.cluster.members()[node].arguments()
+    }
+
     /// Returns a node's client address.
     pub(crate) fn client(&self, node: usize) -> String {
         self.cluster.members()[node].client()

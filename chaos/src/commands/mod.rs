@@ -15,6 +15,7 @@
 //! report.
 
 pub(crate) mod attach;
+mod backup;
 mod conclude;
 pub(crate) mod demo;
 pub(crate) mod failover;

@@ -2,6 +2,7 @@
 //! reads the keys back and checks them. With `--endpoints` it loads and checks a running cluster instead, without
 //! faults.
 
+use super::backup::BackupDrill;
 use super::conclude::{self, command_line};
 use super::{attach, sampling};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
@@ -116,6 +117,7 @@ fn inject_and_verify(
     if let Some(endpoint) = settings.etcd_endpoints.first() {
         tls::log_in_to_etcd(endpoint)?;
     }
+    let backup = plan.arguments.backup.then(|| BackupDrill::start(scratch, plan.arguments.duration)).transpose()?;
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
     let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };
@@ -133,7 +135,11 @@ fn inject_and_verify(
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
     let settled = outcome.and_then(|()| scratch.wait_ready(stop));
     let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, injected, &heading)?;
-    settled?;
+    // The drill replaces the data, which is the evidence of a violation.
+    let is_sound = settled? && verdict.exit_code() == EXIT_OK;
+    if is_sound && let Some(backup) = backup {
+        screen.line(format_args!("Backup    {}", backup.finish(scratch, stop)?));
+    }
     scratch.shut_down()?;
     scratch.check_logs()?;
     Ok(verdict.exit_code())

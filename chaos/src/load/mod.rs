@@ -26,7 +26,7 @@ pub(crate) mod json;
 pub(crate) mod mixed;
 pub(crate) mod outage;
 mod record;
-mod redis;
+pub(crate) mod redis;
 pub(crate) mod report;
 pub(crate) mod session;
 pub(crate) mod survivors;

@@ -290,6 +290,10 @@ fn the_advice_suits_a_first_call_a_renewal_and_a_folder_without_its_nodes() {
     // A key that does not belong to ca.pem would sign certificates that no node accepts.
     std::fs::copy(scratch.path().join("shop/user.key"), scratch.path().join("ca.key")).expect("both are there");
     let refused = certs(&["nodes", "e:1"]);
-    assert!(refused.code == Some(2) && refused.err.contains("ca.key and ca.pem are not a CA"), "{}", refused.output());
+    assert!(
+        refused.code == Some(2) && refused.err.contains("ca.key: it is not the key of the CA"),
+        "{}",
+        refused.output()
+    );
     assert_eq!(certs(&["user", ".."]).code, Some(2));
 }

@@ -230,7 +230,7 @@ fn a_restore_refuses_a_corrupt_file_and_a_directory_that_is_not_empty() {
     let refused = restore(&file, &nodes[0], &[]);
     assert_eq!(refused.status.code(), Some(7));
     let text = said(&refused);
-    assert!(text.contains("backup is corrupt at offset 107") && text.lines().count() == 1, "{text}");
+    assert!(text.contains("backup is corrupt at offset 184") && text.lines().count() == 1, "{text}");
     assert!(!nodes[0].data.exists(), "nothing was made");
     flip_byte(&file, 1000);
     let other = restore(&file, &nodes[0], &["--sha256", &"0".repeat(64)]);

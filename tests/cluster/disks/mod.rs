@@ -8,10 +8,12 @@
 //! | `full_disk` | full disks, on file systems of a few megabytes |
 //! | `snapshots` | followers that need entries that are no longer in the log |
 //! | `backups` | backups of a cluster under load, and clusters restored from them |
+//! | `archives` | continuous backups, restores to a point in time, and undoing an accident |
 //! | `pipelines` | backups on standard input and output, and their verification |
 //! | `migration` | data directories and backups from commit 5e1ee27 |
 //! | `level_2` | data directories and a backup from 0.2.0 |
 
+mod archives;
 mod backups;
 mod corruption_matrix;
 mod divergence;

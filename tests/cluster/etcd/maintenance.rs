@@ -1,8 +1,10 @@
-//! MoveLeader and HashKV.
+//! MoveLeader, HashKV and Snapshot.
 
 use super::{Etcd, attempt, call, pair, refusal, revision};
 use crate::harness::node::TIMEOUT;
+use crate::harness::tool::tool;
 use crate::harness::wait_for;
+use apexkv_chaos::etcd::{decode, number};
 use serde_json::json;
 
 #[test]
@@ -41,4 +43,30 @@ fn all_nodes_have_the_same_hash_at_a_revision_and_another_one_after_a_change() {
         attempt(&mut client, "maintenance/hashkv", &json!({"revision": revisions[0]})),
         refusal(11, "mvcc: required revision has been compacted")
     );
+}
+
+#[test]
+fn a_snapshot_at_a_follower_is_a_backup_with_the_last_write_and_the_length_that_etcdctl_wants() {
+    let etcd = Etcd::started(3);
+    let [leader, follower, _] = etcd.roles();
+    for key in ["a", "b", "c"] {
+        call(&mut etcd.gateway(leader), "kv/put", &pair(key, &"v".repeat(500_000)));
+    }
+    let mut stream = etcd.gateway(follower).stream("maintenance/snapshot", &[json!({})]).expect("a stream");
+    let mut bytes = Vec::new();
+    loop {
+        let reply = stream.receive().expect("a reply");
+        bytes.extend(decode(&reply["blob"]));
+        if number(&reply["remaining_bytes"]) == 0 {
+            break;
+        }
+    }
+    assert_eq!(bytes.len() % 512, 32);
+    let check = |bytes: &[u8]| {
+        let file = etcd.cluster.scratch().join("snapshot.db");
+        std::fs::write(&file, bytes).expect("the scratch directory is writable");
+        tool(&["check"], &file)
+    };
+    assert!(check(&bytes).out.contains("keys      3\n"), "{}", check(&bytes).output());
+    assert_eq!(check(&bytes[..bytes.len() - 1]).code, Some(7));
 }

@@ -131,6 +131,10 @@ fn locks_need_the_permissions_of_their_keys_and_maintenance_an_admin() {
     let (mut root, mut ann) = (logged_in(&etcd, follower, "root"), logged_in(&etcd, follower, "ann"));
     let leader = etcd.cluster.nodes[etcd.roles()[0]].member_number();
     call(&mut ann, "lock/lock", &json!({"name": encode("ann/l")}));
+    for (name, may) in [("ann", false), ("root", true)] {
+        let stream = logged_in(&etcd, follower, name).stream("maintenance/snapshot", &[json!({})]);
+        assert_eq!(stream.and_then(|mut stream| stream.receive()).is_ok(), may);
+    }
     for (path, request) in [
         ("lock/lock", json!({"name": encode("l")})),
         ("maintenance/defragment", json!({})),

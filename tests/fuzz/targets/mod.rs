@@ -14,6 +14,7 @@
 //! | `segments` | changes to the segments of a data directory, or all batches of a segment | 24 MiB + 64 per byte |
 //! | `slots` | a slot file | 256 KiB + 16 per byte |
 //! | `state_files` | the payload of manifest, hard state, identity, bootstrap record or peer watermarks; a hint | 12 MiB + 64 per byte |
+//! | `change_files` | a change file of a continuous backup | 256 KiB + 16 per byte |
 //! | `core_messages` | messages and other inputs to one member's Raft core | 1 MiB + 2 KiB per byte |
 //!
 //! The fixed parts cover these costs: a connection's local replies may reach 256 KiB per batch, in a buffer that
@@ -23,6 +24,7 @@
 //! Checksums would reject most inputs early, so the first byte says whether to fix them before the bytes are used (see
 //! [`checksums`]).
 
+pub(crate) mod archive;
 mod checksums;
 pub(crate) mod client;
 pub(crate) mod commands;
@@ -46,7 +48,7 @@ pub(crate) mod storage;
 pub(crate) type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub(crate) const TARGETS: [Target; 10] = [
+pub(crate) const TARGETS: [Target; 11] = [
     ("client_frames", client::client_frames),
     ("redis_requests", client::redis_requests),
     ("commands", commands::commands),
@@ -56,6 +58,7 @@ pub(crate) const TARGETS: [Target; 10] = [
     ("segments", storage::segments),
     ("slots", storage::slots),
     ("state_files", storage::state_files),
+    ("change_files", archive::change_files),
     ("core_messages", core::core_messages),
 ];
 

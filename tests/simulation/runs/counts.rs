@@ -157,6 +157,7 @@ pub(crate) struct Counts {
     pub(crate) partial_rounds: u64,
     pub(crate) partial_backups: u64,
     pub(crate) past_reads: u64,
+    pub(crate) restores: u64,
     pub(crate) partial_power_cuts: u64,
     pub(crate) watch_events: u64,
     /// States that were sent because the history had left a watch behind.
@@ -200,7 +201,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 110] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 111] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -289,6 +290,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 110] = [
     ("backups within an entry", |all| &mut all.partial_backups),
     ("power cuts within an entry", |all| &mut all.partial_power_cuts),
     ("reads at earlier revisions", |all| &mut all.past_reads),
+    ("restores from an archive", |all| &mut all.restores),
     ("events of watches", |all| &mut all.watch_events),
     ("watches resynchronized", |all| &mut all.watch_resyncs),
     ("pages of earlier states", |all| &mut all.watch_pages_undone),
@@ -315,7 +317,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 110] = [
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 47] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 48] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -354,6 +356,7 @@ impl Counts {
             ("segments without fill", self.segments_without_fill),
             ("interrupted batches in segments without fill", self.marked_batches_interrupted),
             ("reads at earlier revisions", self.past_reads),
+            ("restores from an archive", self.restores),
             ("events of watches", self.watch_events),
             ("resynchronized watches", self.watch_resyncs),
             ("pages of earlier states", self.watch_pages_undone),

@@ -18,6 +18,7 @@
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `large_entries` | entries that are applied in parts, and the threads that wait for their end |
 //! | `lasting_history` | hints that are withheld until a compaction, and reads at earlier revisions |
+//! | `archiver` | a continuous backup, and restores at random revisions |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
 //! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
@@ -25,6 +26,7 @@
 //! | `leases`, `sessions`, `queues`, `listings` | clients that use these; `requests` and `blocking` are their path through a node |
 
 pub(crate) mod admission;
+mod archiver;
 pub(crate) mod blocking;
 pub(crate) mod clients;
 pub(crate) mod counters;
@@ -282,6 +284,7 @@ pub(crate) struct World {
     /// The events that wait for the end of a large entry, oldest first.
     blocked: Vec<SimEvent>,
     lasting_history: lasting_history::LastingHistory,
+    archiver: archiver::Archiver,
     pub(crate) random: Random,
     pub(crate) bootstrap: Arc<BootstrapRecord>,
     pub(crate) members: Vec<SimulatedNode>,
@@ -354,6 +357,7 @@ impl World {
             queue: EventQueue::default(),
             blocked: Vec::new(),
             lasting_history: lasting_history::LastingHistory::new(plan.seed),
+            archiver: archiver::Archiver::new(plan.seed),
             random: Random::new(plan.seed, 3),
             bootstrap,
             members,

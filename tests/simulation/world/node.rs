@@ -407,6 +407,8 @@ pub(crate) fn assemble(
     let pipelines = NodePipelines::new(seed);
     replica.applier.origins.collect(pipelines.outcomes.source());
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
+    replica.maintenance.archive_budget =
+        HistoryBudget::Bytes(plan.lasting_history.map_or(u64::MAX, |plan| plan.budget_bytes));
     if let Some(plan) = plan.lasting_history {
         replica.maintenance.history_budget = HistoryBudget::Bytes(plan.budget_bytes);
         opened.store.history().set_limit(u64::MAX);

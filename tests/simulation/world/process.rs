@@ -266,6 +266,7 @@ impl World {
             self.feed(node, event);
         }
         self.pass_time(node);
+        self.publish_archived(node);
         self.compact_history(node);
         let Some(process) = &mut self.members[node].process else { return };
         let actions = process.replica.flush();
@@ -291,6 +292,7 @@ impl World {
             self.check_partial(node);
         }
         self.check_lasting_history(node);
+        self.archive(node);
         self.publish_to_watches(node);
         self.report_origins(node);
         // This comes after the observations, because the end of a drain may stage a clock record that only the next

@@ -220,3 +220,17 @@ impl<'a, F: Findings> RedisClient<'a, F> {
         }
     }
 }
+
+/// Runs a command that is safe to repeat, on a healthy cluster.
+pub(crate) fn insist(endpoint: &str, command: &[&str]) -> std::result::Result<(), crate::error::Error> {
+    let began = std::time::Instant::now();
+    loop {
+        match RedisConnection::open(endpoint).and_then(|mut connection| connection.call(&[command])) {
+            Ok(RedisReply::Text(_)) => return Ok(()),
+            failed if began.elapsed() > Duration::from_secs(60) => {
+                return Err(crate::error::Error::Failed(format!("{} has failed: {failed:?}", command.join(" "))));
+            }
+            _ => std::thread::sleep(Duration::from_millis(100)),
+        }
+    }
+}

@@ -26,3 +26,5 @@ pub(crate) mod queues;
 pub(crate) mod registers;
 mod reply;
 pub(crate) mod token;
+
+pub(crate) use connection::insist;
