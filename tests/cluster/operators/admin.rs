@@ -3,6 +3,8 @@
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::Error;
+use apexkv_client::archive::Fetched;
+use apexkv_client::backup::Header;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -155,6 +157,13 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
     at_least.iter().for_each(|(sample, minimum)| assert!(value(sample) >= *minimum, "{sample} {}", value(sample)));
     assert_eq!(value("apexkv_request_duration_seconds_count{kind=\"write\"}"), 20.0);
     assert_eq!(families["apexkv_raft_peer_up"].len(), 2);
+
+    // Only an archive has metrics of archives.
+    let start = Header { cluster: 0, term: 0, index: 0 };
+    let Ok(Fetched::OtherCluster(id)) = client.changes_after(&start, &mut Vec::new()) else { panic!("no id is 0") };
+    client.report_archive(1, &Header { cluster: id, ..start }, None, 0).expect("the cluster works");
+    let text = cluster.nodes[leader].http_get("/metrics").1;
+    let families = self::families(&text);
     for (file, text) in DEPLOYED {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
         let names: BTreeSet<&str> =
