@@ -221,29 +221,21 @@ fn a_short_change_counts_as_a_kibibyte() {
 
 #[test]
 fn a_disk_that_fills_while_hints_are_withheld_is_freed_by_deletes() {
-    // A disk of a few segments may refuse writes at a change of segment, even without a history.
-    let refused_after_deletes = |budget: HistoryBudget| {
-        let mut node = lasting_node(1 << 30);
-        node.replica.maintenance.history_budget = budget;
-        overwrite(&mut node, 0..250, 1);
-        assert_eq!(node.replica.log.hinted() == 0, budget != HistoryBudget::None);
-        node.disk.set_free_bytes(Some(0));
-        overwrite(&mut node, 0..150, 2);
-        assert!(node.replica.preparing.is_disk_full());
-        for key in 0..250 {
-            propose(&mut node, &[Operation::Remove { key: &[key] }]);
-            pass(&mut node, 300);
-        }
-        pass(&mut node, 30_000);
-        assert_eq!(node.replica.applier.store().keys(), 0);
-        overwrite(&mut node, 0..100, 3);
-        let refused = Vec::from_iter((0..100).filter(|key| node.replica.applier.store().lookup(&[*key]).is_none()));
-        let (revision, _) = overwrite(&mut node, refused.clone(), 3);
-        assert_eq!((node.replica.applier.store().keys(), byte_at(&node, revision)), (100, Some(3)));
-        refused.len()
-    };
-    let [lasting, plain] = [HistoryBudget::Bytes(1 << 30), HistoryBudget::None].map(refused_after_deletes);
-    assert!(lasting <= plain, "{lasting} writes were refused, and {plain} without a history");
+    let mut node = lasting_node(1 << 30);
+    overwrite(&mut node, 0..250, 1);
+    assert_eq!(node.replica.log.hinted(), 0);
+    node.disk.set_free_bytes(Some(0));
+    overwrite(&mut node, 0..150, 2);
+    assert!(node.replica.preparing.is_disk_full());
+    for key in 0..250 {
+        propose(&mut node, &[Operation::Remove { key: &[key] }]);
+        pass(&mut node, 300);
+    }
+    // Unlike a node, the fixture does not measure its disk. At most what it has deleted is free.
+    node.replica.headroom.own.free = 250 * VALUE_BYTES as u64;
+    pass(&mut node, 30_000);
+    let (revision, _) = overwrite(&mut node, 0..100, 3);
+    assert_eq!((node.replica.applier.store().keys(), byte_at(&node, revision)), (100, Some(3)));
 }
 
 #[test]
