@@ -12,7 +12,6 @@ use apexkv_client::protocol::{Command, Status};
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::user::{Hash, User};
 use apexkv_client::{Client, Connection, Error, Failure, Pair, Pipeline, ScanOptions, Transaction};
-use apexkv_kit::wait_until;
 use fake::{Act, FakeNode, dead_endpoint, response, version};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
@@ -239,9 +238,7 @@ fn a_write_that_meets_a_closed_connection_was_not_sent_and_goes_elsewhere() {
     let first = FakeNode::start(|_, _| Act::SendAndClose(version(1)));
     let mut client = client([&first.endpoint, &second.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(1));
-    let gone = first.endpoint.clone();
-    drop(first);
-    wait_until("the first node stops listening", || std::net::TcpStream::connect(&gone).is_err());
+    first.stop();
     assert_eq!(client.set(b"k", b"v"), Ok(2));
     assert_eq!(client.endpoint(), Some(second.endpoint.as_str()));
 }

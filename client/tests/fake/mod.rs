@@ -63,12 +63,13 @@ impl FakeNode {
         thread::spawn(move || {
             for socket in listener.incoming() {
                 if stop.load(Ordering::SeqCst) {
-                    return;
+                    break;
                 }
                 let script = script.clone();
                 let seen = seen.clone();
                 thread::spawn(move || socket.map(|socket| serve(socket, has_sessions, &script, &seen)));
             }
+            drop(listener);
         });
         FakeNode { endpoint, frames, stopped }
     }
@@ -76,6 +77,14 @@ impl FakeNode {
     /// A node that sends the same response to every request.
     pub(crate) fn always(response: Vec<u8>) -> FakeNode {
         FakeNode::start(move |_, _| Act::Send(response.clone()))
+    }
+
+    /// Stops the listener, and waits until its script has closed all connections.
+    pub(crate) fn stop(self) {
+        let frames = Arc::downgrade(&self.frames);
+        drop(self);
+        // Each thread holds them until its socket is closed.
+        apexkv_kit::wait_until("the threads of the node end", || frames.strong_count() == 0);
     }
 
     /// The requests received so far, whole frames.
