@@ -1,12 +1,12 @@
 # Three nodes in Kubernetes, each with its own certificate, disk and name. Before the first `kubectl apply -f`, create the certificates (for
 # the pods' names) and store them in a Secret:
 #
-#   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001
+#   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001 --also apexkv-clients
 #   kubectl create secret generic apexkv --from-file=certs/ca.pem --from-file=certs/root.secret \
 #     $(for n in 0 1 2; do for f in node.pem node.key; do echo --from-file=$n.$f=certs/apexkv-$n.apexkv-8001/$f; done; done)
 #
-# Clients in the namespace connect to apexkv-0.apexkv:9001, with certs/ca.pem and a user: see `apexkv-client user --help`. For the etcd
-# API at https://apexkv-0.apexkv:2379, enable the line with APEXKV_LISTEN_ETCD.
+# Clients in the namespace connect to apexkv-clients:6379, with certs/ca.pem and a user: see `apexkv-client user --help`. For the etcd
+# API at https://apexkv-clients:2379, enable the line with APEXKV_LISTEN_ETCD. If your certificates lack that name, renew them.
 #
 # To renew the certificates, repeat both commands, the second one with `--dry-run=client -o yaml | kubectl apply -f -` at its end. The nodes
 # load the new files within a few minutes, without a restart.
@@ -36,6 +36,17 @@ spec:
     - {name: clients, port: 9001}
     - {name: admin, port: 10001}
 ---
+# The one address for applications. It leads to the ready pods.
+apiVersion: v1
+kind: Service
+metadata:
+  name: apexkv-clients
+spec:
+  selector: {app: apexkv}
+  ports:
+    - {name: clients, port: 6379, targetPort: clients}
+    - {name: etcd, port: 2379}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -64,6 +75,8 @@ spec:
       labels: {app: apexkv}
     spec:
       automountServiceAccountToken: false
+      # The variables of the Service apexkv-clients would look like settings.
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
       affinity:
@@ -84,6 +97,8 @@ spec:
             # Every address that the pod has, IPv4 and IPv6.
             - {name: APEXKV_LISTEN, value: "::"}
             #- {name: APEXKV_LISTEN_ETCD, value: "[::]:2379"}
+            # The Service leads to any node, and some libraries do not write to a replica. Remove this if you add a Sentinel port.
+            - {name: APEXKV_REDIS_ROLE, value: master}
             - {name: APEXKV_TLS_DIR, value: "/tls/$(POD)"}
           ports:
             - {name: peers, containerPort: 8001}

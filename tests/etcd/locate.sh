@@ -1,10 +1,12 @@
 #!/bin/sh
-# Prints the path of etcdctl or kube-apiserver: locate.sh DIR PROGRAM. One that is not in PATH is installed into DIR, from conda-forge.
+# Prints the path of a program: locate.sh DIR PROGRAM. One that is not in PATH is installed into DIR, from conda-forge.
 set -eu
 case ${2:-} in
     etcdctl) package=etcd=3.4.16 variable=ETCDCTL ;;
+    helm) package=kubernetes-helm=4.2.0 variable=HELM ;;
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
-    *) echo 'usage: locate.sh DIR etcdctl|kube-apiserver' >&2 && exit 2 ;;
+    kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
+    *) echo 'usage: locate.sh DIR etcdctl|helm|kube-apiserver|kubectl' >&2 && exit 2 ;;
 esac
 command -v "$2" && exit
 mkdir -p "$1"
