@@ -24,9 +24,9 @@ pub(super) const KEYS_BEFORE_TIMEOUT: KeySpec = KeySpec::Custom(|args, visit| {
     }
 });
 /// The first argument is the number of keys.
-pub(super) const COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| visit_counted(args, 1, visit));
-pub(super) const TIMEOUT_AND_COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| visit_counted(args, 2, visit));
-pub(super) const DESTINATION_AND_COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| {
+pub(super) const COUNTED_KEYS: KeySpec = KeySpec::Movable(|args, visit| visit_counted(args, 1, visit));
+pub(super) const TIMEOUT_AND_COUNTED_KEYS: KeySpec = KeySpec::Movable(|args, visit| visit_counted(args, 2, visit));
+pub(super) const DESTINATION_AND_COUNTED_KEYS: KeySpec = KeySpec::Movable(|args, visit| {
     visit(&args[1]);
     visit_counted(args, 2, visit);
 });

@@ -185,7 +185,7 @@ fn masked(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry, bits: &Range<usize>, 
 }
 
 fn bitcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    // As in Redis 7.0, the arguments are not checked if the key is missing.
+    // As in Redis 7.2, the arguments are not checked if the key is missing.
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Int(0)) };
     let (first, last) = match args.len() {
         2 => (0, -1),

@@ -1,5 +1,6 @@
 //! The leader's part of commands that change a connection, and the commands that need neither keys nor a connection.
 
+use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{DIRECT, LOGIN, READ};
 use crate::keyspace::command::{Command, KeySpec};
@@ -33,6 +34,21 @@ pub(crate) static SUBSCRIPTION_START: Command =
         Ok(Reply::Version(txn.store(Need::User)?.store.applied()))
     })
     .counted_as(Metric::Ping);
+
+/// Replies with a log index that covers all acknowledged writes.
+pub(crate) static APPLIED: Command = Command::new("apexkv.applied", 1, KeySpec::None, READ | DIRECT, |txn, _| {
+    Ok(Reply::Version(txn.store(Need::User)?.store.applied()))
+})
+.counted_as(Metric::Ping);
+
+/// Counts the online followers that have a committed log index. The count takes the place of a version, which the
+/// client's node learns without parsing the reply.
+pub(crate) static REPLICAS: Command = Command::new("apexkv.replicas", 2, KeySpec::None, READ | DIRECT, |txn, args| {
+    let index = integer(&args[1])? as u64;
+    let followers = txn.shared.cluster.iter().flat_map(|cluster| cluster.facts().followers);
+    Ok(Reply::Version(followers.filter(|(_, matched)| *matched >= index).count() as u64))
+})
+.counted_as(Metric::Ping);
 
 /// Checks that the database of its arguments may be used. If not, no command of its transaction runs.
 pub(crate) static SELECT: Command =

@@ -3,6 +3,7 @@
 use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{database, integer};
 use crate::commands::receipts;
+use crate::commands::settings::FLUSH_REQUIRES_ADMIN;
 use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::meter::Meter;
@@ -14,6 +15,7 @@ use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::DATABASE_COUNT;
+use apexkv_client::user::Need;
 use std::ops::Range;
 
 const SAME_OBJECT: &str = "source and destination objects are the same";
@@ -278,6 +280,12 @@ fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandRes
     };
     if !is_valid {
         return Err(SYNTAX.into());
+    }
+    if !txn.permissions.include(Need::Admin)
+        && txn.has_feature(Feature::Settings)?
+        && FLUSH_REQUIRES_ADMIN.read(txn)? == b"yes"
+    {
+        return Err(Stop::Abort(Fault::coded("NOPERM only admins may flush, because flush-requires-admin is set")));
     }
     let mut bytes = 0;
     for database in databases {

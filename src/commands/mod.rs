@@ -16,13 +16,14 @@
 //! ```
 //!
 //! The [`flags`](crate::keyspace::command::flags) decide where it runs. A function must return its errors before its
-//! first change. Add test cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, add a line
+//! first change. Add test cases to `tests/client_port/redis-7.2.txt`, with the replies of a real Redis, add a line
 //! with its syntax and summary to `protocols/resp/command_docs/table.txt`, and add the name to `docs/redis.md`.
 //! Commands that only affect the connection are in a second table, in `protocols/resp/session.rs`.
 
 mod arguments;
 mod bits;
 pub(crate) mod blocking;
+mod conditions;
 pub(crate) mod connection;
 pub(crate) mod contents;
 pub(crate) mod errors;
@@ -58,6 +59,7 @@ use std::sync::LazyLock;
 static TABLES: &[&[Command]] = &[
     TABLE,
     introspection::TABLE,
+    conditions::TABLE,
     hashes::TABLE,
     lists::TABLE,
     sets::TABLE,
@@ -81,6 +83,7 @@ static TABLE: &[Command] = &[
     Command::new("psetex", 4, KeySpec::First, BLIND, |txn, args| strings::setex(txn, args, 1)),
     Command::new("mset", -3, KeySpec::Pairs, BLIND, strings::mset),
     Command::new("msetnx", -3, KeySpec::Pairs, BLIND, strings::msetnx),
+    Command::new("msetex", -4, KeySpec::Movable(strings::visit_msetex_keys), WRITE, strings::msetex),
     Command::new("getset", 3, KeySpec::First, WRITE, strings::getset),
     Command::new("getdel", 2, KeySpec::First, WRITE, strings::getdel),
     Command::new("getex", -2, KeySpec::First, WRITE, strings::getex),
@@ -116,6 +119,7 @@ static TABLE: &[Command] = &[
     Command::new("expiretime", 2, KeySpec::First, POINT, |txn, args| expiry::expiretime(txn, args, 1000)),
     Command::new("pexpiretime", 2, KeySpec::First, POINT, |txn, args| expiry::expiretime(txn, args, 1)),
     Command::new("publish", 3, KeySpec::None, PUBLISH, pubsub::publish).counted_as(Metric::Ping),
+    Command::new("spublish", 3, KeySpec::None, PUBLISH, pubsub::spublish).counted_as(Metric::Ping),
     Command::new("pubsub", -2, KeySpec::None, READ | DIRECT, pubsub::pubsub).counted_as(Metric::Ping),
     Command::new("eval", -3, KeySpec::None, SCRIPT | WRITE, |txn, args| scripting::eval(txn, args, false, find)),
     Command::new("evalsha", -3, KeySpec::None, SCRIPT | WRITE, |txn, args| scripting::eval(txn, args, false, find)),

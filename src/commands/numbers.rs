@@ -99,16 +99,33 @@ pub(super) fn parse_lenient_double(text: &[u8]) -> Option<f64> {
 pub(crate) fn timeout_seconds(text: &[u8]) -> Result<Option<Duration>, Fault> {
     let (seconds, _) = c_double(text).ok_or("timeout is not a float or out of range")?;
     let milliseconds = (seconds * 1000.0).ceil();
-    // Redis has the same text for a timeout that overflows.
-    if !(0.0..i64::MAX as f64).contains(&milliseconds) {
+    if milliseconds >= i64::MAX as f64 {
+        return Err("timeout is out of range".into());
+    }
+    if milliseconds < 0.0 {
         return Err("timeout is negative".into());
     }
     Ok((milliseconds > 0.0).then(|| Duration::from_millis(milliseconds as u64)))
 }
 
-/// Formats a double as Redis 7.0 does, which is C's `%.17g`.
+/// Formats a double with the fewest digits that identify it. It has an exponent where Redis 7.2 writes one.
 pub(crate) fn double_text(number: f64) -> String {
-    significant_digits(number, 17)
+    if !number.is_finite() || number == 0.0 {
+        return number.to_string().to_lowercase();
+    }
+    if number == number.trunc() && number.abs() <= (1_u64 << 62) as f64 {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:e}");
+    let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");
+    let exponent: i32 = exponent.parse().expect("it is a number");
+    // The power of ten of the last digit.
+    let last_place = exponent + 1 - digits.bytes().filter(u8::is_ascii_digit).count() as i32;
+    if (-6..=7).contains(&last_place) || exponent.abs() < 4 {
+        number.to_string()
+    } else {
+        format!("{digits}e{exponent:+}")
+    }
 }
 
 /// Formats a number like C's `%g` with a precision from 1 to 17, except that NaN has no sign.

@@ -1,9 +1,10 @@
-//! PUBLISH and PUBSUB. Subscribing belongs to the connection: see `protocols/resp/subscribe.rs`.
+//! PUBLISH, SPUBLISH and PUBSUB. Subscribing belongs to the connection: see `protocols/resp/subscribe.rs`.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::CHANNEL_BYTES_MAX;
+use crate::service::pubsub::{SubscriptionKind, shard_channel};
 use crate::service::reply::Reply;
 use apexkv_client::user::Need;
 
@@ -21,20 +22,30 @@ pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
     Ok(Reply::count(txn.publish(&args[1], &args[2])?))
 }
 
+pub(super) fn spublish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    check_name(&args[1])?;
+    Ok(Reply::count(txn.publish(&shard_channel(&args[1]), &args[2])?))
+}
+
 pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     for name in args.from(1) {
         check_name(name)?;
     }
     txn.require(Need::ReadAll(&[]))?;
     let channels = &txn.shared.channels;
-    match (&*args.option(1), args.len()) {
-        ("CHANNELS", 2..=3) => {
-            let names = channels.names(args.get(2).unwrap_or(b"*"), |bytes| txn.charge(1, bytes))?;
+    let subcommand = args.option(1);
+    let of_shard = subcommand.starts_with("SHARD");
+    let kind = if of_shard { SubscriptionKind::ShardChannel } else { SubscriptionKind::Channel };
+    match (&*subcommand, args.len()) {
+        ("CHANNELS" | "SHARDCHANNELS", 2..=3) => {
+            let names = channels.names(args.get(2).unwrap_or(b"*"), of_shard, |bytes| txn.charge(1, bytes))?;
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }
-        ("NUMSUB", _) => {
+        ("NUMSUB" | "SHARDNUMSUB", _) => {
             txn.charge(args.len(), 2 * args.len() * size_of::<Reply<'_>>())?;
-            let name_and_count = |name: &'a [u8]| [Reply::Bytes(name.into()), Reply::count(channels.subscribers(name))];
+            let name_and_count = |name: &'a [u8]| {
+                [Reply::Bytes(name.into()), Reply::count(channels.subscribers(&kind.topic_name(name)))]
+            };
             Ok(Reply::Array(args.from(2).flat_map(name_and_count).collect()))
         }
         ("NUMPAT", 2) => Ok(Reply::count(channels.patterns())),

@@ -18,11 +18,12 @@ use std::time::Instant;
 const RESERVED_CODES: [&str; 2] = ["NOLEADER", "CLOSED"];
 /// Connection commands that scripts may not call, with their arities.
 #[rustfmt::skip]
-const NOT_IN_SCRIPTS: [(&str, isize); 26] = [
+const NOT_IN_SCRIPTS: [(&str, isize); 28] = [
     ("apexkv", -3), ("asking", 1), ("auth", -2), ("client", -2), ("cluster", -2), ("command", -1), ("config", -2),
     ("discard", 1), ("exec", 1), ("function", -2), ("hello", -1), ("info", -1), ("multi", 1), ("psubscribe", -2),
     ("punsubscribe", -1), ("quit", -1), ("readonly", 1), ("readwrite", 1), ("reset", 1), ("role", 1), ("subscribe", -2),
-    ("unsubscribe", -1), ("unwatch", 1), ("wait", 3), ("slowlog", -2), ("watch", -2),
+    ("unsubscribe", -1), ("unwatch", 1), ("slowlog", -2), ("watch", -2), ("waitaof", 4),
+    ("ssubscribe", -2), ("sunsubscribe", -1),
 ];
 const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
@@ -90,7 +91,7 @@ fn prepare(script: &Script, cache: &ScriptCache) -> Result<bool, Fault> {
 }
 
 /// Returns the `numkeys` argument of an EVAL.
-fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
+pub(crate) fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
     let count = usize::try_from(integer(&args[2])?).map_err(|_| "Number of keys can't be negative")?;
     if count > args.len() - 3 {
         return Err("Number of keys can't be greater than number of args".into());
@@ -189,8 +190,10 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
         ("ping", 1) => Ok(Reply::simple("PONG")),
         ("ping" | "echo", 2) => Ok(Reply::bytes(&args[1])),
         ("select", 2) => database(&args[1]).map(|_| Reply::OK),
+        // No replica has the writes of a running script.
+        ("wait", 3) => Ok(Reply::Int(0)),
         ("ping", _) => Err(wrong_arity("ping")),
-        ("time" | "echo" | "select", _) => Err(WRONG_ARITY.into()),
+        ("time" | "echo" | "select" | "wait", _) => Err(WRONG_ARITY.into()),
         (name, count) => Err(match NOT_IN_SCRIPTS.iter().find(|(known, _)| *known == name) {
             Some((_, arity)) if has_arity(count, *arity) => NOT_ALLOWED.into(),
             Some(_) => WRONG_ARITY.into(),

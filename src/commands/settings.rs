@@ -4,7 +4,7 @@
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Command, KeySpec};
-use crate::keyspace::txn::{CommandResult, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::pubsub::REPLICATION_SETTING;
 use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
@@ -33,7 +33,12 @@ static KEYSPACE_EVENTS: ClusterSetting = ClusterSetting { name: EVENTS_SETTING, 
 static PUBSUB_REPLICATION: ClusterSetting =
     ClusterSetting { name: REPLICATION_SETTING, default: "yes", normalize: yes_or_no };
 
-pub(crate) static ALL: &[&ClusterSetting] = &[&KEYSPACE_EVENTS, &POP_REDELIVERY, &PUBSUB_REPLICATION];
+/// Whether only admins may run FLUSHALL and FLUSHDB.
+pub(super) static FLUSH_REQUIRES_ADMIN: ClusterSetting =
+    ClusterSetting { name: "flush-requires-admin", default: "no", normalize: yes_or_no };
+
+pub(crate) static ALL: &[&ClusterSetting] =
+    &[&FLUSH_REQUIRES_ADMIN, &KEYSPACE_EVENTS, &POP_REDELIVERY, &PUBSUB_REPLICATION];
 
 /// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with
 /// its log index.
@@ -51,6 +56,16 @@ impl ClusterSetting {
         match values.and_then(|values| self.stored(values)) {
             Some(value) => Cow::Owned(value),
             None => Cow::Borrowed(self.default),
+        }
+    }
+
+    /// Returns the value as a part of a transaction.
+    pub(super) fn read(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
+        let system = &mut txn.as_system();
+        let key = setting_key(self.name);
+        match system.get(&key)? {
+            Some(entry) => system.value(&key, &entry),
+            None => Ok(self.default.into()),
         }
     }
 
@@ -94,7 +109,6 @@ fn event_classes(value: &[u8]) -> Result<String, &'static str> {
 /// connect.
 fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.require(Need::User)?;
-    let system = &mut txn.as_system();
     let mut changes = Vec::new();
     let mut rest = OptionReader::new(args, 2);
     while rest.remaining() >= 2 {
@@ -102,8 +116,7 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         let setting = find(name).ok_or_else(|| unknown_setting(&rest.last_text()))?;
         let key = setting_key(setting.name);
         let value = setting.normalize(rest.value()?)?.into_bytes();
-        let stored = system.get(&key)?.map(|entry| system.value(&key, &entry)).transpose()?;
-        if stored.as_deref().unwrap_or(setting.default.as_bytes()) != value {
+        if setting.read(txn)? != value {
             changes.push((key, value));
         }
     }

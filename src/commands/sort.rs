@@ -1,4 +1,4 @@
-//! SORT and SORT_RO of a list, a set or a sorted set, without the patterns that read other keys.
+//! SORT and SORT_RO of a list, a set or a sorted set.
 
 use crate::commands::arguments::End;
 use crate::commands::errors::SYNTAX;
@@ -9,23 +9,20 @@ use crate::commands::sets;
 use crate::commands::sorted_sets::SortedSet;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
-use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::ops::Range;
 
-const NO_PATTERNS: &str =
-    "SORT supports neither GET nor a BY pattern with '*'; read the other keys with MGET, or in a script";
-
 /// Items are read this many at a time, so that a LIMIT bounds the memory.
 const PAGE: u64 = 1_024;
 /// The memory of an item that is being sorted, besides its bytes.
-const ITEM_OVERHEAD: usize = 56;
+const ITEM_OVERHEAD: usize = 80;
 
 pub(super) static TABLE: &[Command] = &[
-    Command::new("sort", -2, KeySpec::Custom(visit_keys), WRITE, |txn, args| sort(txn, args, true)),
+    Command::new("sort", -2, KeySpec::Movable(visit_keys), WRITE, |txn, args| sort(txn, args, true)),
     Command::new("sort_ro", -2, KeySpec::First, READ, |txn, args| sort(txn, args, false)),
 ];
 
@@ -42,6 +39,9 @@ struct Options<'a> {
     from: End,
     is_alphabetic: bool,
     keeps_order: bool,
+    /// The patterns of BY and GET.
+    by: Option<&'a [u8]>,
+    gets: Vec<&'a [u8]>,
     /// The part of the result that LIMIT selects.
     offsets: Range<u64>,
     destination: Option<&'a [u8]>,
@@ -53,6 +53,8 @@ impl<'a> Options<'a> {
             from: End::First,
             is_alphabetic: false,
             keeps_order: false,
+            by: None,
+            gets: Vec::new(),
             offsets: 0..u64::MAX,
             destination: None,
         };
@@ -71,12 +73,10 @@ impl<'a> Options<'a> {
                 "STORE" if may_store => options.destination = Some(rest.value()?),
                 "BY" => {
                     let pattern = rest.value()?;
-                    if pattern.contains(&b'*') {
-                        return Err(NO_PATTERNS.into());
-                    }
-                    options.keeps_order = true;
+                    options.keeps_order |= !pattern.contains(&b'*');
+                    options.by = (!options.keeps_order).then_some(pattern);
                 }
-                "GET" if rest.remaining() > 0 => return Err(NO_PATTERNS.into()),
+                "GET" => options.gets.push(rest.value()?),
                 _ => return Err(SYNTAX.into()),
             }
         }
@@ -87,6 +87,10 @@ impl<'a> Options<'a> {
 fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'static> {
     let key = &args[1];
     let mut options = Options::parse(args, may_store)?;
+    if options.by.is_some() || !options.gets.is_empty() {
+        // Only there do all lookups see one state.
+        txn.require_executor()?;
+    }
     let value_type = txn.type_of(key)?;
     if value_type == Some(ValueType::Set) && options.keeps_order {
         // A set has no order to keep or to reverse. Redis gives it one for STORE and in scripts.
@@ -99,14 +103,80 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
     }
     let source = Source::open(txn, key, value_type)?;
     let items = if options.keeps_order { source.unsorted(txn, &options)? } else { source.sorted(txn, &options)? };
+    let items = fetch(txn, items, &options.gets)?;
     txn.charge_items(0, items.len() * size_of::<Reply<'_>>())?;
     match options.destination {
         Some(key) => {
             let list = List(txn.create(key, ValueType::List)?);
-            let len = list.push(txn, End::Last, items)?;
+            let len =
+                list.push(txn, End::Last, items.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>())?;
             Ok(Reply::Int(len as i64))
         }
-        None => Ok(Reply::Array(items.into_iter().map(|item| Reply::Bytes(item.into())).collect())),
+        None => Ok(Reply::Array(
+            items.into_iter().map(|item| item.map_or(Reply::Nil, |item| Reply::Bytes(item.into()))).collect(),
+        )),
+    }
+}
+
+/// Replaces each item by what the patterns of GET name, if there are any.
+fn fetch(txn: &mut Txn<'_>, items: Vec<Vec<u8>>, patterns: &[&[u8]]) -> Result<Vec<Option<Vec<u8>>>, Stop> {
+    if patterns.is_empty() {
+        return Ok(items.into_iter().map(Some).collect());
+    }
+    let mut values = Vec::new();
+    for item in &items {
+        for pattern in patterns {
+            let value = txn.briefly(|txn| look_up(txn, pattern, item))?;
+            txn.charge(1, ITEM_OVERHEAD + value.as_ref().map_or(0, Vec::len))?;
+            values.push(value);
+        }
+    }
+    Ok(values)
+}
+
+/// Returns what a pattern names for an item: with `#` the item, with `a*b` a string, with `a*b->field` a field of a hash.
+fn look_up(txn: &mut Txn<'_>, pattern: &[u8], item: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
+    txn.charge(1, pattern.len() + item.len())?;
+    if pattern == b"#" {
+        return Ok(Some(item.to_vec()));
+    }
+    let Some(star) = memchr::memchr(b'*', pattern) else { return Ok(None) };
+    let rest = &pattern[star + 1..];
+    let arrow = memchr::memmem::find(rest, b"->").filter(|at| at + 2 < rest.len());
+    let key = [&pattern[..star], item, &rest[..arrow.unwrap_or(rest.len())]].concat();
+    if check_key(&key, &txn.shared.limits).is_err() {
+        return Ok(None);
+    }
+    match (txn.get_any(&key)?, arrow) {
+        (Some(entry), None) if !entry.kind.is_head() => txn.value(&key, &entry).map(Some),
+        (Some(entry), Some(at)) if entry.kind.value_type == ValueType::Hash => {
+            let field = Members::open(txn, &key, ValueType::Hash)?.find(txn, &rest[at + 2..])?;
+            field.map(|field| field.payload(txn)).transpose()
+        }
+        _ => Ok(None),
+    }
+}
+
+/// An item, after what it is sorted by.
+struct WeightedItem {
+    number: f64,
+    /// The value that BY names, with ALPHA.
+    text: Option<Vec<u8>>,
+    item: Vec<u8>,
+}
+
+impl WeightedItem {
+    fn new(txn: &mut Txn<'_>, item: Vec<u8>, options: &Options<'_>) -> Result<WeightedItem, Stop> {
+        let Some(pattern) = options.by else {
+            return Ok(WeightedItem { number: number(&item, options.is_alphabetic)?, text: None, item });
+        };
+        let weight = txn.briefly(|txn| look_up(txn, pattern, &item))?;
+        let number = number(weight.as_deref().unwrap_or_default(), options.is_alphabetic)?;
+        Ok(WeightedItem { number, text: weight.filter(|_| options.is_alphabetic), item })
+    }
+
+    fn memory(&self) -> usize {
+        ITEM_OVERHEAD + self.text.as_ref().map_or(0, Vec::len) + self.item.len()
     }
 }
 
@@ -157,33 +227,37 @@ impl<'a> Source<'a> {
         Ok(options.from.order(items))
     }
 
-    /// Returns the selected items, sorted by bytes, or by numerical value and then by bytes.
+    /// Returns the selected items, sorted by weight and then by bytes.
     fn sorted(&self, txn: &mut Txn<'_>, options: &Options<'_>) -> Result<Vec<Vec<u8>>, Stop> {
         let len = self.len(txn)?;
         let needed = options.offsets.end.min(len) as usize;
-        let compare = |one: &(f64, Vec<u8>), other: &(f64, Vec<u8>)| {
-            let order = one.0.total_cmp(&other.0).then_with(|| one.1.cmp(&other.1));
+        let compare = |one: &WeightedItem, other: &WeightedItem| {
+            let order = one
+                .number
+                .total_cmp(&other.number)
+                .then_with(|| (&one.text, &one.item).cmp(&(&other.text, &other.item)));
             if options.from == End::First { order } else { order.reverse() }
         };
-        let mut numbered = Vec::new();
+        let mut kept = Vec::new();
         let mut memory = 0;
         let mut charged = 0;
         for start in (0..len).step_by(PAGE as usize) {
             for item in txn.briefly(|txn| self.range(txn, start..len.min(start + PAGE)))? {
-                memory += ITEM_OVERHEAD + item.len();
-                numbered.push((number(&item, options.is_alphabetic)?, item));
+                let item = WeightedItem::new(txn, item, options)?;
+                memory += item.memory();
+                kept.push(item);
+                txn.charge_items(0, memory.saturating_sub(charged))?;
+                charged = charged.max(memory);
             }
-            txn.charge_items(0, memory.saturating_sub(charged))?;
-            charged = charged.max(memory);
-            if numbered.len() > 2 * needed {
-                numbered.select_nth_unstable_by(needed, compare);
-                for (_, item) in numbered.drain(needed..) {
-                    memory -= ITEM_OVERHEAD + item.len();
+            if kept.len() > 2 * needed {
+                kept.select_nth_unstable_by(needed, compare);
+                for item in kept.drain(needed..) {
+                    memory -= item.memory();
                 }
             }
         }
-        numbered.sort_unstable_by(compare);
-        Ok(numbered.into_iter().take(needed).skip(options.offsets.start as usize).map(|(_, item)| item).collect())
+        kept.sort_unstable_by(compare);
+        Ok(kept.into_iter().take(needed).skip(options.offsets.start as usize).map(|weighted| weighted.item).collect())
     }
 }
 

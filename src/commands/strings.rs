@@ -1,10 +1,13 @@
 //! Commands on string values. A function without a comment implements the command of the same name.
 
+use crate::commands::conditions::Comparison;
 use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
-use crate::commands::numbers::{INFINITE, decimal, digits, integer};
+use crate::commands::numbers::{INFINITE, decimal, digits, integer, parse_integer};
 use crate::keyspace::args::{Args, OptionReader};
+use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
+use crate::service::fault::Fault;
 use crate::service::limits::OPERATIONS_MAX;
 use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
@@ -88,30 +91,58 @@ fn set_operation<'a>(key: &'a [u8], value: &'a [u8], expires_at: Option<u64>) ->
     }
 }
 
+/// The options of SET and MSETEX.
+#[derive(Default)]
+struct SetOptions<'a> {
+    must_exist: Option<bool>,
+    condition: Option<(Comparison, &'a [u8])>,
+    returns_old: bool,
+    expiry: Option<Expiry>,
+}
+
+impl<'a> SetOptions<'a> {
+    fn parse(args: &'a Args<'a>, first: usize) -> Result<SetOptions<'a>, Fault> {
+        let mut options = SetOptions::default();
+        let mut rest = OptionReader::new(args, first);
+        while let Some(option) = rest.option() {
+            if let Some(comparison) = Comparison::parse(&option) {
+                if options.must_exist.is_some() || options.condition.is_some_and(|(earlier, _)| earlier != comparison) {
+                    return Err(SYNTAX.into());
+                }
+                options.condition = Some((comparison, rest.value()?));
+                continue;
+            }
+            match &*option {
+                "NX" if options.must_exist != Some(true) => options.must_exist = Some(false),
+                "XX" if options.must_exist != Some(false) => options.must_exist = Some(true),
+                "GET" => options.returns_old = true,
+                "KEEPTTL" if options.expiry.is_none() => options.expiry = Some(Expiry::Keep),
+                option if options.expiry.is_none() => {
+                    options.expiry = Some(Expiry::parse(args, option, rest.value()?)?)
+                }
+                _ => return Err(SYNTAX.into()),
+            }
+        }
+        Ok(options)
+    }
+}
+
 pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let key = &args[1];
     let value = &args[2];
-    let mut must_exist = None;
-    let mut returns_old = false;
-    let mut expiry = None;
-    let mut rest = OptionReader::new(args, 3);
-    while let Some(option) = rest.option() {
-        match &*option {
-            "NX" if must_exist != Some(true) => must_exist = Some(false),
-            "XX" if must_exist != Some(false) => must_exist = Some(true),
-            "GET" => returns_old = true,
-            "KEEPTTL" if expiry.is_none() => expiry = Some(Expiry::Keep),
-            option if expiry.is_none() => expiry = Some(Expiry::parse(args, option, rest.value()?)?),
-            _ => return Err(SYNTAX.into()),
-        }
-    }
-    let old = if returns_old {
+    let SetOptions { must_exist, condition, returns_old, expiry } = SetOptions::parse(args, 3)?;
+    let old = if returns_old || condition.is_some() {
         txn.get(key)?
     } else if expiry == Some(Expiry::Keep) {
         txn.get_any(key)?
     } else {
         None
     };
+    if let Some((comparison, operand)) = condition
+        && !comparison.holds(txn, key, old.as_ref(), operand)?
+    {
+        return Ok(if returns_old { value_or_nil(key, old) } else { Reply::Nil });
+    }
     let expires_at = expiry.unwrap_or(Expiry::Never).resolve(old.as_ref(), txn);
     let write = set_operation(key, value, expires_at);
     let reply = match must_exist {
@@ -165,6 +196,44 @@ pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         .map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value })
         .collect();
     txn.write_bulk(&operations, false, one_or_zero)
+}
+
+/// Returns the positions of the keys and values of an MSETEX.
+fn msetex_pairs(args: &Args<'_>) -> Result<Range<usize>, Fault> {
+    let count = parse_integer(&args[1]).filter(|count| (1..=i32::MAX.into()).contains(count));
+    let end = 2 + 2 * count.ok_or("invalid numkeys value")? as usize;
+    if end <= args.len() { Ok(2..end) } else { Err("wrong number of key-value pairs".into()) }
+}
+
+pub(super) fn visit_msetex_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+    for at in msetex_pairs(args).unwrap_or_default().step_by(2) {
+        visit(&args[at]);
+    }
+}
+
+pub(super) fn msetex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let pairs = msetex_pairs(args)?;
+    let SetOptions { must_exist, condition: None, returns_old: false, expiry } = SetOptions::parse(args, pairs.end)?
+    else {
+        return Err(SYNTAX.into());
+    };
+    for at in pairs.clone().step_by(2) {
+        check_key(&args[at], &txn.shared.limits)?;
+        if let Some(must_exist) = must_exist
+            && txn.get_any(&args[at])?.is_some() != must_exist
+        {
+            return Ok(Reply::Int(0));
+        }
+    }
+    for at in pairs.step_by(2) {
+        let key = &args[at];
+        let old = if expiry == Some(Expiry::Keep) { txn.get_any(key)? } else { None };
+        match expiry.unwrap_or(Expiry::Never).resolve(old.as_ref(), txn) {
+            Some(expires_at) => txn.put(key, args[at + 1].to_vec(), expires_at)?,
+            None => txn.remove(key)?,
+        }
+    }
+    Ok(Reply::Int(1))
 }
 
 pub(super) fn getset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

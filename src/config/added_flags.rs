@@ -60,11 +60,24 @@ pub(crate) struct AddedFlags {
     pub(super) browse: bool,
     /// The role that HELLO and INFO report to Redis clients
     ///
-    /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a
-    /// replica: use master for that client. ROLE, and raft_role in INFO, always report the Raft role. The value master
-    /// cannot be combined with --listen-sentinel.
+    /// Every node serves writes, but valkey-glide and StackExchange.Redis send none to a replica: use master if they
+    /// get one address. ROLE, and raft_role in INFO, always report the Raft role. The value master cannot be combined
+    /// with --listen-sentinel.
     #[arg(long, value_name = "ROLE", value_enum, default_value = "raft", env = "APEXKV_REDIS_ROLE", display_order = 7)]
     pub(super) redis_role: RedisRole,
+    /// Whether this node answers the clients of Redis Cluster
+    ///
+    /// They connect to the addresses of --advertise-client. Plain clients work in both modes, but those that detect a
+    /// cluster refuse commands with keys of different slots.
+    #[arg(
+        long,
+        value_name = "MODE",
+        value_enum,
+        default_value = "standalone",
+        env = "APEXKV_REDIS_MODE",
+        display_order = 7
+    )]
+    pub(super) redis_mode: RedisMode,
     /// Free disk space kept for deletes and queue workers; 0 for none [default: 4 segments, at most 1/16 of the disk]
     ///
     /// With less free space, new jobs and plain writes are refused, so that workers can still drain their queues. Below
@@ -133,6 +146,15 @@ pub(super) enum RedisRole {
     Raft,
     /// Every node is a master
     Master,
+}
+
+/// The values of `--redis-mode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum RedisMode {
+    /// CLUSTER commands fail
+    Standalone,
+    /// One shard, whose primary is the leader
+    Cluster,
 }
 
 /// The addresses of a node's etcd port.

@@ -2,7 +2,7 @@
 //! value from the file becomes the default of its flag, so clap validates all sources and applies the precedence.
 
 use crate::config::added_flags::{
-    AddedFlags, EtcdAddresses, RedisRole, listen_addresses, server_command, with_added_flags,
+    AddedFlags, EtcdAddresses, RedisMode, RedisRole, listen_addresses, server_command, with_added_flags,
 };
 use crate::config::{Config, Flags, distinct_ports, own_id};
 use crate::error::{Error, Result};
@@ -131,6 +131,10 @@ impl Settings {
     /// Returns whether HELLO and INFO report this node as a master, whatever its Raft role.
     pub(crate) fn redis_role_is_master(&self) -> bool {
         self.added_flags().redis_role == RedisRole::Master
+    }
+
+    pub(crate) fn redis_mode_is_cluster(&self) -> bool {
+        self.added_flags().redis_mode == RedisMode::Cluster
     }
 
     /// Returns whether the status page shows the data.

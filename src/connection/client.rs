@@ -3,7 +3,7 @@
 use crate::connection::dispatched::DispatchedRequests;
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
-use crate::dispatch::request::Request;
+use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
@@ -37,11 +37,16 @@ const FORWARD_TIME_MIN: Duration = Duration::from_millis(50);
 const CONGESTED: &str =
     "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
 
-/// How a protocol's requests reach another node. A protocol whose clients follow redirects needs neither method.
+/// How a protocol's requests reach another node. A protocol whose clients follow redirects needs no method.
 pub(crate) trait Forwarding {
     /// Appends a request to a forwarded batch. If `with_scripts`, includes the source of the scripts that this node
     /// has.
     fn encode(&self, _request: &Request<'_>, _with_scripts: bool, _out: &mut Vec<u8>) {}
+
+    /// Returns the error for a request that has reached no leader.
+    fn without_leader(&self, _action: &Action<'_>, _node: &NodeContext) -> Fault {
+        Fault::NO_LEADER
+    }
 
     /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were
     /// answered.
@@ -238,7 +243,7 @@ impl ConnectedClient {
     }
 
     /// Waits for all requests that may need to be resent, and resends those that had no effect.
-    pub(super) fn settle(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
+    pub(crate) fn settle(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
         let mut rest = Vec::new();
         loop {
             let returned = self.take_returned()?;
@@ -378,7 +383,7 @@ impl ConnectedClient {
         } else if is_congested {
             Fault::overload(CONGESTED)
         } else {
-            Fault::NO_LEADER
+            protocol.without_leader(&first.action, self.node())
         };
         Ok(self.pipeline.answer(&requests[..1], fault))
     }

@@ -73,6 +73,14 @@ pub(crate) trait Protocol {
     /// Carries out the request for which `decode` has returned [`Decoded::Local`]. `input` has the bytes after it.
     fn run_local(&mut self, client: &mut ConnectedClient, input: &mut ReceiveBuffer) -> Result<Flow, Closed>;
 
+    /// Called before the requests that were decoded together are dispatched.
+    fn before_requests(&mut self, _client: &mut ConnectedClient) {}
+
+    /// Called after that, and after each local request.
+    fn after_requests(&mut self, _client: &mut ConnectedClient) -> Result<(), Closed> {
+        Ok(())
+    }
+
     /// Returns the format for an error reply to the incomplete request at the start of `input`.
     fn format_of(&self, input: &[u8]) -> ReplyFormat;
 

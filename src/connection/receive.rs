@@ -170,6 +170,7 @@ impl ReceiveLoop<'_> {
                     if self.protocol.run_local(&mut self.client, &mut self.input)? == Flow::Close {
                         return self.close_gracefully();
                     }
+                    self.protocol.after_requests(&mut self.client)?;
                     self.client.pipeline.wait_for_capacity()?;
                 }
                 Pause::Last(format, reply) => return self.close_with(format, reply),
@@ -223,6 +224,7 @@ impl ReceiveLoop<'_> {
                 request.timeout_ms = request.timeout_ms.max(bulk_ms);
             }
         }
+        self.protocol.before_requests(client);
         let protocol = self.protocol.forwarding();
         let principal = client.session.caller.principal();
         client.make_way(protocol)?;
@@ -236,6 +238,7 @@ impl ReceiveLoop<'_> {
         // Release the buffer's memory before waiting for the client.
         self.input.consume(used);
         self.frame_began = None;
+        self.protocol.after_requests(&mut self.client)?;
         if !self.client.has_forwarded() {
             self.client.pipeline.wait_for_capacity()?;
         }

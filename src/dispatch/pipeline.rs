@@ -121,6 +121,7 @@ pub(crate) struct Pipeline {
     pub(super) arrival: SlotId,
     /// Whether the current requests have been checked for overdue keys.
     pub(super) has_checked_expiry: bool,
+    collects_own_entries: bool,
     unchecked_pushes: u32,
     in_flight_bytes: usize,
 }
@@ -139,6 +140,7 @@ impl Pipeline {
             piggybacked: Piggybacked::default(),
             arrival: 0,
             has_checked_expiry: false,
+            collects_own_entries: false,
             unchecked_pushes: 0,
             in_flight_bytes: 0,
         }
@@ -194,6 +196,23 @@ impl Pipeline {
                 return None;
             }
         }
+    }
+
+    /// Begins to collect the entries that hold only writes of this client. No request whose reply is a version may
+    /// run meanwhile.
+    pub(crate) fn collect_own_entries(&mut self) {
+        self.collects_own_entries = true;
+        self.replies.with(|slots| slots.own_entries = Some(Vec::new()));
+    }
+
+    pub(crate) fn collects_own_entries(&self) -> bool {
+        self.collects_own_entries
+    }
+
+    /// Ends that, and returns their indexes. Some may be missing.
+    pub(crate) fn take_own_entries(&mut self) -> Vec<u64> {
+        self.collects_own_entries = false;
+        self.replies.with(|slots| slots.own_entries.take()).unwrap_or_default()
     }
 
     /// Returns the cost of the requests that were in flight after the last batch.

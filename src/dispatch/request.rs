@@ -17,6 +17,18 @@ pub(crate) enum Action<'a> {
     Done(Reply<'static>),
 }
 
+impl<'a> Action<'a> {
+    /// Returns its command, or those of its transaction.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
+        let single = if let Action::Call(call) = self { Some(call) } else { None };
+        let queued = if let Action::Multi(multi) = self { &multi.commands[..] } else { &[] };
+        single.into_iter().chain(queued.iter().filter_map(|queued| match queued {
+            QueuedCommand::Call(call) => Some::<&Call<'a>>(call),
+            QueuedCommand::Answered(..) => None,
+        }))
+    }
+}
+
 /// A decoded request. It may borrow the receive buffer.
 #[derive(Clone, Debug)]
 pub(crate) struct Request<'a> {
@@ -41,13 +53,7 @@ impl<'a> Request<'a> {
 
     /// Whether it may have an effect, so that it must not be sent twice.
     pub(crate) fn writes(&self) -> bool {
-        match &self.action {
-            Action::Multi(multi) => multi
-                .commands
-                .iter()
-                .any(|queued| matches!(queued, QueuedCommand::Call(call) if call.command.has(flags::WRITE))),
-            _ => self.has(flags::WRITE),
-        }
+        self.action.calls().any(|call| call.command.has(flags::WRITE))
     }
 
     pub(crate) fn lacks_script(&self) -> bool {

@@ -147,7 +147,7 @@ pub(super) enum Retry {
 #[derive(Debug)]
 pub(crate) enum JobOutcome<O> {
     /// The job took effect. The messages must be published, in the given term, before its client is answered.
-    Done { output: O, version: u64, term: u64, messages: Vec<OwnedMessage> },
+    Done { output: O, version: u64, is_shared: bool, term: u64, messages: Vec<OwnedMessage> },
     /// The job returned an error, and had no effect.
     Error(Fault),
     /// The job could not be completed: `Busy`, `NotLeader` or `Unknown`.

@@ -128,8 +128,8 @@ impl<J: Job> RanCommand<J> {
         self.is_decided_by_entry() && !self.effects.messages.is_empty()
     }
 
-    /// Finishes the command with the outcome of its group.
-    pub(super) fn finish(self, outcome: &Outcome, term: u64, finished: &mut Finished<J>) {
+    /// Finishes the command with the outcome of its group, which `is_shared` if it has commands of other clients.
+    pub(super) fn finish(self, outcome: &Outcome, is_shared: bool, term: u64, finished: &mut Finished<J>) {
         let Some(task) = self.task else { return };
         let version = if let Outcome::Written { version } = outcome { *version } else { 0 };
         let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
@@ -152,7 +152,9 @@ impl<J: Job> RanCommand<J> {
         };
         let is_partial = task.has_begun && !(lacks_leader && task.job.may_restart());
         let verdict = match self.result {
-            Ok(output) if has_succeeded => JobOutcome::Done { output, version, term, messages: self.effects.messages },
+            Ok(output) if has_succeeded => {
+                JobOutcome::Done { output, version, is_shared, term, messages: self.effects.messages }
+            }
             Err(fault) if has_succeeded && !(is_partial && lacks_leader) => JobOutcome::Error(fault),
             _ => JobOutcome::Failed(match outcome {
                 _ if is_partial => Outcome::Unknown(PARTLY),

@@ -451,7 +451,7 @@ impl<J: Job> Scheduler<J> {
             if ran.effects.cell.is_none() {
                 has_answered = true;
                 queue.progress = self.now;
-                ran.finish(&Outcome::Proceed, start.term, finished);
+                ran.finish(&Outcome::Proceed, false, start.term, finished);
                 continue;
             }
             if let Permissions::User(record) = &permissions
@@ -688,7 +688,7 @@ impl<J: Job> Scheduler<J> {
             } else if has_succeeded && command.effects.runs_again {
                 task.has_begun = true;
             } else {
-                command.finish(outcome, group.term, finished);
+                command.finish(outcome, clients.len() > 1, group.term, finished);
                 continue;
             }
             again.extend(command.task.map(|task| (command.client, task)));

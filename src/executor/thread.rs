@@ -25,7 +25,7 @@ use crate::service::pubsub;
 use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Outlet;
 use crate::service::session::SharedState;
-use crate::service::slots::fault;
+use crate::service::slots::{WrittenEntry, fault};
 use crate::service::values::Values;
 use crate::storage::files::record::{Operation, bind_term, encode_operation};
 use crate::storage::files::reserved::NEVER;
@@ -265,9 +265,9 @@ impl Executor {
             let queue = Arc::clone(&first.origin.replies);
             let own = std::iter::from_fn(|| finished.next_if(|(job, _)| Arc::ptr_eq(&job.origin.replies, &queue)));
             let replies = own.map(|(job, verdict)| match verdict {
-                JobOutcome::Done { mut output, version, .. } => {
+                JobOutcome::Done { mut output, version, is_shared, .. } => {
                     output.resolve_version(version);
-                    (job.slot, output, (version > 0).then_some(version))
+                    (job.slot, output, (version > 0).then_some(WrittenEntry { index: version, is_shared }))
                 }
                 JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. }) => {
                     (job.slot, job.origin.principal.denial_for(fault).into(), None)

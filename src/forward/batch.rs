@@ -120,7 +120,11 @@ impl ForwardedBatch {
             slot: pipeline.replies.reserve_slot(),
             unsent_bytes: pipeline.node.shared.limits.unsent_bytes,
             term,
-            state: Mutex::new(ReplyProgress { inquiry, ..ReplyProgress::default() }),
+            state: Mutex::new(ReplyProgress {
+                inquiry,
+                own_entries: pipeline.collects_own_entries().then(Vec::new),
+                ..ReplyProgress::default()
+            }),
         });
         pipeline.note_output();
         let Some(id) = link.send(&[&head, &payload], Arc::clone(&replies) as Arc<dyn Recipient>) else {
@@ -301,6 +305,8 @@ struct ReplyProgress {
     consumed: usize,
     /// When a reply or a part of one last arrived.
     progress: Option<Instant>,
+    /// The entries that the envelopes have named, if the client collects its own.
+    own_entries: Option<Vec<u64>>,
     is_complete: bool,
     end: Option<BatchEnd>,
     waiter: Option<Thread>,
@@ -364,6 +370,9 @@ impl BatchReplies {
                 if is_last {
                     out.note(envelope.summary, out.bytes.len() - before);
                     state.answered = next + 1;
+                    if let Some(entries) = &mut state.own_entries {
+                        entries.push(envelope.summary.index);
+                    }
                 }
             } else {
                 state.partial.extend_from_slice(part);
@@ -465,6 +474,9 @@ impl Recipient for BatchReplies {
         }
         state.is_complete = state.next == self.requests.len();
         let has_space = self.queue.with(|slots| {
+            if let (Some(all), Some(new)) = (&mut slots.own_entries, &mut state.own_entries) {
+                all.append(new);
+            }
             if state.is_complete {
                 slots.fill(self.slot, out)
             } else {

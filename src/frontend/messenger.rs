@@ -1,13 +1,16 @@
 //! The thread that delivers the pub/sub messages of applied entries, in any role of its node. It also closes the
-//! subscribers that the log can no longer serve.
+//! subscribers that the log can no longer serve, and sends invalidations.
 
 use crate::connection::client::Host;
 use crate::error::Result;
+use crate::frontend::invalidator::Invalidator;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::limits::UNDELIVERED_BYTES_MAX;
-use crate::service::pubsub::{Channels, MessagePath};
+use crate::service::pubsub::MessagePath;
+use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::index::messages::MessageEntry;
+use crate::storage::index::store::Store;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -53,26 +56,29 @@ impl Undelivered {
 
 /// The running thread. Dropping it stops it.
 pub(crate) struct Messenger {
-    channels: Arc<Channels>,
+    shared: Arc<SharedState>,
+    store: Arc<Store>,
     undelivered: Arc<Mutex<Undelivered>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Messenger {
     pub(super) fn start(host: Arc<Host>, values: Values) -> Result<Messenger> {
-        let channels = Arc::clone(&host.node.shared.channels);
+        let shared = Arc::clone(&host.node.shared);
+        let store = Arc::clone(&values.store);
         let undelivered = Arc::<Mutex<Undelivered>>::default();
         let queue = Arc::clone(&undelivered);
         let thread = spawn("messenger", move || run(&host, &values, &queue))?;
-        Ok(Messenger { channels, undelivered, thread: Some(thread) })
+        Ok(Messenger { shared, store, undelivered, thread: Some(thread) })
     }
 
     /// For the Raft thread, with the entries that it has applied.
     pub(crate) fn deliver(&self, entries: Vec<MessageEntry>) {
-        if entries.is_empty() || !self.channels.has_subscriptions() {
+        if !entries.is_empty() && self.shared.channels.has_subscriptions() {
+            self.undelivered.lock().push(entries);
+        } else if !self.shared.caches.is_behind(&self.store) {
             return;
         }
-        self.undelivered.lock().push(entries);
         if let Some(thread) = &self.thread {
             thread.thread().unpark();
         }
@@ -92,16 +98,19 @@ impl Drop for Messenger {
 fn run(host: &Host, values: &Values, undelivered: &Mutex<Undelivered>) {
     let channels = &host.node.shared.channels;
     let mut supervisor = Supervisor::default();
+    let mut invalidator = Invalidator::default();
     let mut supervise_at = Instant::now();
     while !undelivered.lock().is_stopping {
         if Instant::now() >= supervise_at {
             supervisor.check(host, values);
             supervise_at = Instant::now() + INTERVAL;
         }
+        let has_changes_left = invalidator.step(host);
         // A new leader may have a root secret that this node lacks.
         let can_check_permissions = || host.node.users.require_login() || host.requires_login() != Some(true);
         let next = undelivered.lock().take(UNDELIVERED_BYTES_MAX);
         match next {
+            Ok(entries) if entries.is_empty() && has_changes_left => {}
             Ok(entries) if entries.is_empty() => {
                 std::thread::park_timeout(supervise_at.saturating_duration_since(Instant::now()));
             }

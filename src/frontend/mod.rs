@@ -4,7 +4,7 @@
 //! |---|---|
 //! | this file | starts and stops the request path |
 //! | `accept` | connection slots: admits, evicts or refuses |
-//! | `messenger` | delivers the pub/sub messages of the log |
+//! | `messenger`, `invalidator` | deliver the pub/sub messages of the log; keep the clients' caches current |
 //! | `monitor` | decides whether clients are sent to other nodes |
 //! | `overflow` | sends refused clients an error |
 //! | `protocols` | the list of protocols |
@@ -12,6 +12,7 @@
 mod accept;
 #[cfg(test)]
 mod fixture;
+mod invalidator;
 mod messenger;
 mod monitor;
 mod overflow;
@@ -127,7 +128,7 @@ impl Frontend {
         let limits = shared.limits.clone();
         let outlet = Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? });
         let node = Arc::new(NodeContext {
-            shared: Arc::new(shared),
+            shared: Arc::new(SharedState { cluster: Some(Arc::clone(&outlet.cluster)), ..shared }),
             outlet: Arc::clone(&outlet),
             users,
             tls,
@@ -143,7 +144,8 @@ impl Frontend {
             members,
             descriptors: system::client_files().max(limits.connections_max),
             etcd_metrics: Arc::default(),
-            connections: Connections::new(),
+            // Behind one address, an id from another node must not name a connection of this one.
+            connections: Connections::numbered_after(rand::random_range(0..1 << 30)),
         });
         // From here on, an error drops the frontend, which stops the threads that have started.
         let mut frontend = Frontend {

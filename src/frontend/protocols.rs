@@ -9,7 +9,7 @@ use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::etcd;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
-use crate::service::cluster::SentinelPort;
+use crate::service::cluster::{RedisPersona, SentinelPort};
 use crate::service::session::ClientSession;
 use crate::service::values::Values;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ pub(crate) struct Protocols {
 }
 
 impl Protocols {
-    pub(crate) fn new(sentinel: Option<SentinelPort>, redis_role_is_master: bool) -> Protocols {
-        Protocols { resp: resp::RespOptions::new(sentinel, redis_role_is_master) }
+    pub(crate) fn new(sentinel: Option<SentinelPort>, persona: RedisPersona) -> Protocols {
+        Protocols { resp: resp::RespOptions::new(sentinel, persona) }
     }
 
     /// See [`Choose`](crate::connection::receive::Choose).

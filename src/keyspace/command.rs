@@ -51,6 +51,8 @@ pub(crate) enum KeySpec {
     Pairs,
     /// This function visits the keys. The command must validate them itself.
     Custom(VisitKeys),
+    /// Likewise, if their positions depend on the other arguments.
+    Movable(VisitKeys),
 }
 
 pub(crate) type VisitKeys = fn(&Args<'_>, &mut dyn FnMut(&[u8]));
@@ -132,7 +134,7 @@ impl Command {
     pub(crate) fn for_each_key(&self, args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
         let (count, step) = match self.keys {
             KeySpec::None => return,
-            KeySpec::Custom(keys) => return keys(args, visit),
+            KeySpec::Custom(keys) | KeySpec::Movable(keys) => return keys(args, visit),
             KeySpec::First => return visit(&args[1]),
             KeySpec::FirstTwo => (2, 1),
             KeySpec::All => (usize::MAX, 1),
@@ -147,7 +149,7 @@ impl Command {
     pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         match self.keys {
             KeySpec::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
-            KeySpec::None | KeySpec::Custom(_) => self.check_subcommand(args)?,
+            KeySpec::None | KeySpec::Custom(_) | KeySpec::Movable(_) => self.check_subcommand(args)?,
             _ => {
                 let mut checked = Ok(());
                 self.for_each_key(args, &mut |key| {

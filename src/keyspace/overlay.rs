@@ -720,6 +720,11 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(receivers)
     }
 
+    fn was_changed_in_batch(&self, key: &[u8]) -> bool {
+        let number = self.cells.find(key);
+        self.touched.iter().any(|(cell, before)| Some(*cell) == number && before.is_changed)
+    }
+
     fn is_unchanged(&mut self, key: &[u8], since: u64) -> Result<bool, Stop> {
         let cell = self.read(key)?;
         if cell.state.is_changed || cell.is_expired || cell.version > since {

@@ -11,7 +11,7 @@ use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
-use crate::service::pubsub::ChannelMessage;
+use crate::service::pubsub::{ChannelMessage, shard_name};
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
@@ -142,6 +142,10 @@ pub(crate) trait KeyspaceView {
     }
     fn is_unchanged(&mut self, _key: &[u8], _since: u64) -> Result<bool, Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    /// Whether an earlier command of this batch has changed a key that this run has read.
+    fn was_changed_in_batch(&self, _key: &[u8]) -> bool {
+        false
     }
     fn note_delivery(&mut self) {}
     fn run_again(&mut self) -> Result<(), Stop> {
@@ -380,6 +384,15 @@ impl<'t> Txn<'t> {
         Ok(self.view.peek(&lease_key(lease))?.map_or(1, |lease| lease.expires_at))
     }
 
+    /// Returns the version of `entry`, which belongs to `key`, or `None` if this transaction has written it.
+    pub(crate) fn version(&self, key: &[u8], entry: &KeyEntry) -> Result<Option<u64>, Stop> {
+        if entry.version != PENDING_VERSION {
+            return Ok(Some(entry.version));
+        }
+        let key = self.stored_key(key)?;
+        if self.view.was_changed_in_batch(&key) { Err(Stop::KeyBusy(key.into())) } else { Ok(None) }
+    }
+
     /// In the executor: fails if the command's session has moved on. The session is read like any key, so commands of
     /// many sessions can share an entry, and all run again if one of the sessions changes first.
     pub(crate) fn check_session(&mut self) -> Result<(), Stop> {
@@ -610,7 +623,7 @@ impl<'t> Txn<'t> {
 
     /// Sends a message once the transaction has taken effect, and returns the number of subscribers.
     pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> Result<usize, Stop> {
-        if !self.permissions.include(Need::Write(channel)) {
+        if !self.permissions.include(Need::Write(shard_name(channel).unwrap_or(channel))) {
             return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
         }
         self.view.publish(ChannelMessage { channel, payload }, self.shared)

@@ -69,3 +69,18 @@ pub struct SentinelPort {
     /// The master name that clients ask for.
     pub name: String,
 }
+
+/// What a node says it is to Redis clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RedisPersona {
+    /// `--redis-role master`.
+    pub(crate) is_always_master: bool,
+    /// `--redis-mode cluster`.
+    pub(crate) is_cluster: bool,
+}
+
+impl RedisPersona {
+    pub(crate) fn mode(self) -> &'static str {
+        if self.is_cluster { "cluster" } else { "standalone" }
+    }
+}

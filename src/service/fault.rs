@@ -22,6 +22,8 @@ pub(crate) enum FaultKind {
     WrongSecret,
     /// The text is the leader's client address, or empty.
     NotLeader,
+    /// Like `NotLeader`, for a client of Redis Cluster. The text is a slot, and the address of another node.
+    Moved,
     /// The request may succeed later.
     Busy(Cause),
     /// The write may have taken effect, or may still do so.
@@ -85,7 +87,7 @@ impl Fault {
 
     /// Whether the request failed only for lack of a leader. It had no effect, and the next leader may run it.
     pub(crate) fn lacks_leader(&self) -> bool {
-        matches!(self.kind, FaultKind::NotLeader | FaultKind::Busy(Cause::Leader))
+        matches!(self.kind, FaultKind::NotLeader | FaultKind::Moved | FaultKind::Busy(Cause::Leader))
     }
 }
 

@@ -57,7 +57,8 @@ impl ReplyFormat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReplySummary {
     pub(crate) status: Status,
-    /// The index of a [`Reply::Version`]; 0 for other replies.
+    /// The index of a [`Reply::Version`]. For another reply it is 0, or in an envelope the index of an entry that
+    /// holds only writes of its client.
     pub(crate) index: u64,
 }
 
@@ -82,6 +83,15 @@ impl ReplyEnvelope {
         out[0] = self.summary.status as u8;
         LE::write_u32(&mut out[1..], u32::try_from(self.length).expect("the limits keep replies below 4 GiB"));
         LE::write_u64(&mut out[5..], self.summary.index);
+    }
+
+    /// Sets the index in the envelope that `reply` begins with, unless it has one. A streamed reply has no bytes yet.
+    pub(super) fn name_own_entry(reply: &mut [u8], index: u64) {
+        if let Some(field) = reply.get_mut(5..ReplyEnvelope::BYTES)
+            && LE::read_u64(field) == 0
+        {
+            LE::write_u64(field, index);
+        }
     }
 
     pub(crate) fn read(bytes: &[u8; ReplyEnvelope::BYTES]) -> ReplyEnvelope {

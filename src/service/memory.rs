@@ -5,7 +5,7 @@
 //! | input | large requests while they arrive | they wait; the oldest may exceed the share, to avoid a deadlock |
 //! | in flight | requests that wait for the Raft thread or the executor | further requests wait |
 //! | output | unsent replies, but see `excess.rs` | reads wait, and the slowest client is evicted |
-//! | session | MULTI, WATCH and subscriptions | the command is refused |
+//! | session | MULTI, WATCH, subscriptions and tracked keys | the command is refused, or a cache is flushed |
 //! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
 //! | message | unsent pub/sub messages, also on links | the subscriber that is furthest behind is evicted |
 //!

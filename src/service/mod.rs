@@ -16,6 +16,7 @@
 //! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
+//! | `tracking/`, `polls` | likewise: what clients have cached; when the consumers of streams last asked |
 
 pub(crate) mod archivers;
 pub(crate) mod chunks;
@@ -36,6 +37,7 @@ pub(crate) mod long_work;
 pub(crate) mod lookups;
 pub(crate) mod memory;
 pub(crate) mod message_holders;
+pub(crate) mod polls;
 pub(crate) mod pubsub;
 pub(crate) mod reply;
 pub(crate) mod reply_queue;
@@ -49,6 +51,7 @@ pub(crate) mod space;
 pub(crate) mod standing;
 pub(crate) mod streamed;
 pub(crate) mod topology;
+pub(crate) mod tracking;
 mod unsent_messages;
 pub(crate) mod users;
 pub(crate) mod values;

@@ -131,6 +131,11 @@ impl<'a> Reply<'a> {
         Reply::Int(count as i64)
     }
 
+    /// Returns a map with these names.
+    pub(crate) fn fields(fields: impl IntoIterator<Item = (&'static str, Self)>) -> Self {
+        Reply::Map(fields.into_iter().map(|(name, value)| (Reply::Bytes(name.as_bytes().into()), value)).collect())
+    }
+
     /// Returns the reply to a HELP subcommand.
     pub(crate) fn help(lines: &[&'static str]) -> Reply<'static> {
         Reply::Array(lines.iter().map(|line| Reply::simple(line)).collect())

@@ -19,7 +19,7 @@ use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::memory::{ClientMemory, Reservation, Share};
 use crate::service::message_holders::MessageHolder;
 use crate::service::reply::Reply;
-use crate::service::slots::{ReplySlot, ReplySlots, Wait};
+use crate::service::slots::{ReplySlot, ReplySlots, Wait, WrittenEntry};
 use crate::service::unsent_messages::SharedMessage;
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
@@ -220,17 +220,17 @@ impl ReplyQueue {
         self.drain_backlog();
     }
 
-    /// Answers slots with replies from the executor, each with the version that its command wrote.
+    /// Answers slots with replies from the executor, each with the entry of its command.
     pub(crate) fn executed(
         self: &Arc<Self>,
-        replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>,
+        replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<WrittenEntry>)>,
         streamer: &Streamer,
     ) {
         let now = Instant::now();
         let cost = self.with(|slots| {
             let mut cost = 0;
-            for (id, reply, version) in replies {
-                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics, streamer);
+            for (id, reply, entry) in replies {
+                cost += slots.executed(id, &reply, entry, now, &self.outlet.metrics, streamer);
             }
             cost
         });
@@ -302,14 +302,26 @@ impl ReplyQueue {
 
     /// Queues messages for a subscriber, and returns whether it is still open.
     pub(super) fn push_messages(self: &Arc<Self>, messages: impl IntoIterator<Item = Arc<SharedMessage>>) -> bool {
+        self.push_unasked(|slots| {
+            for message in messages {
+                slots.push_message(message);
+            }
+        })
+    }
+
+    /// The same for a message that does not wait for the requests in flight.
+    pub(crate) fn push_urgent_message(self: &Arc<Self>, bytes: Vec<u8>) -> bool {
+        let message = self.new_message(bytes);
+        self.push_unasked(|slots| slots.push_urgent_message(message))
+    }
+
+    fn push_unasked(self: &Arc<Self>, push: impl FnOnce(&mut ReplySlots)) -> bool {
         // Messages behind a large reply are copied to the output share, and nothing else slows their publishers down.
         if self.outlet.memory.output.is_exhausted() && self.with(|slots| slots.is_streaming()) {
             Arc::clone(self).evict_for_memory();
         }
         self.with(|slots| {
-            for message in messages {
-                slots.push_message(message);
-            }
+            push(slots);
             !slots.is_closed()
         })
     }

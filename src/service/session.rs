@@ -3,6 +3,7 @@
 use crate::replica::fences::Fences;
 use crate::service::chunks::Streamer;
 use crate::service::clock::PublishedTime;
+use crate::service::cluster::NodeView;
 use crate::service::cursors::Cursors;
 use crate::service::etcd_urls::EtcdUrls;
 use crate::service::excess::ExcessMemory;
@@ -11,12 +12,14 @@ use crate::service::limits::Limits;
 use crate::service::long_work::LongWork;
 use crate::service::lookups::LookupCounts;
 use crate::service::memory::Share;
+use crate::service::polls::ConsumerPolls;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::running_script::RunningScript;
 use crate::service::script_cache::ScriptCache;
 use crate::service::space::PublishedSpace;
 use crate::service::standing::PublishedStanding;
+use crate::service::tracking::Caches;
 use crate::service::users::caller::Caller;
 use crate::service::values::Values;
 use parking_lot::Mutex;
@@ -50,6 +53,10 @@ pub(crate) struct SharedState {
     pub(crate) limits: Limits,
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
+    pub(crate) caches: Arc<Caches>,
+    pub(crate) polls: ConsumerPolls,
+    /// `None` without a client port.
+    pub(crate) cluster: Option<Arc<dyn NodeView>>,
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) running_script: RunningScript,
     pub(crate) long_work: LongWork,

@@ -9,7 +9,7 @@ use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
 use crate::service::chunks::{NextChunk, Streamer};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
+use crate::service::format::{Encoded, ReplyEnvelope, ReplyFormat, ReplySummary};
 use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
 use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
 use crate::service::returned::ReturnedRequests;
@@ -39,6 +39,14 @@ pub(crate) struct PendingRequest {
     pub(crate) key: KeyPrefix,
     /// Its number on its connection, if it is resent when this node has lost its leadership; see `returned.rs`.
     pub(crate) number: Option<NonZeroU64>,
+}
+
+/// The entry with which a command has taken effect.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WrittenEntry {
+    pub(crate) index: u64,
+    /// Whether it also has commands of other clients.
+    pub(crate) is_shared: bool,
 }
 
 /// Replies to reads. They are held back until ReadIndex has confirmed leadership.
@@ -109,6 +117,10 @@ pub(crate) struct ReplySlots {
     /// Whether the client sends a whole pipeline before it reads. More replies are then buffered for it.
     pub(crate) sends_first: bool,
     pub(crate) returned: ReturnedRequests,
+    /// While it is set, it collects the indexes of the entries that hold only writes of this client.
+    pub(crate) own_entries: Option<Vec<u64>>,
+    /// The last slot that was filled in parts.
+    partly_filled: Option<SlotId>,
     closed: bool,
 }
 
@@ -165,7 +177,7 @@ impl ReplySlots {
                     None => fault(&outcome, true, cluster).into(),
                 };
                 self.note_end(id, &pending, &reply, decided.is_some());
-                self.reply(id, |out| out.push(format, &reply));
+                self.reply(id, format, version, |out| out.push(format, &reply));
                 pending.cost
             }
             ReplySlot::Reads(pending, reads) => {
@@ -216,7 +228,7 @@ impl ReplySlots {
         &mut self,
         id: SlotId,
         reply: &Reply<'_>,
-        version: Option<u64>,
+        entry: Option<WrittenEntry>,
         now: Instant,
         metrics: &Metrics,
         streamer: &Streamer,
@@ -230,9 +242,11 @@ impl ReplySlots {
             Reply::Error(Fault { kind: FaultKind::Unknown, .. }) => Some("the outcome is unknown"),
             _ => None,
         };
+        let version = entry.map(|entry| entry.index);
         pending.record_write(now, version, failure, metrics);
         self.note_end(id, &pending, reply, version.is_some());
-        self.reply(id, |out| out.push_pinned(format, reply, streamer));
+        let own_entry = entry.filter(|entry| !entry.is_shared).map(|entry| entry.index);
+        self.reply(id, format, own_entry, |out| out.push_pinned(format, reply, streamer));
         self.writes -= 1;
         self.cost -= pending.cost as usize;
         pending.cost as usize
@@ -249,7 +263,19 @@ impl ReplySlots {
         }
     }
 
-    fn reply(&mut self, id: SlotId, encode: impl FnOnce(&mut Encoded)) {
+    fn reply(&mut self, id: SlotId, format: ReplyFormat, own_entry: Option<u64>, push: impl FnOnce(&mut Encoded)) {
+        if let Some(entries) = &mut self.own_entries {
+            entries.extend(own_entry);
+        }
+        let encode = |out: &mut Encoded| {
+            let start = out.bytes.len();
+            push(out);
+            if format.enveloped
+                && let Some(index) = own_entry
+            {
+                ReplyEnvelope::name_own_entry(&mut out.bytes[start..], index);
+            }
+        };
         if id == self.first && !self.closed && !self.returned.withholds(id) {
             encode(&mut self.buffer);
             self.pop();
@@ -280,6 +306,7 @@ impl ReplySlots {
             "slot {id} is filled in part at {}",
             self.first
         );
+        self.partly_filled = Some(id);
         self.append(part);
     }
 
@@ -327,6 +354,14 @@ impl ReplySlots {
     pub(super) fn push_message(&mut self, message: Arc<SharedMessage>) {
         if !self.closed {
             self.messages.push(self.first + self.open.len() as u64, message);
+        }
+    }
+
+    /// Queues a message before all replies that have not begun.
+    pub(super) fn push_urgent_message(&mut self, message: Arc<SharedMessage>) {
+        if !self.closed {
+            let has_begun = self.partly_filled == Some(self.first);
+            self.messages.push(self.first + u64::from(has_begun), message);
         }
     }
 

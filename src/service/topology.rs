@@ -1,4 +1,4 @@
-//! The members of the cluster and their health, for the Sentinel port.
+//! The members of the cluster and their health, for the Sentinel port and for CLUSTER.
 
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(3);
 /// The cluster as one node sees it.
 #[derive(Debug, Default)]
 pub(crate) struct Topology {
+    /// The id of the cluster; 0 until this node belongs to one.
+    pub(crate) cluster: u128,
     pub(crate) term: u64,
     /// The cluster has no leader, even if this node still remembers one.
     pub(crate) is_leaderless: bool,
@@ -27,6 +29,7 @@ impl Topology {
 /// One member.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeHealth {
+    pub(crate) number: u64,
     /// Its client address.
     pub(crate) address: String,
     pub(crate) is_voter: bool,
@@ -46,6 +49,7 @@ impl NodeHealth {
     /// Returns a healthy voter with this address.
     pub(crate) fn healthy(address: &str) -> NodeHealth {
         NodeHealth {
+            number: 0,
             address: address.to_owned(),
             is_voter: true,
             is_connected: true,
@@ -55,4 +59,10 @@ impl NodeHealth {
             offset: 0,
         }
     }
+}
+
+/// Splits an address into host and port.
+pub(crate) fn host_and_port(address: &str) -> (&str, &str) {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
+    (host.trim_start_matches('[').trim_end_matches(']'), port)
 }

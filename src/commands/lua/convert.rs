@@ -29,7 +29,8 @@ pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static st
     let word = |word: &LuaValue| match word {
         LuaValue::String(text) => Some(text.as_bytes().to_vec()),
         LuaValue::Integer(number) => Some(number.to_string().into_bytes()),
-        LuaValue::Number(number) => Some(decimal(*number).into_bytes()),
+        // Adding 0 turns -0 into 0.
+        LuaValue::Number(number) => Some(double_text(*number + 0.0).into_bytes()),
         _ => None,
     };
     values
@@ -37,11 +38,6 @@ pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static st
         .map(word)
         .collect::<Option<_>>()
         .ok_or("ERR Lua redis lib command arguments must be strings or integers")
-}
-
-/// Formats a number like C's `%.17g`, except that whole numbers have no exponent.
-fn decimal(number: f64) -> String {
-    if number == number.trunc() && number.abs() < 1e18 { format!("{number:.0}") } else { double_text(number) }
 }
 
 /// Converts the reply of a command to a Lua value.

@@ -1,4 +1,4 @@
-//! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.0.15.txt`.
+//! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.2.txt`.
 
 use super::*;
 use crate::keyspace::cpu_budget::CpuBudget;

@@ -74,5 +74,6 @@ fn a_timeout_is_rounded_up_and_zero_is_for_ever() {
     let milliseconds =
         |text: &str| timeout_seconds(text.as_bytes()).map(|timeout| timeout.map(|timeout| timeout.as_millis()));
     assert_eq!(["0", "-0.0001", "0.0001", "1.5"].map(milliseconds), [None, None, Some(1), Some(1_500)].map(Ok));
-    assert_eq!(["-1", "inf", "1e16"].map(milliseconds), [(); 3].map(|()| Err("timeout is negative".into())));
+    assert_eq!(milliseconds("-1"), Err("timeout is negative".into()));
+    assert_eq!(["inf", "1e16"].map(milliseconds), [(); 2].map(|()| Err("timeout is out of range".into())));
 }

@@ -217,6 +217,9 @@ pub(super) fn xsetid<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     }
     let mut stream = Stream::existing(txn, &args[1])?;
     let before = stream.counters;
+    if last_id < before.max_deleted_id {
+        return Err("The ID specified in XSETID is smaller than current max_deleted_entry_id".into());
+    }
     if stream.last(txn)?.is_some_and(|entry| entry.id > last_id) {
         return Err("The ID specified in XSETID is smaller than the target stream top item".into());
     }

@@ -7,8 +7,10 @@ use crate::keyspace::args::Args;
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
+use crate::service::polls::ConsumerId;
 use crate::service::reply::Reply;
 use std::ops::{Range, RangeInclusive};
+use std::sync::atomic::Ordering::Relaxed;
 
 /// An error reply quotes at most this many bytes of a name, since it is truncated there anyway.
 const QUOTED_BYTES_MAX: usize = 1 << 10;
@@ -120,10 +122,30 @@ impl<'a> Group<'a> {
         Ok(Reply::Bytes(consumer.name.into()))
     }
 
-    /// Records that a consumer was seen, which creates it if necessary.
-    pub(super) fn see(&self, txn: &mut Txn<'_>, name: &[u8], now: u64) -> Result<(), Stop> {
-        let consumer = Consumer { name: name.to_vec(), seen_at: now };
-        let is_new = self.collection().put(txn, &self.label.consumer_key(&Label::new(name)), consumer.encode())?;
+    fn consumer_id<'n>(&'n self, txn: &Txn<'_>, name: &'n [u8]) -> ConsumerId<'n> {
+        ConsumerId { database: txn.database, stream: self.stream.key, group: &self.name, name }
+    }
+
+    /// Records that a consumer has asked for entries, which creates it if necessary.
+    pub(super) fn see(&self, txn: &mut Txn<'_>, name: &[u8], now: u64, has_got_any: bool) -> Result<(), Stop> {
+        if !has_got_any {
+            txn.shared.polls.note(&self.consumer_id(txn, name), now);
+            // A full disk or index must not fail a worker that has nothing to do.
+            if txn.shared.space.is_short.load(Relaxed) || self.has_consumer(txn, &Label::new(name))? {
+                return Ok(());
+            }
+        }
+        self.put_consumer(txn, &Consumer { name: name.to_vec(), seen_at: now, was_active: has_got_any })
+    }
+
+    /// Returns when a consumer last asked for entries.
+    pub(super) fn last_poll(&self, txn: &Txn<'_>, consumer: &Consumer) -> u64 {
+        txn.shared.polls.last(&self.consumer_id(txn, &consumer.name)).unwrap_or(0).max(consumer.seen_at)
+    }
+
+    pub(super) fn put_consumer(&self, txn: &mut Txn<'_>, consumer: &Consumer) -> Result<(), Stop> {
+        let key = self.label.consumer_key(&Label::new(&consumer.name));
+        let is_new = self.collection().put(txn, &key, consumer.encode())?;
         if is_new {
             txn.note_delivery();
         }

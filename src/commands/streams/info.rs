@@ -21,12 +21,9 @@ const HELP: [&str; 5] = [
 ];
 /// The length of the lists of XINFO STREAM FULL.
 const DEFAULT_COUNT: u64 = 10;
+const NEVER: Reply<'static> = Reply::Int(-1);
 
 type Field = (&'static str, Reply<'static>);
-
-fn map(fields: impl IntoIterator<Item = Field>) -> Reply<'static> {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::Bytes(name.as_bytes().into()), value)).collect())
-}
 
 fn list<T>(items: Vec<T>, reply: impl FnMut(T) -> CommandResult<'static>) -> CommandResult<'static> {
     items.into_iter().map(reply).collect::<Result<_, _>>().map(Reply::Array)
@@ -61,12 +58,15 @@ pub(super) fn xinfo<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 
 fn consumers(txn: &mut Txn<'_>, group: &Group<'_>) -> CommandResult<'static> {
     let now = now_ms();
-    list(group.consumers(txn)?, |Consumer { name, seen_at }| {
+    list(group.consumers(txn)?, |consumer| {
+        let polled_at = group.last_poll(txn, &consumer);
+        let Consumer { name, seen_at, was_active } = consumer;
         let pending = group.pending_count(txn, Some(&Label::new(&name)))?;
-        Ok(map([
+        Ok(Reply::fields([
             ("name", Reply::bytes(name)),
             ("pending", number(pending)),
-            ("idle", number(now.saturating_sub(seen_at))),
+            ("idle", number(now.saturating_sub(polled_at))),
+            ("inactive", if was_active { number(now.saturating_sub(seen_at)) } else { NEVER }),
         ]))
     })
 }
@@ -78,7 +78,7 @@ fn groups(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
         let pending = group.pending_count(txn, None)?;
         let counts =
             [("name", Reply::bytes(&group.name)), ("consumers", number(consumers)), ("pending", number(pending))];
-        Ok(map(counts.into_iter().chain(progress(&group, &extent))))
+        Ok(Reply::fields(counts.into_iter().chain(progress(&group, &extent))))
     })
 }
 
@@ -112,7 +112,7 @@ fn overview(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
         ("first-entry", entry_or_nil(stream.first(txn)?, txn)?),
         ("last-entry", entry_or_nil(stream.last(txn)?, txn)?),
     ];
-    Ok(map(counters(stream, &stream.extent(txn)?).into_iter().chain(rest)))
+    Ok(Reply::fields(counters(stream, &stream.extent(txn)?).into_iter().chain(rest)))
 }
 
 fn entry_or_nil(entry: Option<Entry>, txn: &mut Txn<'_>) -> CommandResult<'static> {
@@ -126,19 +126,25 @@ fn full(txn: &mut Txn<'_>, stream: &Stream<'_>, count: u64) -> CommandResult<'st
     let entries = stream.entries(txn, StreamId::ALL, count, false)?;
     let groups = list(Group::all(txn, stream)?, |group| full_group(txn, &group, &extent, count))?;
     let rest = [("entries", entries_reply(txn, &entries)?), ("groups", groups)];
-    Ok(map(counters(stream, &extent).into_iter().chain(rest)))
+    Ok(Reply::fields(counters(stream, &extent).into_iter().chain(rest)))
 }
 
 /// Describes a group for XINFO STREAM FULL.
 fn full_group(txn: &mut Txn<'_>, group: &Group<'_>, extent: &Extent, count: u64) -> CommandResult<'static> {
-    let consumers = list(group.consumers(txn)?, |Consumer { name, seen_at }| {
+    let consumers = list(group.consumers(txn)?, |consumer| {
+        let polled_at = group.last_poll(txn, &consumer);
+        let Consumer { name, seen_at, was_active } = consumer;
         let pending = pending(txn, group, Some(&Label::new(&name)), count)?;
-        let fields = [("name", Reply::bytes(name)), ("seen-time", number(seen_at))];
-        Ok(map(fields.into_iter().chain(pending)))
+        let fields = [
+            ("name", Reply::bytes(name)),
+            ("seen-time", number(polled_at)),
+            ("active-time", if was_active { number(seen_at) } else { NEVER }),
+        ];
+        Ok(Reply::fields(fields.into_iter().chain(pending)))
     })?;
     let pending = pending(txn, group, None, count)?;
     let fields = [("name", Reply::bytes(&group.name))].into_iter().chain(progress(group, extent));
-    Ok(map(fields.chain(pending).chain([("consumers", consumers)])))
+    Ok(Reply::fields(fields.chain(pending).chain([("consumers", consumers)])))
 }
 
 /// Describes the pending entries of a group, or of one of its consumers.

@@ -2,7 +2,7 @@
 //!
 //! | element | key | value |
 //! |---|---|---|
-//! | consumer | `c`, group label, consumer label | time seen, long name |
+//! | consumer | `c`, group label, consumer label | time seen, long name or mark |
 //! | entry | `e`, id | each field and value with its length (4 bytes) |
 //! | group | `g`, group label | last delivered id, entries read (-1 if unknown), long name |
 //! | counters | `i` | last id, greatest deleted id, entries added, length |
@@ -11,7 +11,8 @@
 //!
 //! An id has 16 bytes and is big-endian, so that it sorts. Other numbers are little-endian and have 8 bytes. Times are
 //! Unix milliseconds. The *label* of a name of up to 254 bytes is its length (1 byte) and the name. A longer name has
-//! the label 255 and its SHA-256, and is stored as the *long name*, which is otherwise empty.
+//! the label 255 and its SHA-256, and is stored as the *long name*, which is otherwise empty. In its
+//! place, a consumer that has never got an entry has the *mark* `n`, which release 0.2.0 ignores.
 //!
 //! The counters always exist, so a stream without entries exists too. They have a fixed size, so a full disk accepts
 //! removals.
@@ -27,6 +28,7 @@ pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const COUNTERS: &[u8] = b"i";
 /// The first byte of the label of a long name.
 const LONG: u8 = u8::MAX;
+const NEVER_ACTIVE: &[u8] = b"n";
 const UNKNOWN: i64 = -1;
 
 /// The error for an element that no command can have written.
@@ -200,16 +202,18 @@ pub(super) struct Consumer {
     pub(super) name: Vec<u8>,
     /// When it was created, or last got an entry.
     pub(super) seen_at: u64,
+    pub(super) was_active: bool,
 }
 
 impl Consumer {
     pub(super) fn encode(&self) -> Vec<u8> {
-        [&self.seen_at.to_le_bytes(), long_name(&self.name)].concat()
+        let rest = if self.was_active || is_long(&self.name) { long_name(&self.name) } else { NEVER_ACTIVE };
+        [&self.seen_at.to_le_bytes(), rest].concat()
     }
 
     pub(super) fn decode(label: &[u8], mut value: &[u8]) -> Result<Consumer, Stop> {
         let seen_at = u64::from_le_bytes(take(&mut value)?);
-        Ok(Consumer { name: short_name(label).unwrap_or(value).to_vec(), seen_at })
+        Ok(Consumer { name: short_name(label).unwrap_or(value).to_vec(), seen_at, was_active: value != NEVER_ACTIVE })
     }
 }
 

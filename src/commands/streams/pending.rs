@@ -179,9 +179,7 @@ pub(super) fn xclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             group.release(txn, id, &pending.consumer)?;
         }
     }
-    if !claimed.is_empty() {
-        group.see(txn, &args[3], now)?;
-    }
+    group.see(txn, &args[3], now, !claimed.is_empty())?;
     Ok(Reply::Array(claimed))
 }
 
@@ -230,8 +228,6 @@ pub(super) fn xautoclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
             deleted.push(pending.id.reply());
         }
     }
-    if !claimed.is_empty() {
-        group.see(txn, &args[3], now)?;
-    }
+    group.see(txn, &args[3], now, !claimed.is_empty())?;
     Ok(Reply::Array(vec![next.reply(), Reply::Array(claimed), Reply::Array(deleted)]))
 }

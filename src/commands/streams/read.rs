@@ -15,7 +15,6 @@ use crate::storage::files::feature::Feature;
 use std::ops::Range;
 use std::time::Duration;
 
-const UNBALANCED: &str = "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
 const NEW_WITHOUT_GROUP: &str =
     "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
 const LAST_WITH_GROUP: &str = "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of \
@@ -101,7 +100,10 @@ impl Options {
             }
         }
         if !rest.remaining().is_multiple_of(2) {
-            return Err(UNBALANCED.into());
+            let name = args.text(0).to_lowercase();
+            let id = if has_group { '>' } else { '$' };
+            let rule = format!("for each stream key an ID or '{id}' must be specified.");
+            return Err(format!("Unbalanced '{name}' list of streams: {rule}").into());
         }
         if has_group && options.group_at == 0 {
             return Err("Missing GROUP option for XREADGROUP".into());
@@ -170,6 +172,7 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
             results.push((key, entries_reply(txn, &entries)?));
             reader.deliver(txn, stream, group, &entries)?;
         }
+        group.see(txn, name, reader.now, !entries.is_empty())?;
     }
     Ok(streams_reply(results))
 }
@@ -207,8 +210,7 @@ impl DeliveryRoom {
     }
 }
 
-/// The consumer of an XREADGROUP. A call that delivers nothing does not count as seeing it, because every change of a
-/// stream wakes the clients that wait for it.
+/// The consumer of an XREADGROUP.
 struct Reader<'a> {
     name: &'a [u8],
     label: Label,
@@ -236,7 +238,7 @@ impl Reader<'_> {
                 group.assign(txn, &pending, owner.as_ref())?;
             }
         }
-        group.see(txn, self.name, self.now)
+        Ok(())
     }
 
     /// Delivers the consumer's pending entries from `start` on. One that has been removed from the stream has no
@@ -259,9 +261,7 @@ impl Reader<'_> {
             let pending = Pending { delivered_at: self.now, deliveries: pending.deliveries.wrapping_add(1), ..pending };
             group.assign(txn, &pending, Some(&self.label))?;
         }
-        if !replies.is_empty() || !group.has_consumer(txn, &self.label)? {
-            group.see(txn, self.name, self.now)?;
-        }
+        group.see(txn, self.name, self.now, false)?;
         Ok(Reply::Array(replies))
     }
 }

@@ -20,6 +20,7 @@ pub(super) fn now_ms() -> u64 {
 }
 
 pub(super) struct Stream<'a> {
+    pub(super) key: &'a [u8],
     pub(super) collection: Collection<'a>,
     /// A copy; see [`Stream::save`].
     pub(super) counters: Counters,
@@ -32,10 +33,10 @@ impl<'a> Stream<'a> {
     pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Stream<'a>, Stop> {
         let collection = txn.open(key, ValueType::Stream)?;
         let Some(element) = collection.get(txn, COUNTERS)? else {
-            return Ok(Stream { collection, counters: Counters::default(), exists: false });
+            return Ok(Stream { key, collection, counters: Counters::default(), exists: false });
         };
         let counters = Counters::decode(&element.value(txn)?)?;
-        Ok(Stream { collection, counters, exists: true })
+        Ok(Stream { key, collection, counters, exists: true })
     }
 
     /// Opens a stream that must exist.
@@ -171,7 +172,9 @@ impl Extent {
     /// Returns the position of a group after it has got its next entry, `id`.
     pub(super) fn advance(&self, position: Position, id: StreamId) -> Position {
         let entries_read = match position.entries_read {
-            Some(count) if !self.has_gap_from(id) => Some(count.wrapping_add(1)),
+            Some(count) if position.last_delivered >= self.first_id && !self.has_gap_from(position.last_delivered) => {
+                Some(count.wrapping_add(1))
+            }
             _ => self.added_up_to(id),
         };
         Position { last_delivered: id, entries_read }
@@ -180,8 +183,13 @@ impl Extent {
     /// Returns how many entries a group has yet to get, if that is known.
     pub(super) fn lag(&self, Position { last_delivered, entries_read }: Position) -> Option<i64> {
         let entries_added = self.counters.entries_added;
+        let length = self.counters.length;
+        // Entries that were trimmed before the group got them do not count.
+        if length == 0 || (last_delivered < self.first_id && !self.has_gap_from(StreamId::ZERO)) {
+            return Some(length as i64);
+        }
         let read = match entries_read {
-            Some(count) if entries_added != 0 && !self.has_gap_from(last_delivered) => count,
+            Some(count) if !self.has_gap_from(last_delivered) => count,
             _ => self.added_up_to(last_delivered)?,
         };
         Some(entries_added.wrapping_sub(read))

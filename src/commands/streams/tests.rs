@@ -50,7 +50,7 @@ fn the_values_have_the_stored_format() {
         assert_eq!(Position::decode(b"\x04mail", &stored), Ok((position, b"mail".to_vec())));
     }
 
-    let consumer = Consumer { name: b"w1".to_vec(), seen_at: 0x0102 };
+    let consumer = Consumer { name: b"w1".to_vec(), seen_at: 0x0102, was_active: true };
     let stored = b"\x02\x01\0\0\0\0\0\0";
     assert_eq!(consumer.encode(), stored);
     assert_eq!(Consumer::decode(b"\x02w1", stored), Ok(consumer));
@@ -76,7 +76,7 @@ fn a_long_name_is_a_digest_in_keys_and_complete_in_the_value() {
     assert_eq!(position.encode(&name), stored);
     assert_eq!(Position::decode(&key[1..], &stored), Ok((position, name.to_vec())));
 
-    let consumer = Consumer { name: name.to_vec(), seen_at: 0 };
+    let consumer = Consumer { name: name.to_vec(), seen_at: 0, was_active: true };
     let stored = [&[0; 8][..], &name].concat();
     assert_eq!(consumer.encode(), stored);
     assert_eq!(Consumer::decode(&key[1..], &stored), Ok(consumer));

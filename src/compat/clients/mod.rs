@@ -45,7 +45,7 @@ use crate::replica::event::Event;
 use crate::replica::reads::ReadIndexQueue;
 use crate::runtime::mailbox::Sender;
 use crate::runtime::metrics::Metrics;
-use crate::service::cluster::NodeView;
+use crate::service::cluster::{NodeView, RedisPersona};
 use crate::service::values::Values;
 use crate::storage::compaction::snapshot::SnapshotMaker;
 use std::net::TcpListener;
@@ -73,7 +73,7 @@ impl ClientPort {
         let shared = limits.shared();
         let memory = limits.memory();
         let ClientLimits { sentinel, users, members, .. } = limits;
-        let protocols = Protocols::new(sentinel, false);
+        let protocols = Protocols::new(sentinel, RedisPersona::default());
         Frontend::start(FrontendConfig {
             listeners,
             etcd_listeners: Vec::new(),

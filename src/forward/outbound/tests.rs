@@ -56,7 +56,7 @@ fn a_node_that_lacks_the_last_change_of_a_user_closes_its_subscribers_instead_of
         let memory = link.node.outlet.memory.session.reservation();
         let mut subscriptions = Subscriptions::new(channels, subscriber, memory);
         subscriptions
-            .add(pubsub::TopicKind::Channel, &[b"news"[..].into()], FORMAT, Default::default())
+            .add(pubsub::SubscriptionKind::Channel, &[b"news"[..].into()], FORMAT, Default::default())
             .expect("within the limits");
         assert!(subscriptions.confirm(1, link.as_leader(TERM)));
         receive(

@@ -26,7 +26,7 @@ fn encode(out: &mut ReplyWriter<'_>, id: Option<u64>, reply: &Reply<'_>) -> Stat
             FaultKind::Invalid => Status::BadRequest,
             FaultKind::Failed | FaultKind::Coded => Status::Error,
             FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => Status::Denied,
-            FaultKind::NotLeader => Status::NotLeader,
+            FaultKind::NotLeader | FaultKind::Moved => Status::NotLeader,
             FaultKind::Busy(_) => Status::Busy,
             FaultKind::Unknown => Status::Unknown,
             // Only for the metrics: these two have status bytes of their own.

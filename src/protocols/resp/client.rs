@@ -7,19 +7,22 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::node::{ClientDetails, ClientRecord};
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, local_permissions, printable};
+use crate::protocols::resp::state::{LocalCommand, ReplyMode, RespState, local_permissions, printable};
+use crate::protocols::resp::tracking::{NO_CHOICE, Tracking, TrackingOptions};
+use crate::protocols::resp::unknown::bad_subcommand;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Caller;
 use crate::service::users::identity::DEFAULT;
+use crate::storage::files::feature::Feature;
 use apexkv_client::user::Need;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-const HELP: [&str; 9] = [
+const HELP: [&str; 13] = [
     "CLIENT <subcommand> [<arg> ...]. Subcommands are:",
     "ID, INFO, GETNAME: describe this connection.",
     "SETNAME <name>, SETINFO LIB-NAME|LIB-VER <value>: label this connection.",
@@ -28,6 +31,10 @@ const HELP: [&str; 9] = [
     "KILL [ID <id>] [TYPE <type>] [USER <name>] [ADDR <ip:port>] [LADDR <ip:port>] [SKIPME YES|NO]: closes all that \
      match.",
     "UNBLOCK <id> [TIMEOUT|ERROR]: ends the blocking command of a connection that LIST shows.",
+    "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix>] [OPTIN|OPTOUT] [NOLOOP]: announces changes of keys.",
+    "CACHING YES|NO: says whether the next command is cached.",
+    "TRACKINGINFO, GETREDIR: describe the tracking of this connection.",
+    "REPLY ON|OFF|SKIP: turns replies on or off, or off for the next command.",
     "NO-EVICT ON|OFF, NO-TOUCH ON|OFF: do nothing.",
     "HELP: prints this.",
 ];
@@ -46,15 +53,63 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("LIST", _) => return list(state, context, args),
         ("KILL", 3..) => return kill(state, context, args),
         ("UNBLOCK", 3..=4) => return unblock(state, context, args),
-        ("HELP", 2) => return Ok(Reply::help(&HELP)),
-        _ => {
-            return Err(bad_subcommand(
-                args,
-                &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH", "INFO", "KILL", "UNBLOCK", "HELP"],
-            ));
+        // These would take effect before the queued reads, and also after DISCARD.
+        ("TRACKING" | "CACHING", 3..)
+            if state.transaction.queue.is_some() && state.tracking.is_some() && !args.is(2, "YES") =>
+        {
+            return Err("a transaction cannot change what is tracked; send this before MULTI".into());
         }
+        ("TRACKING", 3..) => set_tracking(state, context, args)?,
+        ("CACHING", 3) => state.tracking.as_mut().ok_or(NO_CHOICE)?.make_exception(&args.option(2))?,
+        ("TRACKINGINFO", 2) => return Ok(Tracking::describe(state.tracking.as_ref())),
+        ("GETREDIR", 2) => return Ok(Reply::Int(state.tracking.as_ref().map_or(-1, Tracking::redirect_id))),
+        ("REPLY", 3) => set_reply_mode(state, context, args)?,
+        ("HELP", 2) => return Ok(Reply::help(&HELP)),
+        _ => return Err(bad_subcommand(args)),
     }
     Ok(Reply::OK)
+}
+
+fn set_tracking(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Result<(), Fault> {
+    let options = TrackingOptions::parse(args)?;
+    match &*args.option(2) {
+        "ON" => {}
+        "OFF" => {
+            state.tracking = None;
+            return Ok(());
+        }
+        _ => return Err(SYNTAX.into()),
+    }
+    // That port has no keys. rueidis sends it the same handshake.
+    if state.sentinel.is_some() {
+        return Ok(());
+    }
+    let is_embedded =
+        context.host.and_then(|host| host.node.attached.get()).is_some_and(|attached| attached.is_embedded);
+    let own = own(state).filter(|_| !is_embedded).ok_or("an embedded node cannot track keys")?;
+    let mut redirect = None;
+    if let Some(id) = options.redirect {
+        let found = visible(state, context)?.into_iter().find(|client| client.id() as i64 == id);
+        redirect = Some(found.ok_or("The client ID you want redirect to does not exist")?.record);
+    }
+    Tracking::enable(&mut state.tracking, options, own.record, redirect.as_ref(), context)
+}
+
+fn set_reply_mode(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Result<(), Fault> {
+    if state.transaction.queue.is_some() {
+        return Err("CLIENT REPLY is not possible in a transaction".into());
+    }
+    let mode = match &*args.option(2) {
+        "ON" => ReplyMode::On,
+        "SKIP" if state.reply_mode == ReplyMode::On => ReplyMode::SkipNext,
+        "OFF" | "SKIP" => ReplyMode::Off,
+        _ => return Err(SYNTAX.into()),
+    };
+    if mode != ReplyMode::On && context.values.is_some() {
+        Feature::MutedReplies.require(context.level)?;
+    }
+    state.set_reply_mode(mode);
+    Ok(())
 }
 
 /// A connection at one moment.
@@ -85,7 +140,7 @@ impl Client {
     }
 
     fn is_subscriber(&self) -> bool {
-        self.details.channels + self.details.patterns > 0
+        self.details.is_subscriber()
     }
 
     /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning
@@ -99,6 +154,8 @@ impl Client {
             database,
             channels,
             patterns,
+            shard_channels,
+            tracking,
             last_command,
             ..
         } = &self.details;
@@ -108,15 +165,22 @@ impl Client {
         let opened = self.record.opened;
         let age = opened.elapsed().as_secs();
         let idle = self.details.last_active.unwrap_or(opened).elapsed().as_secs();
-        let flags = [('P', self.is_subscriber()), ('x', self.details.queued.is_some()), ('b', self.details.is_blocked)];
+        let flags = [
+            ('P', self.is_subscriber()),
+            ('x', self.details.queued.is_some()),
+            ('b', self.details.is_blocked),
+            ('t', tracking.is_some()),
+        ];
+        let redirect = tracking.unwrap_or(-1);
         let flags: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
         let (queued, queued_bytes) = self.details.queued.map_or((-1, 0), |(count, bytes)| (count as i64, bytes));
         let unsent = self.record.session.replies.with(|slots| slots.unsent() + slots.messages.memory());
         format!(
             "id={id} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={} \
-             db={database} sub={channels} psub={patterns} ssub=0 multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 \
-             multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll=0 omem={unsent} tot-mem={} events={} cmd={last_command} \
-             user={user} redir=-1 resp={version} lib-name={library_name} lib-ver={library_version}\n",
+             db={database} sub={channels} psub={patterns} ssub={shard_channels} multi={queued} qbuf=0 qbuf-free=0 \
+             argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll=0 omem={unsent} tot-mem={} events={} \
+             cmd={last_command} user={user} redir={redirect} resp={version} lib-name={library_name} \
+             lib-ver={library_version}\n",
             if flags.is_empty() { "N" } else { &flags },
             queued_bytes + unsent,
             if unsent > 0 { "rw" } else { "r" },

@@ -2,11 +2,12 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::parse_integer;
+use crate::commands::scripting::key_count;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Command, KeySpec, flags, has_arity};
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::command_docs;
-use crate::protocols::resp::state::bad_subcommand;
+use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
 use crate::service::limits::{DESCRIBED_COMMANDS_MAX, KEY_PATTERN_BYTES_MAX};
@@ -43,12 +44,28 @@ impl Description {
 
     /// Whether its key positions do not tell all keys.
     fn has_movable_keys(&self) -> bool {
-        self.has(flags::SCRIPT) || self.command.is_some_and(|command| matches!(command.keys, KeySpec::Custom(_)))
+        self.has(flags::SCRIPT)
+            || self.name == "sort_ro"
+            || self.command.is_some_and(|command| matches!(command.keys, KeySpec::Movable(_)))
+    }
+
+    /// Visits the arguments from which a client computes the slot of a call.
+    pub(super) fn for_each_key(&self, args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+        let positions = match (self.name, self.command) {
+            ("spublish", _) => 1..2,
+            ("ssubscribe" | "sunsubscribe", _) => 1..args.len(),
+            _ if self.has(flags::SCRIPT) => 3..3 + key_count(args).unwrap_or(0),
+            (_, Some(command)) => return command.for_each_key(args, visit),
+            (_, None) => return,
+        };
+        for at in positions {
+            visit(&args[at]);
+        }
     }
 
     /// Returns its flags, each with the ACL category that it implies.
     fn traits(&self) -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
-        let is_pubsub = self.name.starts_with("pub") || self.name.ends_with("subscribe");
+        let is_pubsub = matches!(self.name, "publish" | "spublish" | "pubsub") || self.name.ends_with("subscribe");
         let uses_data = !is_pubsub && !self.has(flags::SCRIPT) && self.name != "watch";
         let traits = [
             ("write", Some("@write"), uses_data && self.has(flags::WRITE)),
@@ -70,12 +87,11 @@ impl Description {
     /// between them. They are found by asking for the keys of a short and a long call, whose arguments name their
     /// positions.
     fn key_positions(&self) -> [i64; 3] {
-        let Some(command) = self.command else { return [0; 3] };
         let positions = |count: usize| {
             let parts: Vec<_> = (0..count).map(|at| format!("#{at}")).collect();
             let args = Args::from_parts(&parts);
             let mut found = Vec::new();
-            command.for_each_key(&args, &mut |key| found.extend(key.get(1..).and_then(parse_integer)));
+            self.for_each_key(&args, &mut |key| found.extend(key.get(1..).and_then(parse_integer)));
             found
         };
         let shortest = self.arity.unsigned_abs();
@@ -87,14 +103,26 @@ impl Description {
         [*first, if short == long { *last } else { last + step - 1 - longer as i64 }, step]
     }
 
-    /// The reply has Redis 7's ten elements. The last three (tips, key specifications and subcommands) are empty.
+    /// A command with subcommands leaves its flags and keys to them.
     fn info(&self) -> Reply<'static> {
+        let subcommands = self.command.map_or(&[][..], |command| command.subcommands);
+        let describe = |&(name, arity): &(&str, isize)| {
+            let command = self.command.filter(|_| name != "help");
+            Description { arity, command, ..*self }.entry(&format!("{}|{name}", self.name), Vec::new())
+        };
+        let own = Description { command: self.command.filter(|_| subcommands.is_empty()), ..*self };
+        own.entry(self.name, subcommands.iter().map(describe).collect())
+    }
+
+    /// Returns Redis 7's ten elements. The tips and key specifications are empty.
+    fn entry(&self, name: &str, subcommands: Vec<Reply<'static>>) -> Reply<'static> {
         let flags = Reply::Set(self.traits().map(|(flag, _)| Reply::simple(flag)).collect());
         let categories = Reply::Set(self.traits().filter_map(|(_, category)| category.map(Reply::simple)).collect());
-        let mut elements = vec![Reply::bytes(self.name), Reply::Int(self.arity as i64), flags];
+        let mut elements = vec![Reply::bytes(name), Reply::Int(self.arity as i64), flags];
         elements.extend(self.key_positions().map(Reply::Int));
         elements.push(categories);
-        elements.extend(std::iter::repeat_n(Reply::Set(Vec::new()), 3));
+        elements.extend(std::iter::repeat_n(Reply::Set(Vec::new()), 2));
+        elements.push(if subcommands.is_empty() { Reply::Set(subcommands) } else { Reply::Array(subcommands) });
         Reply::Array(elements)
     }
 }
@@ -113,12 +141,12 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
         }
         ("DOCS", 2) => command_docs::all(),
         ("DOCS", _) => command_docs::named(args.from(2)),
-        ("GETKEYS", 4..) => {
+        ("GETKEYS", 3..) => {
             let call: Vec<&[u8]> = args.from(2).collect();
             keys(find(call[0]).ok_or("Invalid command specified")?, &Args::from_parts(&call))?
         }
         ("HELP", 2) => Reply::help(&HELP),
-        _ => return Err(bad_subcommand(args, &["COUNT", "GETKEYS", "HELP"])),
+        _ => return Err(bad_subcommand(args)),
     })
 }
 
@@ -152,13 +180,10 @@ fn keys(description: &Description, call: &Args<'_>) -> Result<Reply<'static>, Fa
     if !has_arity(call.len(), command.arity) {
         return Err("Invalid number of arguments specified for command".into());
     }
-    if command.has(flags::SCRIPT) {
-        let count = parse_integer(&call[2])
-            .and_then(|count| usize::try_from(count).ok())
-            .filter(|count| *count <= call.len() - 3);
-        return Ok(Reply::Array(call.from(3).take(count.unwrap_or(0)).map(Reply::bytes).collect()));
-    }
     let mut keys = Vec::new();
-    command.for_each_key(call, &mut |key| keys.push(Reply::bytes(key)));
-    if keys.is_empty() { Err("Invalid arguments specified for command".into()) } else { Ok(Reply::Array(keys)) }
+    description.for_each_key(call, &mut |key| keys.push(Reply::bytes(key)));
+    if keys.is_empty() && !command.has(flags::SCRIPT) {
+        return Err("Invalid arguments specified for command".into());
+    }
+    Ok(Reply::Array(keys))
 }

@@ -10,7 +10,8 @@ use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info;
 use crate::protocols::resp::parse::request_of;
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, require_admin};
+use crate::protocols::resp::state::{LocalCommand, RespState, require_admin};
+use crate::protocols::resp::unknown::bad_subcommand;
 use crate::runtime::slow;
 use crate::service::glob::Glob;
 use crate::service::limits::Limits;
@@ -40,8 +41,8 @@ const ENCODINGS: [(&[&str], i64); 12] = [
 const HELP: [&str; 5] = [
     "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
     "GET <pattern> ...: the settings with matching names.",
-    "SET <name> <value> ...: changes notify-keyspace-events, pop-redelivery or pubsub-replication for the cluster. \
-     The server's flags set everything else.",
+    "SET <name> <value> ...: changes flush-requires-admin, notify-keyspace-events, pop-redelivery or \
+     pubsub-replication for the cluster. The server's flags set everything else.",
     "RESETSTAT: restarts the counters of INFO on this node.",
     "HELP: prints this.",
 ];
@@ -75,7 +76,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
             Ok(Reply::OK)
         }
         ("HELP", 2) => Ok(Reply::help(&HELP)),
-        _ => Err(bad_subcommand(args, &["GET", "SET", "RESETSTAT", "HELP"])),
+        _ => Err(bad_subcommand(args)),
     }
 }
 

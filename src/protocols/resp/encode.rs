@@ -22,7 +22,7 @@ const FIELDS: FieldsFormat = FieldsFormat {
 };
 
 /// Bits of a format's tag that hide replies: they encode to nothing, and only their status is known. For the attempts
-/// of blocking commands.
+/// of blocking commands, and for CLIENT REPLY.
 pub(super) mod hide {
     /// Nil, with the status `NotFound`, and a version, with the status `Conflict`.
     pub(crate) const INTERIM: u64 = 1 << 8;
@@ -39,21 +39,17 @@ pub(super) fn format(tag: u64) -> ReplyFormat {
 
 fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) -> Status {
     let hides = |bit: u64| tag & bit != 0;
-    if hides(hide::ALL) {
-        return status(reply);
-    }
+    let kind = if let Reply::Error(fault) = reply { Some(fault.kind) } else { None };
+    let is_outage = matches!(
+        kind,
+        Some(FaultKind::NotLeader | FaultKind::Moved | FaultKind::Busy(Cause::Leader | Cause::Load | Cause::Majority))
+    );
     match reply {
         Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
         Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
-        Reply::Error(fault) => match fault.kind {
-            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader | Cause::Load | Cause::Majority)
-                if hides(hide::OUTAGE) =>
-            {
-                Status::NotLeader
-            }
-            FaultKind::Unknown if hides(hide::UNKNOWN) => Status::Unknown,
-            _ => encode(out, tag % hide::INTERIM, reply),
-        },
+        _ if is_outage && hides(hide::OUTAGE) => Status::NotLeader,
+        _ if kind == Some(FaultKind::Unknown) && hides(hide::UNKNOWN) => Status::Unknown,
+        _ if hides(hide::ALL) => status(reply),
         _ => encode(out, tag % hide::INTERIM, reply),
     }
 }

@@ -7,7 +7,7 @@
 //! * `AUTH` carries no secret, because the batch header has the identity to check.
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
-use crate::commands::connection::{CHECK_LOGIN, SELECT, SUBSCRIPTION_START, WATCH};
+use crate::commands::connection::{APPLIED, CHECK_LOGIN, REPLICAS, SELECT, SUBSCRIPTION_START, WATCH};
 use crate::commands::numbers::database;
 use crate::commands::{self, blocking, receipts, scripting, settings};
 use crate::dispatch::request::{Action, Request};
@@ -26,6 +26,8 @@ use std::sync::Arc;
 /// The commands that only a client's node sends.
 static INTERNAL: &[&Command] = &[
     &WATCH,
+    &APPLIED,
+    &REPLICAS,
     &SELECT,
     &CHECK_LOGIN,
     &SUBSCRIPTION_START,

@@ -4,20 +4,15 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::protocols::resp::node::RespNode;
 use crate::runtime::metrics::MetricValue;
-use crate::service::cluster::NodeInfo;
+use crate::service::cluster::{NodeInfo, RedisPersona};
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
+use crate::service::topology::host_and_port;
 use crate::storage::index::store::DatabaseStats;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
 pub(super) const VERSION: &str = "7.2.4";
-
-/// Splits an address into host and port.
-pub(super) fn host_and_port(address: &str) -> (&str, &str) {
-    let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
-    (host.trim_start_matches('[').trim_end_matches(']'), port)
-}
 
 pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
     let commit = Reply::Int(facts.commit as i64);
@@ -49,21 +44,21 @@ pub(super) fn info(
     context: &Context<'_>,
     node: &RespNode,
     addresses: Option<SocketAddresses>,
-    is_always_master: bool,
+    persona: RedisPersona,
 ) -> Reply<'static> {
     let facts = &context.cluster.facts();
     let port = addresses.map_or(0, |addresses| addresses.server.port());
     let is_named = |section: &str| (1..args.len()).any(|at| args.is(at, section));
     let all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
     let lines = |name| match name {
-        "Server" => server(facts, port),
+        "Server" => server(facts, port, persona.mode()),
         "Clients" => clients(facts, context),
         "Memory" => memory(),
         "Persistence" => format!("loading:{}\r\naof_enabled:1\r\n", u8::from(facts.members == 0)),
         "Stats" => stats(facts, context, node),
         "CPU" => cpu(),
-        "Replication" => replication(facts, is_always_master),
-        "Cluster" => "cluster_enabled:0\r\n".to_owned(),
+        "Replication" => replication(facts, persona.is_always_master),
+        "Cluster" => format!("cluster_enabled:{}\r\n", u8::from(persona.is_cluster)),
         _ => keyspace(facts, context),
     };
     let sections = ["Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Cluster", "Keyspace"];
@@ -71,12 +66,12 @@ pub(super) fn info(
     Reply::Verbatim(wanted.map(|name| format!("# {name}\r\n{}", lines(name))).collect::<Vec<_>>().join("\r\n"))
 }
 
-fn server(facts: &NodeInfo, port: u16) -> String {
+fn server(facts: &NodeInfo, port: u16, mode: &str) -> String {
     let seconds = facts.uptime.as_secs();
     let process = std::process::id();
     let release = env!("CARGO_PKG_VERSION");
     format!(
-        "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:standalone\r\narch_bits:{}\r\n\
+        "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:{mode}\r\narch_bits:{}\r\n\
          process_id:{process}\r\nrun_id:{}\r\ntcp_port:{port}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{}\r\n",
         usize::BITS,
         facts.run,

@@ -11,7 +11,8 @@ use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::VERSION;
 use crate::protocols::resp::parse::request_of;
-use crate::protocols::resp::state::{LocalCommand, Login, Relay, RespState, bad_subcommand, printable};
+use crate::protocols::resp::state::{LocalCommand, Login, Relay, ReplyMode, RespState, printable};
+use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -105,12 +106,12 @@ fn describe_server(state: &RespState, context: &Context<'_>, version: u64) -> Re
     if state.sentinel.is_some() {
         facts.push(("mode", Reply::bytes("sentinel")));
     } else {
-        let is_master = state.is_always_master || context.cluster.facts().leads;
-        facts.push(("mode", Reply::bytes("standalone")));
+        let is_master = state.persona.is_always_master || context.cluster.facts().leads;
+        facts.push(("mode", Reply::bytes(state.persona.mode())));
         facts.push(("role", Reply::bytes(if is_master { "master" } else { "replica" })));
     }
     facts.push(("modules", Reply::Array(Vec::new())));
-    Reply::Map(facts.into_iter().map(|(name, fact)| (Reply::bytes(name), fact)).collect())
+    Reply::fields(facts)
 }
 
 /// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes
@@ -136,11 +137,17 @@ pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login:
     }
     state.publish();
     client.reply(state.format(), login.reply);
+    // The new user may not be told of the keys that the old one has read.
+    if let Some(tracking) = &state.tracking {
+        tracking.flush();
+    }
     Ok(Flow::Continue)
 }
 
 pub(super) fn reset(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     state.version = 2;
+    state.tracking = None;
+    state.set_reply_mode(ReplyMode::On);
     state.name = String::new();
     state.transaction.queue = None;
     state.local = Some(LocalCommand::Reset);
@@ -172,7 +179,7 @@ pub(super) fn relay(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> 
                 Some(LocalCommand::Relay(Relay { version: version as u64, user, is_exposed: how == "RELAY-OPEN" }));
             Ok(Reply::Silent)
         }
-        _ => Err(bad_subcommand(args, &[])),
+        _ => Err(bad_subcommand(args)),
     }
 }
 

@@ -11,12 +11,15 @@
 //! | `blocking/` | waiting in BLPOP and the like |
 //! | `client`, `command_table`, `slowlog` | CLIENT, COMMAND and SLOWLOG |
 //! | `command_docs/` | COMMAND DOCS: the syntax and a summary of each command |
+//! | `cluster`, `tracking/`, `wait` | CLUSTER and MOVED; client-side caching; WAIT and WAITAOF |
+//! | `unknown` | the errors for unknown and unsupported commands |
 //! | `node` | what the connections of a node share |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
 mod blocking;
 mod client;
+mod cluster;
 mod command_docs;
 mod command_table;
 mod config;
@@ -33,7 +36,10 @@ mod session;
 mod slowlog;
 mod state;
 mod subscribe;
+mod tracking;
 mod transaction;
+mod unknown;
+mod wait;
 
 use crate::commands::blocking::Awaited;
 use crate::commands::{self, scripting};
@@ -194,6 +200,7 @@ impl Protocol for Resp {
                 return Decoded::Last(self.state.format(), Fault::from(format!("Protocol error: {reason}")).into(), 0);
             }
         };
+        self.state.begin_command();
         args.database = self.state.next_database();
         let command = if self.state.sentinel.is_none() { commands::find(&args[0]) } else { None };
         if command.is_none_or(|command| !has_arity(args.len(), command.arity)) && is_browser(&args) {
@@ -207,7 +214,10 @@ impl Protocol for Resp {
             None => match session::find(&args[0], self.state.sentinel.is_some()) {
                 Some(row) if row.name == "quit" => return Decoded::Last(self.state.format(), Reply::OK, bytes),
                 Some(row) => self.answer(row, &args, context),
-                None => Err(Stop::Abort(session::unknown_command(&args))),
+                None => {
+                    self.state.last_command = "NULL";
+                    Err(Stop::Abort(unknown::unknown_command(&args)))
+                }
             },
         };
         let action = match action {
@@ -222,6 +232,7 @@ impl Protocol for Resp {
                 Action::Done(self.state.transaction.refuse(stop).into())
             }
         };
+        self.state.track(&action, context);
         if self.state.local.is_some() {
             return Decoded::Local(bytes);
         }
@@ -246,8 +257,8 @@ impl Protocol for Resp {
                     .as_ref()
                     .map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
                 let session = RespSession {
+                    tag: state.format().tag,
                     remote: &mut state.remote,
-                    version: state.version,
                     timeout_ms,
                     is_subscribed,
                     unblocker,
@@ -255,6 +266,7 @@ impl Protocol for Resp {
                 };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
             }
+            LocalCommand::Wait(wait) => wait::run(state, client, input, &wait)?,
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
             LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
             LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
@@ -272,6 +284,20 @@ impl Protocol for Resp {
             }
         }
         Ok(Flow::Continue)
+    }
+
+    fn before_requests(&mut self, client: &mut ConnectedClient) {
+        if let Some(tracking) = &self.state.tracking {
+            tracking.before_requests(client);
+        }
+    }
+
+    fn after_requests(&mut self, client: &mut ConnectedClient) -> Result<(), Closed> {
+        match (&mut self.state.tracking, &self.state.local) {
+            // A transaction with SELECT has yet to run.
+            (None, _) | (_, Some(LocalCommand::Select(..))) => Ok(()),
+            (Some(tracking), _) => tracking.after_requests(client, &mut self.state.remote),
+        }
     }
 
     fn format_of(&self, _: &[u8]) -> ReplyFormat {
@@ -314,6 +340,14 @@ impl Protocol for Resp {
 
     fn trailer(&self) -> &'static [u8] {
         if self.state.is_relay && !self.state.is_subscribed() { legacy_relay::CLOSED_TRAILER } else { &[] }
+    }
+}
+
+impl Drop for Resp {
+    fn drop(&mut self) {
+        if let Some(tracking) = self.state.tracking.take() {
+            tracking.disconnect();
+        }
     }
 }
 

@@ -81,11 +81,20 @@ pub(super) struct ClientDetails {
     pub(super) database: u8,
     pub(super) channels: usize,
     pub(super) patterns: usize,
+    pub(super) shard_channels: usize,
+    /// While tracking is on: the connection that gets the invalidations, or 0.
+    pub(super) tracking: Option<i64>,
     pub(super) is_blocked: bool,
     /// The number and the bytes of the commands after MULTI.
     pub(super) queued: Option<(usize, usize)>,
     pub(super) last_command: &'static str,
     pub(super) last_active: Option<Instant>,
+}
+
+impl ClientDetails {
+    pub(super) fn is_subscriber(&self) -> bool {
+        self.channels + self.patterns + self.shard_channels > 0
+    }
 }
 
 /// Keeps a connection in the list until it is dropped.

@@ -39,7 +39,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         }
         // This node may not know the level yet, so the leader decides.
         (None, Ok(database)) => {
-            let format = encode::format(state.version | hide::OUTAGE);
+            let format = encode::format(state.format().tag | hide::OUTAGE);
             let request =
                 Request { action: Action::Call(call(database)), format, timeout_ms: state.timeout_ms(context.shared) };
             state.local = Some(LocalCommand::Select(request, database));

@@ -3,14 +3,16 @@
 
 use crate::commands;
 use crate::commands::connection::{WATCH, time};
-use crate::commands::numbers::integer;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::command_table::{self, Description};
-use crate::protocols::resp::state::{RespState, bad_subcommand};
-use crate::protocols::resp::{client, config, info, login, select, sentinel, slowlog, subscribe, transaction};
+use crate::protocols::resp::state::RespState;
+use crate::protocols::resp::unknown::bad_subcommand;
+use crate::protocols::resp::{
+    client, cluster, config, info, login, select, sentinel, slowlog, subscribe, transaction, wait,
+};
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
 use crate::service::reply::Reply;
@@ -58,28 +60,34 @@ static TABLE: &[SessionCommand] = &[
     row("psubscribe", -2, SENTINEL, subscribe::command),
     row("unsubscribe", -1, SENTINEL, subscribe::command),
     row("punsubscribe", -1, SENTINEL, subscribe::command),
+    row("ssubscribe", -2, 0, subscribe::command),
+    row("sunsubscribe", -1, 0, subscribe::command),
     row("client", -2, SENTINEL, client::command),
     row("select", 2, NOT_QUEUED, select::command),
     row("info", -1, 0, |state, context, args| {
-        Ok(info::info(args, context, &state.node, state.addresses, state.is_always_master))
+        Ok(info::info(args, context, &state.node, state.addresses, state.persona))
     }),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
     row("config", -2, 0, config::command),
     row("command", -1, 0, |_, _, args| command_table::command(&descriptions(), args)),
     row("slowlog", -2, 0, slowlog::command),
     row("time", 1, 0, |_, _, _| Ok(time())),
-    row("wait", 3, 0, wait),
+    row("wait", 3, 0, wait::wait),
+    row("waitaof", 4, 0, wait::waitaof),
     row("function", -2, 0, function),
-    row("cluster", -2, 0, no_cluster),
-    row("asking", 1, 0, no_cluster),
-    row("readonly", 1, 0, no_cluster),
-    row("readwrite", 1, 0, no_cluster),
+    row("cluster", -2, 0, |state, context, args| {
+        require_cluster(state)?;
+        cluster::command(context, args)
+    }),
+    row("asking", 1, 0, ignore_in_cluster),
+    row("readonly", 1, 0, ignore_in_cluster),
+    row("readwrite", 1, 0, ignore_in_cluster),
 ];
 
 /// The commands that the Sentinel port has of its own.
 static SENTINEL_TABLE: &[SessionCommand] = &[
     row("sentinel", -2, SENTINEL, |state, context, args| {
-        sentinel(state).command(args, context).unwrap_or_else(|| Err(bad_subcommand(args, &[])))
+        sentinel(state).command(args, context).unwrap_or_else(|| Err(bad_subcommand(args)))
     }),
     row("info", -1, SENTINEL, |state, context, _| Ok(sentinel(state).info(context.cluster.facts()))),
     row("role", 1, SENTINEL, |state, _, _| Ok(sentinel(state).role())),
@@ -95,34 +103,6 @@ pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static SessionCom
         return SENTINEL_TABLE.iter().chain(TABLE).filter(|row| row.has(SENTINEL)).find(is_named);
     }
     TABLE.iter().find(is_named)
-}
-
-/// Returns Redis's error for an unknown command, with a hint if there is an alternative.
-pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
-    const SHOWN_BYTES: usize = 128;
-    const NO_FIELD_TTL: &str = "fields of a hash have no TTL; EXPIRE sets one for the whole hash";
-    let mut shown = String::new();
-    for arg in args.from(1) {
-        let Some(left @ 1..) = SHOWN_BYTES.checked_sub(shown.len()) else { break };
-        shown += &format!("'{}' ", String::from_utf8_lossy(&arg[..arg.len().min(left)]));
-    }
-    let text = format!("unknown command '{}', with args beginning with: {shown}", args.text(0));
-    let instead = match &*args.text(0).to_ascii_lowercase() {
-        "acl" => "users are managed with `apexkv-client user`",
-        "save" | "bgsave" | "lastsave" => {
-            "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup"
-        }
-        "latency" => "SLOWLOG GET lists slow requests, and /metrics of the admin port has histograms",
-        "swapdb" => "databases cannot be swapped; MOVE moves one key",
-        "fcall" | "fcall_ro" => "ApexKV has no functions; use EVAL or EVALSHA",
-        "dump" | "restore" | "migrate" => "ApexKV has no RDB format; copy values with the commands of their type",
-        "ssubscribe" | "sunsubscribe" | "spublish" => "ApexKV has no shards; use SUBSCRIBE and PUBLISH",
-        "hgetex" | "hsetex" | "hpersist" | "httl" | "hpttl" => NO_FIELD_TTL,
-        name if name.starts_with("hexpire") || name.starts_with("hpexpire") => NO_FIELD_TTL,
-        name if name.starts_with("geo") => "ApexKV has no GEO commands",
-        _ => return text.into(),
-    };
-    format!("{}; {instead}", text.trim_end()).into()
 }
 
 fn ping(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -155,24 +135,23 @@ pub(super) fn descriptions() -> Vec<Description> {
     commands::all().map(Description::of).chain(TABLE.iter().map(describe)).collect()
 }
 
-/// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.
-fn wait(_: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    for arg in args.from(1) {
-        integer(arg)?;
-    }
-    Ok(Reply::count(context.cluster.facts().members / 2))
-}
-
 fn function(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match &*args.option(1) {
         "FLUSH" => Ok(Reply::OK),
         "LIST" => Ok(Reply::Array(Vec::new())),
-        _ => Err(bad_subcommand(args, &[])),
+        _ => Err(bad_subcommand(args)),
     }
 }
 
-fn no_cluster(_: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
-    Err("This instance has cluster support disabled".into())
+fn require_cluster(state: &RespState) -> Result<(), Fault> {
+    // Libraries compare this whole text, so it cannot name `--redis-mode`.
+    if state.persona.is_cluster { Ok(()) } else { Err("This instance has cluster support disabled".into()) }
+}
+
+/// Every node serves every command.
+fn ignore_in_cluster(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
+    require_cluster(state)?;
+    Ok(Reply::OK)
 }
 
 #[cfg(test)]

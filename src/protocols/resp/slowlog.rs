@@ -5,7 +5,8 @@ use crate::commands::numbers::parse_integer;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::state::{RespState, bad_subcommand, require_admin};
+use crate::protocols::resp::state::{RespState, require_admin};
+use crate::protocols::resp::unknown::bad_subcommand;
 use crate::runtime::slow::{self, SlowEntry, SlowRequestKind};
 use crate::service::reply::Reply;
 use std::sync::atomic::Ordering::Relaxed;
@@ -44,7 +45,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
             Reply::OK
         }
         ("HELP", 2) => Reply::help(&HELP),
-        _ => return Err(bad_subcommand(args, &["LEN", "RESET", "HELP"])),
+        _ => return Err(bad_subcommand(args)),
     })
 }
 

@@ -10,17 +10,18 @@ use crate::keyspace::txn::Stop;
 use crate::protocols::resp::blocking::attempt::BlockingCall;
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::Sleeper;
-use crate::protocols::resp::encode;
+use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::protocols::resp::node::{ClientDetails, Registration, RespNode};
 use crate::protocols::resp::sentinel::Sentinel;
+use crate::protocols::resp::tracking::Tracking;
 use crate::replica::permissions::Permissions;
-use crate::service::cluster::SentinelPort;
+use crate::service::cluster::{RedisPersona, SentinelPort};
 use crate::service::fault::Fault;
 use crate::service::format::{ReplyFormat, ReplySummary};
 use crate::service::limits::{QUEUE_BYTES_MIN, timeout_ms};
 use crate::service::memory::Reservation;
-use crate::service::pubsub::{Subscriptions, TopicKind};
+use crate::service::pubsub::{SubscriptionKind, Subscriptions};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::SharedState;
@@ -45,14 +46,13 @@ const ALLOCATION_OVERHEAD: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RespOptions {
     sentinel: Option<SentinelPort>,
-    /// `--redis-role master`.
-    is_always_master: bool,
+    persona: RedisPersona,
     node: Arc<RespNode>,
 }
 
 impl RespOptions {
-    pub(crate) fn new(sentinel: Option<SentinelPort>, is_always_master: bool) -> RespOptions {
-        RespOptions { sentinel, is_always_master, node: Arc::default() }
+    pub(crate) fn new(sentinel: Option<SentinelPort>, persona: RedisPersona) -> RespOptions {
+        RespOptions { sentinel, persona, node: Arc::default() }
     }
 
     /// Returns the Sentinel configuration if the connection is to the Sentinel port.
@@ -75,7 +75,7 @@ pub(super) struct RespState {
     /// The name of the command that was decoded last.
     pub(super) last_command: &'static str,
     pub(super) addresses: Option<SocketAddresses>,
-    pub(super) is_always_master: bool,
+    pub(super) persona: RedisPersona,
     /// The RESP version: 2 or 3.
     pub(super) version: u64,
     pub(super) database: u8,
@@ -86,12 +86,24 @@ pub(super) struct RespState {
     pub(super) is_relay: bool,
     pub(super) sentinel: Option<Sentinel>,
     pub(super) subscriptions: Option<Subscriptions>,
+    pub(super) tracking: Option<Tracking>,
+    pub(super) reply_mode: ReplyMode,
+    /// Whether the command that was decoded last gets no reply.
+    is_muted: bool,
     pub(super) transaction: MultiState,
     pub(super) remote: Remote,
     pub(super) sleeper: Option<Sleeper>,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is
     /// discarded.
     pub(super) local: Option<LocalCommand>,
+}
+
+/// The state of CLIENT REPLY.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplyMode {
+    On,
+    SkipNext,
+    Off,
 }
 
 /// A command that changes the connection after its earlier commands were dispatched.
@@ -108,6 +120,7 @@ pub(super) enum LocalCommand {
     FlushScripts(Call<'static>),
     ConfigSet(Call<'static>),
     Block(Box<BlockingCall>),
+    Wait(ReplicaWait),
 }
 
 impl LocalCommand {
@@ -129,6 +142,16 @@ pub(super) struct Login {
     pub(super) version: u64,
     pub(super) name: Option<String>,
     pub(super) reply: Reply<'static>,
+}
+
+/// WAIT or WAITAOF.
+pub(super) struct ReplicaWait {
+    pub(super) wanted: u64,
+    /// How many followers a commit needs.
+    pub(super) guaranteed: u64,
+    pub(super) timeout: Duration,
+    /// WAITAOF also reports that the writes are durable, which they are before their replies.
+    pub(super) reports_durability: bool,
 }
 
 /// The greeting of a node that relays for a client.
@@ -214,7 +237,7 @@ impl RespState {
             registration: None,
             last_command: "NULL",
             addresses,
-            is_always_master: options.is_always_master,
+            persona: options.persona,
             version: 2,
             database: 0,
             name: String::new(),
@@ -223,8 +246,11 @@ impl RespState {
             is_relay: false,
             sentinel: options.sentinel_at(addresses).cloned().map(Sentinel::new),
             subscriptions: None,
+            tracking: None,
+            reply_mode: ReplyMode::On,
+            is_muted: false,
             transaction: MultiState::default(),
-            remote: Remote::default(),
+            remote: Remote::new(options.persona.is_cluster),
             sleeper: None,
             local: None,
         }
@@ -251,8 +277,10 @@ impl RespState {
         details.library_version.clone_from(&self.library_version);
         details.version = self.version;
         details.database = self.database;
-        details.channels = count_of(TopicKind::Channel);
-        details.patterns = count_of(TopicKind::Pattern);
+        details.channels = count_of(SubscriptionKind::Channel);
+        details.patterns = count_of(SubscriptionKind::Pattern);
+        details.shard_channels = count_of(SubscriptionKind::ShardChannel);
+        details.tracking = self.tracking.as_ref().map(Tracking::redirect_id);
         self.copy_activity(details);
     }
 
@@ -281,7 +309,32 @@ impl RespState {
     }
 
     pub(super) fn format(&self) -> ReplyFormat {
-        encode::format(self.version)
+        encode::format(if self.is_muted { self.version | hide::ALL } else { self.version })
+    }
+
+    /// It also applies to the current command.
+    pub(super) fn set_reply_mode(&mut self, mode: ReplyMode) {
+        self.reply_mode = mode;
+        self.is_muted = mode != ReplyMode::On;
+    }
+
+    pub(super) fn begin_command(&mut self) {
+        self.is_muted = self.reply_mode != ReplyMode::On;
+        if self.reply_mode == ReplyMode::SkipNext {
+            self.reply_mode = ReplyMode::On;
+        }
+    }
+
+    /// Tracks the command that was decoded last.
+    pub(super) fn track(&mut self, action: &Action<'_>, context: &Context<'_>) {
+        let Some(tracking) = &mut self.tracking else { return };
+        match &self.local {
+            Some(LocalCommand::Select(request, _)) => tracking.note(&request.action, context),
+            _ => tracking.note(action, context),
+        }
+        if self.transaction.queue.is_none() && self.last_command != "client" {
+            tracking.end_exception();
+        }
     }
 
     pub(super) fn timeout_ms(&self, shared: &SharedState) -> u32 {
@@ -322,15 +375,6 @@ impl RespState {
             self.remote.discard_watches();
         }
     }
-}
-
-/// Returns the error for an unknown subcommand, or the arity error if it is one of the `known` ones.
-pub(super) fn bad_subcommand(args: &Args<'_>, known: &[&str]) -> Stop {
-    Stop::Abort(if known.contains(&&*args.option(1)) {
-        crate::keyspace::command::wrong_arity(&format!("{}|{}", args.text(0), args.text(1)).to_lowercase())
-    } else {
-        format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), args.option(0)).into()
-    })
 }
 
 /// Validates a name that will appear in CLIENT LIST.

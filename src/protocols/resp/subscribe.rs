@@ -1,4 +1,4 @@
-//! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. A client that has the reply to a subscription misses no later
+//! SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE and their ends. A client that has the reply to a subscription misses no later
 //! message, and no message overtakes that reply.
 
 use crate::commands::connection::SUBSCRIPTION_START;
@@ -22,7 +22,7 @@ use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::limits::SENTINEL_SESSION_BYTES;
 use crate::service::memory::Share;
 use crate::service::pubsub::keyspace::need_to_subscribe;
-use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, Subscriptions, TopicKind};
+use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, SubscriptionKind, Subscriptions};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use apexkv_client::protocol::Status;
@@ -37,8 +37,8 @@ const NO_ROOT_SECRET: &str =
 
 /// Restricts the commands of a RESP2 subscriber, which could not tell other replies from messages.
 pub(super) fn check_allowed(state: &RespState, command: &str) -> Result<(), Fault> {
-    let allowed = ["subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"];
-    if state.version == 3 || !state.is_subscribed() || allowed.contains(&command) {
+    let is_allowed = || command.ends_with("subscribe") || matches!(command, "ping" | "quit" | "reset");
+    if state.version == 3 || !state.is_subscribed() || is_allowed() {
         return Ok(());
     }
     Err(format!(
@@ -79,8 +79,13 @@ pub(super) fn run(
     args: &Args<'_>,
 ) -> Result<Flow, Closed> {
     let command = args.text(0).to_lowercase();
-    let format = state.format();
-    let kind = if command.starts_with('p') { TopicKind::Pattern } else { TopicKind::Channel };
+    // As in Redis, CLIENT REPLY mutes neither messages nor confirmations.
+    let format = encode::format(state.version);
+    let kind = match &*command {
+        "psubscribe" | "punsubscribe" => SubscriptionKind::Pattern,
+        "ssubscribe" | "sunsubscribe" => SubscriptionKind::ShardChannel,
+        _ => SubscriptionKind::Channel,
+    };
     let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
     client.pipeline.wait_for_replies()?;
     if command.ends_with("unsubscribe") {
@@ -145,7 +150,7 @@ pub(super) fn run(
 fn confirm(state: &RespState, client: &mut ConnectedClient, slot: SlotId, reply: &Reply<'_>) {
     state.publish();
     let mut encoded = Encoded::default();
-    encoded.push(state.format(), reply);
+    encoded.push(encode::format(state.version), reply);
     if state.subscriptions.is_some() && state.sentinel.is_none() {
         client.session.replies.fill_as_message(slot, encoded);
     } else {
@@ -184,7 +189,7 @@ fn find_start(state: &mut RespState, client: &mut ConnectedClient) -> Result<Opt
     Ok(Some(StreamPosition { path: MessagePath::by_setting(&attached.values), index }))
 }
 
-fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
+fn check_permissions(client: &ConnectedClient, kind: SubscriptionKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
     let caller = &client.session.caller;
     if !caller.must_log_in()
         && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true))
@@ -192,7 +197,9 @@ fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8
         return Err(Fault::coded(NO_ROOT_SECRET));
     }
     let permissions = caller.permissions();
-    let is_allowed = names.iter().all(|name| permissions.include(need_to_subscribe(name, kind == TopicKind::Pattern)));
+    let is_allowed = names
+        .iter()
+        .all(|name| permissions.include(need_to_subscribe(&kind.topic_name(name), kind == SubscriptionKind::Pattern)));
     if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
 }
 
@@ -221,7 +228,7 @@ fn close_without_leader(client: &mut ConnectedClient, format: ReplyFormat) -> Fl
 /// Unsubscribes from `names`, or from all names of this kind if `names` is empty.
 fn unsubscribe(
     subscriptions: Option<&mut Subscriptions>,
-    kind: TopicKind,
+    kind: SubscriptionKind,
     mut names: Vec<Box<[u8]>>,
     format: ReplyFormat,
     command: &str,
@@ -232,14 +239,14 @@ fn unsubscribe(
         names = subscriptions.names(kind);
     }
     if names.is_empty() {
-        let count = subscriptions.map_or(0, |subscriptions| subscriptions.count());
+        let count = subscriptions.map_or(0, |subscriptions| subscriptions.count_like(kind));
         return confirmations(format, command, std::iter::once((None, count)));
     }
     let mut counts = vec![0; names.len()];
     if let Some(subscriptions) = subscriptions {
         for (name, count) in names.iter().zip(&mut counts) {
             subscriptions.remove(kind, name);
-            *count = subscriptions.count();
+            *count = subscriptions.count_like(kind);
         }
         subscriptions.wait_for_delivery();
     }

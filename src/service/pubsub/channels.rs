@@ -8,6 +8,7 @@ use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::pubsub::keyspace::are_events_enabled;
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
 use crate::service::pubsub::patterns::{PatternTail, visit_candidates};
+use crate::service::pubsub::shard::shard_name;
 use crate::service::values::Values;
 use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
@@ -113,6 +114,9 @@ impl Channels {
         if let Some(topic) = named {
             matches.push((None, topic));
         }
+        if shard_name(channel).is_some() {
+            return matches;
+        }
         visit_candidates(&patterns, channel, |name, topic, rest| {
             if topic.pattern.as_ref().is_some_and(|tail| tail.matches(rest)) {
                 matches.push((Some(name.into()), Arc::clone(topic)));
@@ -212,21 +216,23 @@ impl Channels {
         self.feed.interrupt(node);
     }
 
-    /// Returns the channels that have subscribers and match `pattern`. `charge` gets the bytes that each channel adds
-    /// to the list, and may stop it.
+    /// Returns the channels, or the shard channels, that have subscribers and match `pattern`. `charge` gets the bytes
+    /// that each adds to the list, and may stop it.
     pub(crate) fn names<E>(
         &self,
         pattern: &[u8],
+        of_shard: bool,
         mut charge: impl FnMut(usize) -> Result<(), E>,
     ) -> Result<Vec<Box<[u8]>>, E> {
         let channels = Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]);
         let pattern = Glob::new(pattern);
         let mut names = Vec::new();
-        for name in channels.keys() {
-            let is_listed = pattern.matches(name);
+        for channel in channels.keys() {
+            let name = shard_name(channel).unwrap_or(channel);
+            let is_listed = shard_name(channel).is_some() == of_shard && pattern.matches(name);
             charge(if is_listed { LISTED_NAME_OVERHEAD + name.len() } else { 0 })?;
             if is_listed {
-                names.push(name.clone());
+                names.push(name.into());
             }
         }
         Ok(names)

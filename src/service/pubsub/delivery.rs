@@ -4,6 +4,7 @@ use crate::service::format::ReplyFormat;
 use crate::service::pubsub::feed::Subscriber;
 use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
 use crate::service::pubsub::path::StreamPosition;
+use crate::service::pubsub::shard::shard_name;
 use crate::service::reply::Reply;
 use crate::service::unsent_messages::SharedMessage;
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,9 +77,10 @@ impl Delivery {
         carrier: Carrier,
     ) {
         let need = need_to_receive(channel, payload);
-        let parts: &[&[u8]] = match pattern {
-            Some(pattern) => &[b"pmessage", pattern, channel, payload],
-            None => &[b"message", channel, payload],
+        let parts: &[&[u8]] = match (pattern, shard_name(channel)) {
+            (Some(pattern), _) => &[b"pmessage", pattern, channel, payload],
+            (None, Some(name)) => &[b"smessage", name, payload],
+            (None, None) => &[b"message", channel, payload],
         };
         let message = Reply::Push(parts.iter().map(|part| Reply::Bytes((*part).into())).collect());
         // The message may be large: it is encoded once for each protocol version.

@@ -3,6 +3,8 @@
 //! need permission to read the key.
 
 use crate::service::glob::literal_prefix;
+use crate::service::pubsub::shard::shard_name;
+use crate::service::tracking::INVALIDATIONS_CHANNEL;
 use crate::service::values::Values;
 use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
@@ -48,7 +50,7 @@ pub(super) fn need_to_receive<'a>(channel: &'a [u8], payload: &'a [u8]) -> Need<
     } else if subject(KEYEVENT, channel).is_some() {
         Need::Read(payload)
     } else {
-        Need::Read(channel)
+        Need::Read(shard_name(channel).unwrap_or(channel))
     }
 }
 
@@ -56,7 +58,7 @@ pub(super) fn need_to_receive<'a>(channel: &'a [u8], payload: &'a [u8]) -> Need<
 pub(crate) fn need_to_subscribe(name: &[u8], is_pattern: bool) -> Need<'_> {
     if is_pattern {
         if name.starts_with(COMMON_PREFIX) { Need::User } else { Need::ReadAll(literal_prefix(name)) }
-    } else if subject(KEYEVENT, name).is_some() {
+    } else if subject(KEYEVENT, name).is_some() || name == INVALIDATIONS_CHANNEL {
         Need::User
     } else {
         need_to_receive(name, &[])

@@ -10,6 +10,7 @@
 //! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
 //! | `path` | whether messages take the log or the feed |
 //! | `patterns` | which patterns match a channel |
+//! | `shard` | the channels of SSUBSCRIBE |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;
@@ -18,13 +19,15 @@ mod feed;
 pub(crate) mod keyspace;
 mod path;
 mod patterns;
+mod shard;
 mod subscriptions;
 
 pub(crate) use channels::{Channels, RemoteNode, TopicKind, Voter};
 pub(crate) use delivery::ChannelMessage;
 pub(crate) use feed::{Leader, Subscriber};
 pub(crate) use path::{MessagePath, REPLICATION_SETTING, StreamPosition};
-pub(crate) use subscriptions::Subscriptions;
+pub(crate) use shard::{shard_channel, shard_name};
+pub(crate) use subscriptions::{SubscriptionKind, Subscriptions};
 
 #[cfg(test)]
 mod tests;

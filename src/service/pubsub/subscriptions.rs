@@ -10,18 +10,40 @@ use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
 use crate::service::pubsub::keyspace::may_match_events;
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::pubsub::patterns::PatternTail;
+use crate::service::pubsub::shard::{shard_channel, shard_name};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const NO_MEMORY: &str =
     "there are too many subscriptions for the memory of this node; unsubscribe from some, or use another node";
 
+/// What a client subscribes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SubscriptionKind {
+    Channel,
+    Pattern,
+    ShardChannel,
+}
+
+impl SubscriptionKind {
+    const ALL: [SubscriptionKind; 3] = [Self::Channel, Self::Pattern, Self::ShardChannel];
+
+    fn topic_kind(self) -> TopicKind {
+        if self == Self::Pattern { TopicKind::Pattern } else { TopicKind::Channel }
+    }
+
+    pub(crate) fn topic_name(self, name: &[u8]) -> Cow<'_, [u8]> {
+        if self == Self::ShardChannel { shard_channel(name).into() } else { name.into() }
+    }
+}
+
 /// The subscriptions of one connection. Dropping this unsubscribes from all.
 pub(crate) struct Subscriptions {
     channels: Arc<Channels>,
     subscriber: Arc<Subscriber>,
-    /// Indexed by [`TopicKind`].
-    names: [BTreeSet<Box<[u8]>>; 2],
+    /// Indexed by [`SubscriptionKind`].
+    names: [BTreeSet<Box<[u8]>>; 3],
     memory: Reservation,
     /// The most that any subscription has used since there was none.
     feed_use: FeedUse,
@@ -43,11 +65,17 @@ impl Subscriptions {
         self.names.iter().map(BTreeSet::len).sum()
     }
 
-    pub(crate) fn count_of(&self, kind: TopicKind) -> usize {
+    pub(crate) fn count_of(&self, kind: SubscriptionKind) -> usize {
         self.names[kind as usize].len()
     }
 
-    pub(crate) fn names(&self, kind: TopicKind) -> Vec<Box<[u8]>> {
+    /// Returns the number that a confirmation shows. Shard channels are counted apart.
+    pub(crate) fn count_like(&self, kind: SubscriptionKind) -> usize {
+        let of_shard = self.count_of(SubscriptionKind::ShardChannel);
+        if kind == SubscriptionKind::ShardChannel { of_shard } else { self.count() - of_shard }
+    }
+
+    pub(crate) fn names(&self, kind: SubscriptionKind) -> Vec<Box<[u8]>> {
         self.names[kind as usize].iter().cloned().collect()
     }
 
@@ -55,7 +83,7 @@ impl Subscriptions {
     /// are queued from now on.
     pub(crate) fn add(
         &mut self,
-        kind: TopicKind,
+        kind: SubscriptionKind,
         names: &[Box<[u8]>],
         format: ReplyFormat,
         start: StreamPosition,
@@ -67,25 +95,28 @@ impl Subscriptions {
             if is_new {
                 self.feed_use = self.feed_use.max(feed_use(kind, name, start));
                 self.channels.add(
-                    kind,
-                    name,
+                    kind.topic_kind(),
+                    &kind.topic_name(name),
                     LocalSubscription { subscriber: Arc::clone(&self.subscriber), format, start },
                 );
             }
-            counts.push(self.count());
+            counts.push(self.count_like(kind));
         }
         Ok(counts)
     }
 
     /// Reserves memory for the new ones of `names`. A connection gets at most half of the share, so that one that never
     /// unsubscribes does not stop the transactions of all others.
-    fn reserve(&mut self, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
+    fn reserve(&mut self, kind: SubscriptionKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
         let bytes_max = self.memory.share().limit() / 2;
         let mut seen = BTreeSet::new();
         let mut bytes = 0;
         for name in names.iter().filter(|name| !self.names[kind as usize].contains(*name)) {
             if name.len() > CHANNEL_BYTES_MAX {
                 return Err(format!("the name has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into());
+            }
+            if kind == SubscriptionKind::Channel && shard_name(name).is_some() {
+                return Err("this name belongs to a shard channel; use SSUBSCRIBE".into());
             }
             let is_new = seen.insert(name);
             if is_new {
@@ -116,9 +147,9 @@ impl Subscriptions {
 
     /// Sets the format of later messages.
     pub(crate) fn set_format(&self, format: ReplyFormat) {
-        for kind in [TopicKind::Channel, TopicKind::Pattern] {
+        for kind in SubscriptionKind::ALL {
             for name in &self.names[kind as usize] {
-                self.channels.set_format(kind, name, &self.subscriber, format);
+                self.channels.set_format(kind.topic_kind(), &kind.topic_name(name), &self.subscriber, format);
             }
         }
         self.wait_for_delivery();
@@ -134,10 +165,10 @@ impl Subscriptions {
         self.feed_use != FeedUse::Nothing
     }
 
-    pub(crate) fn remove(&mut self, kind: TopicKind, name: &[u8]) {
+    pub(crate) fn remove(&mut self, kind: SubscriptionKind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
             self.memory.resize(self.memory.bytes() - memory_of(kind, name));
-            self.channels.remove(kind, name, &self.subscriber);
+            self.channels.remove(kind.topic_kind(), &kind.topic_name(name), &self.subscriber);
             if self.count() == 0 {
                 self.channels.feed.forget(&self.subscriber);
                 self.feed_use = FeedUse::Nothing;
@@ -146,7 +177,7 @@ impl Subscriptions {
     }
 
     pub(crate) fn clear(&mut self) {
-        for kind in [TopicKind::Channel, TopicKind::Pattern] {
+        for kind in SubscriptionKind::ALL {
             for name in self.names(kind) {
                 self.remove(kind, &name);
             }
@@ -155,15 +186,15 @@ impl Subscriptions {
     }
 }
 
-fn memory_of(kind: TopicKind, name: &[u8]) -> usize {
-    let compiled = if kind == TopicKind::Pattern { PatternTail::of(name).memory() } else { 0 };
+fn memory_of(kind: SubscriptionKind, name: &[u8]) -> usize {
+    let compiled = if kind == SubscriptionKind::Pattern { PatternTail::of(name).memory() } else { 0 };
     SUBSCRIPTION_OVERHEAD + name.len() + compiled
 }
 
-fn feed_use(kind: TopicKind, name: &[u8], start: StreamPosition) -> FeedUse {
+fn feed_use(kind: SubscriptionKind, name: &[u8], start: StreamPosition) -> FeedUse {
     if !start.path.is_logged {
         FeedUse::Everything
-    } else if may_match_events(name, kind == TopicKind::Pattern) {
+    } else if may_match_events(name, kind == SubscriptionKind::Pattern) {
         FeedUse::Events
     } else {
         FeedUse::Nothing

@@ -77,7 +77,7 @@ impl TestNode {
         let subscriber = Subscriber { replies: Arc::clone(&replies), caller: Some(Arc::default()) };
         let memory = Share::new(usize::MAX, Arc::default()).reservation();
         let mut subscriptions = Subscriptions::new(Arc::clone(&self.channels), subscriber, memory);
-        let kind = if name.contains('*') { TopicKind::Pattern } else { TopicKind::Channel };
+        let kind = if name.contains('*') { SubscriptionKind::Pattern } else { SubscriptionKind::Channel };
         let start = StreamPosition { path: MessagePath::by_setting(&self.values), index: self.values.store.applied() };
         subscriptions.add(kind, &[name.as_bytes().into()], PAYLOADS, start).expect("it is within the limits");
         assert!(subscriptions.confirm(1, LEADER));

@@ -19,6 +19,8 @@ pub(crate) enum Feature {
     /// Records with typed operations, and with more operations than a native transaction may have.
     BulkRecords,
     SegmentsWithoutFill,
+    /// CLIENT REPLY, which older leaders do not serve for all commands.
+    MutedReplies,
     /// The default of `--headroom-bytes`, which refuses writes that earlier releases accept.
     Headroom,
     /// Entries that name forwarded requests.
@@ -50,6 +52,7 @@ impl Feature {
             | Feature::Messages
             | Feature::TimedReceipts
             | Feature::LargeEntries
+            | Feature::MutedReplies
             | Feature::SealedTokens => 3,
         }
     }
@@ -66,6 +69,7 @@ impl Feature {
             Feature::Receipts => "redelivery needs",
             Feature::BulkRecords => "large transactions need",
             Feature::SegmentsWithoutFill => "segments without fill need",
+            Feature::MutedReplies => "turning replies off needs",
             Feature::Headroom => "the headroom of a disk needs",
             Feature::Origins => "exactly-once forwarding needs",
             Feature::Messages => "replicated messages need",

@@ -113,7 +113,9 @@ impl Job {
     /// "request timed out".**
     pub(super) fn setback(&self, fault: Fault) -> Setback {
         match fault.kind {
-            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
+            FaultKind::NotLeader | FaultKind::Moved | FaultKind::Busy(Cause::Leader) => {
+                Setback::Passing(Status::NO_LEADER)
+            }
             FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
             // The other disks are stalled, not full.
             FaultKind::Busy(Cause::Majority) if !self.services.node().shared.lacks_space.load(Relaxed) => {

@@ -54,7 +54,8 @@ pub(crate) struct BlockingCall {
 /// What a blocking command needs of its connection's state.
 pub(crate) struct RespSession<'a> {
     pub(crate) remote: &'a mut dyn Forwarding,
-    pub(crate) version: u64,
+    /// The tag of its reply format.
+    pub(crate) tag: u64,
     /// The timeout of each attempt.
     pub(crate) timeout_ms: u32,
     pub(crate) is_subscribed: bool,
@@ -83,8 +84,16 @@ impl<'a> Attempts<'a> {
 
     /// Ends the command with a reply from this node.
     pub(super) fn reply(&mut self, reply: impl Into<Reply<'static>>) -> Flow {
-        self.client.reply(encode::format(self.session.version), reply);
+        self.client.reply(encode::format(self.session.tag), reply);
         Flow::Continue
+    }
+
+    /// Ends the command before its first attempt.
+    pub(super) fn refuse(&mut self, mut fault: Fault) -> Flow {
+        if fault.lacks_leader() {
+            fault = self.session.remote.without_leader(&Action::Call(self.call.call.clone()), self.client.node());
+        }
+        self.reply(fault)
     }
 
     /// Builds arguments in the command's database.
@@ -105,7 +114,7 @@ impl<'a> Attempts<'a> {
     fn send(&mut self, call: Call<'_>, hidden: u64) -> Result<ReplySummary, Closed> {
         let request = Request {
             action: Action::Call(call),
-            format: encode::format(self.session.version | hidden),
+            format: encode::format(self.session.tag | hidden),
             timeout_ms: self.session.timeout_ms,
         };
         let principal = self.client.session.caller.principal();

@@ -95,10 +95,10 @@ fn delay_until(
         if attempts.client.fails_at_once() && !matches!(attempts.client.host.route(), Route::Local(_) | Route::Link(..))
         {
             attempts.client.is_turned_away = true;
-            return Some(attempts.reply(refusal));
+            return Some(attempts.refuse(refusal));
         }
         if began.elapsed() >= attempts.timeout() {
-            return Some(attempts.reply(refusal));
+            return Some(attempts.refuse(refusal));
         }
         std::thread::sleep(START_POLL);
         if input.has_hung_up() {

@@ -66,7 +66,7 @@ fn run(host: &Arc<Host>, values: &Values, removals: &PendingRemovals, stopped: &
         }
         let mut may_have_more = true;
         while may_have_more && is_running() {
-            may_have_more = removals.repeat_next(host, &mut Remote::default());
+            may_have_more = removals.repeat_next(host, &mut Remote::new(false));
         }
         ages.advance(receipt_keys(&values.store), INTERVAL);
         let count = redeliver_overdue(&host.node, values, &mut ages, is_running);

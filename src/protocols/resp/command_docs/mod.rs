@@ -81,5 +81,10 @@ pub(super) fn named<'a>(names: impl Iterator<Item = &'a [u8]>) -> Reply<'static>
     Reply::Map(entries)
 }
 
+/// `name` has the form `client|id`.
+pub(super) fn has_subcommand(name: &str) -> bool {
+    DOCUMENTS.iter().flat_map(|document| &document.subcommands).any(|subcommand| subcommand.name == name)
+}
+
 #[cfg(test)]
 mod tests;

@@ -13,9 +13,11 @@ use crate::commands::connection::{CHECK_LOGIN, WATCH};
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::multi::WatchedKey;
+use crate::protocols::resp::cluster;
 use crate::protocols::resp::forwarded;
 use crate::protocols::resp::legacy_relay::exchange::{GROUP_BYTES, exchange, is_call_of};
 use crate::protocols::resp::legacy_relay::upstream::{LeaderWait, RelayFailure, Upstream};
@@ -42,12 +44,18 @@ pub(super) const ONLY_DATABASE_0: &str = "only database 0 is available, because 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How the requests of one connection reach another node.
-#[derive(Default)]
 pub(super) struct Remote {
     upstream: Option<Upstream>,
+    /// Whether the client is sent to another node if this one reaches no leader.
+    redirects: bool,
 }
 
 impl Forwarding for Remote {
+    fn without_leader(&self, action: &Action<'_>, node: &NodeContext) -> Fault {
+        let moved = if self.redirects { cluster::redirect(action, node.outlet.cluster.as_ref()) } else { None };
+        moved.unwrap_or(Fault::NO_LEADER)
+    }
+
     fn encode(&self, request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8>) {
         forwarded::encode(request, with_scripts, out);
     }
@@ -116,6 +124,10 @@ fn group(requests: &[Request<'_>]) -> usize {
 }
 
 impl Remote {
+    pub(super) fn new(redirects: bool) -> Remote {
+        Remote { upstream: None, redirects }
+    }
+
     /// Returns a connection to the leader on which `principal` is logged in. If `watched` is given, it must watch
     /// exactly these keys.
     fn connect(

@@ -6,7 +6,7 @@ mod events;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::info::{VERSION, host_and_port};
+use crate::protocols::resp::info::VERSION;
 use crate::protocols::resp::sentinel::events::KnownTopology;
 use crate::raft::quorum;
 use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
@@ -14,7 +14,7 @@ use crate::service::fault::Fault;
 use crate::service::pubsub::{ChannelMessage, Channels};
 use crate::service::reply::Reply;
 use crate::service::session::SharedState;
-use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology};
+use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology, host_and_port};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -29,9 +29,11 @@ readyz() {
 }
 
 # The disruption budget counts a dead machine's pod as ready for most of a minute, so ask a node that stays up.
-# A pod that does not serve is left to the budget: it may need this very update.
+# A pod that it does not count is left to the budget: it may need this very update.
+# can_spare ORDINAL JSON
 can_spare() {
-    if [ "$REPLICAS" = 1 ] || ! readyz "$1" '' >/dev/null; then return 0; fi
+    condition=$(printf '%s\n' "$2" | grep -A 2 '"type": "Ready"' || true)
+    if [ "$REPLICAS" = 1 ] || [ "$(field "$condition" status)" != True ]; then return 0; fi
     readyz $((($1 + 1) % REPLICAS)) '?failure-tolerance=1'
 }
 
@@ -52,7 +54,7 @@ while sleep 2; do
         pod=$(api "$pods/$NAME-$ordinal") || continue
         if [ -n "$(field "$pod" deletionTimestamp)" ]; then break; fi
         if [ "$(field "$pod" controller-revision-hash)" = "$(field "$state" updateRevision)" ]; then continue; fi
-        if ! reply=$(can_spare "$ordinal"); then
+        if ! reply=$(can_spare "$ordinal" "$pod"); then
             echo "$NAME-$ordinal must wait for the other nodes: $reply"
         elif ! reply=$(evict "$NAME-$ordinal"); then
             echo "$NAME-$ordinal must wait for its eviction: $(field "$reply" message)"
