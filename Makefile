@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record bench-stability bench-archive scale-test
+.PHONY: differential differential-build record bench-stability bench-archive scale-test chart-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -61,19 +61,20 @@ help:
 	@echo 'make model        visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
-	@echo 'make differential compare with redis-server 7.0 and etcd 3.4, from SEED=100, and check the recordings of their replies'
+	@echo 'make differential compare with redis-server 7.2 and etcd 3.4, from SEED=100, and check the recordings of their replies'
 	@echo 'make record       record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
-	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
+	@echo 'make redis-differential  compare a cluster with redis-server 7.2: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                  downloads them with npm, pip and micromamba'
 	@echo 'make scale-test   very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                  ARGS=--help lists the parts'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
+	@echo 'make chart-test   install and upgrade the Helm chart on a kube-apiserver; needs user namespaces, ip, curl and openssl'
 	@echo 'make browser-test check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
-	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
+	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.2; ARGS=--write records them again'
 	@echo 'make sharding-test  shard over three clusters as docs/scaling.md describes; needs nutcracker and haproxy'
 	@echo 'make alerts-test  test the alert rules; needs promtool'
 	@echo 'make btrfs-test   fill a btrfs disk under a node; needs root and btrfs-progs'
@@ -197,15 +198,22 @@ bench-peers bench-redis: bench-compare
 bench-compare: $(if $(NEW),,build) $(if $(findstring --without etcd,$(ARGS)),,$(BUILD)/etcd-load)
 	@python3 -B tests/bench/compare.py $(COMPARISON) $(if $(OLD),--old $(OLD)) $(ARGS)
 
-# ETCDCTL and KUBE_APISERVER may name existing programs.
+# ETCDCTL, KUBE_APISERVER and REDIS_SERVER may name existing programs.
 LOCATE := tests/etcd/locate.sh $(BUILD)/etcd-tools
 FIND_APISERVER = apiserver=$(or $(KUBE_APISERVER),$$($(LOCATE) kube-apiserver))
+USE_REDIS = redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-server)) && PATH=$$(dirname "$$redis"):$$PATH
 bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
 	@$(FIND_APISERVER) && python3 -B tests/bench/compare_etcd.py $(COMPARISON) --kube-apiserver "$$apiserver" $(ARGS)
 
 etcd-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/etcd/check.py \
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
+
+# HELM and KUBECTL may name existing programs.
+chart-test: $(if $(NEW),,build)
+	@$(FIND_APISERVER) && helm=$(or $(HELM),$$($(LOCATE) helm)) && kubectl=$(or $(KUBECTL),$$($(LOCATE) kubectl)) && \
+	PYTHONPATH=tests/bench:tests/etcd python3 -B tests/deploy/chart.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) \
+	--helm "$$helm" --kubectl "$$kubectl" --kube-apiserver "$$apiserver" $(ARGS)
 
 browser-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
@@ -273,7 +281,7 @@ alerts-test:
 	promtool test rules tests/deploy/alerts.yaml
 
 lua-test:
-	tests/client_port/record_lua.py $(ARGS)
+	$(USE_REDIS) tests/client_port/record_lua.py $(ARGS)
 
 btrfs-test: build
 	@unshare --mount tests/btrfs.sh $(BIN)
@@ -287,13 +295,13 @@ differential-build: cargo
 	$(CARGO) build --workspace --bins --test differential
 
 differential: differential-build
-	APEXKV_SEED=$(or $(SEED),100) $(DIFFERENTIAL)
+	$(USE_REDIS) APEXKV_SEED=$(or $(SEED),100) $(DIFFERENTIAL)
 
 record: differential-build
-	APEXKV_BLESS=1 $(DIFFERENTIAL) recording imports::
+	$(USE_REDIS) APEXKV_BLESS=1 $(DIFFERENTIAL) recording imports::
 
 redis-differential: differential-build
-	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) $(DIFFERENTIAL) --nocapture --skip etcd
+	$(USE_REDIS) APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) $(DIFFERENTIAL) --nocapture --skip etcd
 
 etcd-differential: differential-build
 	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(DIFFERENTIAL) --nocapture etcd
@@ -306,7 +314,7 @@ queue-tests: $(if $(NEW),,build)
 # Only the part `backup` needs the last release, or the programs in OLD=DIR.
 SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARGS)),yes)
 scale-test: $(if $(NEW),,build)
-	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && PYTHONPATH=tests/bench:tests/queues \
+	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && $(USE_REDIS) PYTHONPATH=tests/bench:tests/queues \
 	python3 -B tests/scale/scale.py --new $(or $(NEW),$(BIN)) $${old:+--old "$$old"} --etcd $(ETCD) --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build

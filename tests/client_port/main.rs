@@ -12,9 +12,9 @@
 //! | `bad_input` | invalid frames of every kind |
 //! | `transactions` | atomicity of TXN, and its position in a pipeline |
 //! | `updates` | read-modify-write commands, and stale reads |
-//! | `redis` | the Redis protocol; `redis-7.0.15.txt` and `lua-7.0.15.txt` have the recorded replies |
+//! | `redis` | the Redis protocol; `redis-7.2.txt` and `lua-7.2.txt` have the recorded replies |
 //! | `databases` | SELECT where only database 0 is available |
-//! | `tools` | CLIENT LIST and CLIENT KILL; `tools-7.0.15.txt` has recorded replies to the commands for tools |
+//! | `tools` | CLIENT LIST and CLIENT KILL; `tools-7.2.txt` has recorded replies to the commands for tools |
 //! | `publish` | pub/sub |
 //! | `relay` | followers that relay the commands of Redis clients to the leader |
 //! | `sentinel` | the Sentinel port |

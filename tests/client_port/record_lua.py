@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the cases of lua-7.0.15.txt against a real redis-server, and compares its replies with the recorded ones.
+"""Runs the cases of lua-7.2.txt against a real redis-server, and compares its replies with the recorded ones.
 
 With --write, records them instead. The server is started on a Unix socket in a temporary directory.
 """
@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-CASES = Path(__file__).with_name("lua-7.0.15.txt")
+CASES = Path(__file__).with_name("lua-7.2.txt")
 RECORDED = ("  a= ", "  a2 ", "  a3 ")
 ESCAPES = {ord("\r"): "\\r", ord("\n"): "\\n", ord("\\"): "\\\\"}
 
@@ -39,6 +39,8 @@ class Connection:
         line = self.input.readline()
         if not line:
             sys.exit("redis-server has closed the connection")
+        while not line.endswith(b"\r\n"):
+            line += self.input.readline()
         kind = line[:1]
         if kind in b"$=" and int(line[1:]) >= 0:
             return line + self.input.read(int(line[1:]) + 2)
@@ -104,7 +106,7 @@ def redis_server(program: str) -> Iterator[Path]:
         try:
             server = subprocess.Popen(command, stdout=subprocess.DEVNULL)
         except FileNotFoundError:
-            sys.exit(f"{program} was not found: install Redis 7.0.15, or name it with --redis-server")
+            sys.exit(f"{program} was not found: install Redis 7.2, or name it with --redis-server")
         try:
             deadline = time.monotonic() + 30
             while not is_listening(path):

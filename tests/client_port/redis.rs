@@ -149,25 +149,32 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
 
 #[test]
 fn replies_are_those_of_redis_in_version_2() {
-    replay(include_str!("redis-7.0.15.txt"), '2', 450);
+    replay(include_str!("redis-7.2.txt"), '2', 450);
 }
 
 #[test]
 fn replies_are_those_of_redis_in_version_3() {
-    replay(include_str!("redis-7.0.15.txt"), '3', 450);
+    replay(include_str!("redis-7.2.txt"), '3', 450);
 }
 
 #[test]
 fn scripts_behave_as_in_redis_except_for_the_known_differences() {
     for version in ['2', '3'] {
-        replay(include_str!("lua-7.0.15.txt"), version, 400);
+        replay(include_str!("lua-7.2.txt"), version, 400);
+    }
+}
+
+#[test]
+fn commands_for_locks_answer_as_in_redis_8_and_valkey_9() {
+    for version in ['2', '3'] {
+        replay(include_str!("locks.txt"), version, 50);
     }
 }
 
 #[test]
 fn commands_for_tools_answer_as_in_redis_except_for_the_known_differences() {
     for version in ['2', '3'] {
-        replay(include_str!("tools-7.0.15.txt"), version, 80);
+        replay(include_str!("tools-7.2.txt"), version, 80);
     }
 }
 
@@ -175,9 +182,11 @@ fn commands_for_tools_answer_as_in_redis_except_for_the_known_differences() {
 fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     let server = server();
     let mut client = server.connect();
-    for (line, reason) in
-        [("HEXPIRE h 1 FIELDS 1 f", "no TTL"), ("geoadd g 1 1 m", "no GEO"), ("BGSAVE", "apexkv-client backup FILE")]
-    {
+    for (line, reason) in [
+        ("HEXPIRE h 1 FIELDS 1 f", "no TTL"),
+        ("geoadd g 1 1 m", "not supported"),
+        ("BGSAVE", "apexkv-client backup FILE"),
+    ] {
         let reply = client.redis(line);
         assert!(reply.starts_with("-ERR unknown command ") && reply.contains(reason), "{reply}");
     }

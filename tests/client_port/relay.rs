@@ -37,7 +37,7 @@ fn a_follower_answers_as_the_leader_does() {
         "INCR n",
         "PING",
         "GET n",
-        "CLIENT ID",
+        "CLIENT GETREDIR",
         "HELLO 3",
         "MGET n none",
         "TTL none",
@@ -47,7 +47,7 @@ fn a_follower_answers_as_the_leader_does() {
     ];
     let sent: Vec<u8> = lines.iter().flat_map(|line| command(line)).collect();
     let found = client.exchange(&sent, false);
-    let one = r"+OK\r\n:6\r\n+PONG\r\n$1\r\n6\r\n:1\r\n%7\r\n";
+    let one = r"+OK\r\n:6\r\n+PONG\r\n$1\r\n6\r\n:-1\r\n%7\r\n";
     let rest = r"*2\r\n$1\r\n6\r\n_\r\n:-2\r\n-ERR unknown command 'NOSUCH', with args beginning with: \r\n:1\r\n_\r\n";
     let found = found.escape_ascii().to_string().replace(r"\'", "'");
     assert!(found.starts_with(one) && found.ends_with(rest), "{found}");

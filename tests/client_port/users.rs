@@ -159,7 +159,10 @@ const REDIS: &str = "
     a: keys *| scan 0| randomkey| pubsub channels| flushdb| flushall
     u: dbsize| unsubscribe| punsubscribe| evalsha 0 0| eval_ro \"return 1\" 0| evalsha_ro 0 0| script flush| multi| exec| discard| unwatch
     u: ping| echo x| client id| select 0| info| command count| config get x| role| time| wait 0 0| cluster info| asking| readonly
-    u: readwrite| function list
+    u: readwrite| function list| sunsubscribe| waitaof 0 0 0
+    r: ssubscribe a/k| digest a/k| keyversion a/k
+    w: spublish a/k m| msetex 1 a/k v
+    rw: delex a/k ifeq 1| delifeq a/k 1| set a/k v ifeq 1| msetex 1 a/k v xx
     r: object encoding a/k| memory usage a/k
     !: slowlog len| slowlog get| slowlog reset| config resetstat| config set list-compress-depth 1
     : hello| auth x| reset| quit| apexkv relay 2";

@@ -63,7 +63,6 @@ fn work_beyond_the_limits_is_refused_without_effect() {
     assert_refused(&mut redis, &format!("HMGET h{}", " f".repeat(50_000)), "nothing was done");
     assert_refused(&mut redis, &format!("SADD s {}", words("", 0..70_000)), "nothing was done");
     assert_refused(&mut redis, &format!("SSCAN s 0 MATCH {}", "?".repeat(100_000)), "a pattern has at most");
-    assert_refused(&mut redis, "SORT s BY weight_*", "supports neither");
     assert_eq!(redis.run("SMEMBERS s"), Reply::texts(&["m"]));
 }
 
@@ -75,19 +74,6 @@ fn a_bound_among_long_members_in_digest_order_is_refused() {
     assert_eq!(redis.run(&format!("ZADD z 0 a 0 z {}", words(&format!("0 {prefix}"), 10..30))), Reply::Number(22));
     assert_refused(&mut redis, &format!("ZREMRANGEBYLEX z - [{prefix}20"), "use a bound of at most 224 bytes");
     assert_eq!(redis.run(&format!("ZLEXCOUNT z [{prefix} ({prefix}9")), Reply::Number(20));
-}
-
-/// WITHSCORE is an option of Redis 7.2, so the comparison with 7.0 does not cover it.
-#[test]
-fn a_rank_can_come_with_its_score() {
-    let node = MemoryNode::start();
-    let mut redis = node.redis();
-    redis.run("ZADD z 1.5 a 2 b 3 c");
-    let ranked = |rank| Reply::List(vec![Reply::Number(rank), Reply::text("1.5")]);
-    let replies = redis.pipeline(&["ZRANK z a WITHSCORE", "ZREVRANK z a withscore", "ZRANK z x WITHSCORE"]);
-    assert_eq!(replies, [ranked(0), ranked(2), Reply::Nil]);
-    assert_eq!(redis.run("ZRANK z a WITHSCORES"), Reply::Error("ERR syntax error".to_owned()));
-    assert!(redis.run("ZRANK z a WITHSCORE x").is_error("ERR"));
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! | `budgets` | large commands, `--command-time`, `--command-memory`, SCAN in scripts |
 //! | `streams` | idle times, approximate trimming, limits |
 //! | `collections` | reads while a collection changes |
+//! | `fencing` | KEYVERSION |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `replies` | replies that are larger than the memory of their command |
 //! | `short_space` | which commands of job queues count as those of producers |
@@ -20,6 +21,7 @@
 mod budgets;
 mod collections;
 mod families;
+mod fencing;
 mod long_runs;
 mod node;
 mod recorded;

@@ -60,7 +60,7 @@ impl MemoryNode {
         let config = FrontendConfig {
             listeners: vec![listener],
             etcd_listeners: Vec::new(),
-            protocols: Protocols::new(None, false),
+            protocols: Protocols::new(None, Default::default()),
             tls: None,
             users: Arc::default(),
             members: Arc::default(),

@@ -94,10 +94,10 @@ fn commands_that_change_nothing_write_nothing() {
     let mut redis = node.redis();
     let mut watcher = node.redis();
     let unchanging = "XADD none NOMKSTREAM * f v;XTRIM none MAXLEN 0;XTRIM s MAXLEN ~ 1;XTRIM s MINID 0-1;XDEL s \
-                      9;XSETID s 0-3;XACK s g 9;XREADGROUP GROUP g a STREAMS s >;XREADGROUP GROUP g unknown STREAMS s \
+                      9;XSETID s 0-3;XACK s g 9;XREADGROUP GROUP g a STREAMS s >;XREADGROUP GROUP g a NOACK STREAMS s \
                       >;XREADGROUP GROUP g a STREAMS s 9;XGROUP DESTROY s other;XGROUP SETID s g $ ENTRIESREAD \
-                      3;XGROUP CREATECONSUMER s g a;XGROUP DELCONSUMER s g b;XCLAIM s g b 9000000 0-1 LASTID \
-                      0-2;XAUTOCLAIM s g b 9000000 -";
+                      3;XGROUP CREATECONSUMER s g a;XGROUP DELCONSUMER s g b;XCLAIM s g a 9000000 0-1 LASTID \
+                      0-2;XAUTOCLAIM s g a 9000000 -";
     let failing = [
         "XGROUP CREATE none g x MKSTREAM",
         "XDEL s 0-1 x",
@@ -155,4 +155,27 @@ fn help_names_every_subcommand() {
         let help = format!("{:?}", node.redis().run(&format!("{command} help")));
         assert!(names.split(' ').all(|name| help.contains(&format!("\"{name} <key>"))), "{help}");
     }
+}
+
+#[test]
+fn a_consumer_that_polls_is_not_idle_and_writes_only_once() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    let idle_and_inactive = |redis: &mut Redis| {
+        let consumers = redis.run("XINFO CONSUMERS s g");
+        [5, 7].map(|at| number(part(&consumers, &[0, at])))
+    };
+    redis.pipeline(&["XGROUP CREATE s g 0 MKSTREAM", "XREADGROUP GROUP g a BLOCK 1 STREAMS s >"]);
+    assert_eq!(idle_and_inactive(&mut redis)[1], -1);
+    redis.pipeline(&["XADD s 1 f v", "XREADGROUP GROUP g a STREAMS s >", "XACK s g 1"]);
+    let version = redis.run("KEYVERSION s");
+    for poll in ["XREADGROUP GROUP g a STREAMS s >", "XREADGROUP GROUP g a BLOCK 1 STREAMS s >", "XAUTOCLAIM s g a 0 0"]
+    {
+        apexkv_kit::wait_until("it is idle", || idle_and_inactive(&mut redis)[0] > 20);
+        let before = now_ms();
+        redis.run(poll);
+        let [idle, inactive] = idle_and_inactive(&mut redis);
+        assert!(idle <= now_ms() - before && inactive > idle + 20, "{poll}: {idle} {inactive}");
+    }
+    assert_eq!(redis.run("KEYVERSION s"), version);
 }

@@ -13,17 +13,12 @@ fn info(redis: &mut Redis, section: &str) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Redis gives the flags and keys of these only with their subcommands.
-const WITH_SUBCOMMANDS: [&str; 4] = ["memory", "object", "xgroup", "xinfo"];
-
 #[test]
 fn command_describes_each_command_as_redis_does() {
     let node = MemoryNode::start();
     let Reply::List(all) = node.redis().run("COMMAND") else { panic!("COMMAND is a list") };
-    let mut of_redis: BTreeMap<_, _> =
-        include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
-    // These take WITHSCORE, as in Redis 7.2.
-    of_redis.extend(["zrank", "zrevrank"].map(|name| (name, "-3 1 1 1 readonly")));
+    let of_redis: BTreeMap<_, _> =
+        include_str!("commands-7.2.txt").lines().filter_map(|line| line.split_once(' ')).collect();
     let (mut compared, mut wrong) = (0, Vec::new());
     for description in &all {
         let Reply::List(fields) = description else { panic!("{description:?} is no list") };
@@ -42,13 +37,16 @@ fn command_describes_each_command_as_redis_does() {
         else {
             panic!("{fields:?} are not the ten fields of Redis 7")
         };
-        let Some(expected) = of_redis.get(&**name).filter(|_| !WITH_SUBCOMMANDS.contains(&&**name)) else { continue };
-        let flags = ["write", "readonly", "blocking"].into_iter().filter(|flag| flags.contains(&Reply::text(flag)));
+        let Some(expected) = of_redis.get(&**name) else { continue };
+        let flags = ["write", "readonly", "blocking", "movablekeys"]
+            .into_iter()
+            .filter(|flag| flags.contains(&Reply::text(flag)));
         let found = flags.fold(format!("{arity} {first} {last} {step}"), |line, flag| line + " " + flag);
         wrong.extend((found != *expected).then(|| format!("{name}: {found}, but in Redis {expected}")));
         compared += 1;
     }
     assert!(wrong.is_empty() && compared > 150, "of {compared}: {wrong:#?}");
+    assert!(node.redis().wire("COMMAND INFO xgroup").contains("xgroup|create :-5 *1 +write :2 :2 :1"));
 }
 
 #[test]
@@ -107,4 +105,17 @@ fn the_setting_for_notifications_is_shown_as_redis_shows_it() {
         assert_eq!(redis.call(&["CONFIG", "SET", "notify-keyspace-events", given]).expect("a reply"), Reply::ok());
         assert_eq!(redis.run("CONFIG GET notify-keyspace-events"), Reply::texts(&["notify-keyspace-events", shown]));
     }
+}
+
+#[test]
+fn each_command_of_redis_exists_or_says_that_it_is_not_supported() {
+    let node = MemoryNode::start();
+    let mut redis = node.redis();
+    let says_so = |reply: Reply| matches!(reply, Reply::Error(text) if text.contains("not supported"));
+    for (name, _) in include_str!("commands-7.2.txt").lines().skip(1).filter_map(|line| line.split_once(' ')) {
+        let exists = redis.run(&format!("COMMAND INFO {name}")) != Reply::List(vec![Reply::Nil]);
+        assert!(exists || says_so(redis.run(name)), "{name}");
+    }
+    assert!(says_so(redis.run("FUNCTION LOAD x")));
+    assert!(!says_so(redis.run("GTE key")));
 }

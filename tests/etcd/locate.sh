@@ -6,14 +6,18 @@ case ${2:-} in
     helm) package=kubernetes-helm=4.2.0 variable=HELM ;;
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
     kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
-    *) echo 'usage: locate.sh DIR etcdctl|helm|kube-apiserver|kubectl' >&2 && exit 2 ;;
+    redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
+    *) echo 'usage: locate.sh DIR etcdctl|helm|kube-apiserver|kubectl|redis-server' >&2 && exit 2 ;;
 esac
-command -v "$2" && exit
+# Other releases of Redis reply differently.
+if [ "$2" != redis-server ] || redis-server --version 2>/dev/null | grep -q 'v=7\.2\.'; then
+    command -v "$2" && exit
+fi
 mkdir -p "$1"
 prefix=$(cd "$1" && pwd)/$2
 if [ ! -x "$prefix/bin/$2" ]; then
     command -v micromamba >/dev/null || {
-        echo "locate.sh: there is no $2. Name it with $variable=PATH, or install micromamba, which then fetches it:" \
+        echo "locate.sh: there is no $2 of $package. Name it with $variable=PATH, or install micromamba, which then fetches it:" \
             'https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html' >&2
         exit 1
     }

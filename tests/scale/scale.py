@@ -58,7 +58,7 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> None:
     arguments = parse_arguments()
     parts = arguments.part or PARTS
-    programs = {"redis-server": "install Redis 7.0", "cc": "install a C compiler"}
+    programs = {"redis-server": "install Redis 7.2", "cc": "install a C compiler"}
     programs[str(arguments.new / "apexkv")] = "run make build"
     if "etcd" in parts or "replies" in parts:
         programs |= {arguments.etcd: "install etcd 3.4, or set ETCD", "etcdctl": "install etcd's client"}

@@ -52,3 +52,23 @@ fn a_node_that_gets_no_entries_closes_its_subscribers() {
     cluster.nodes[leader].kill();
     assert_closed(subscriber);
 }
+
+#[test]
+fn shard_channels_are_apart_from_channels_and_patterns_on_both_paths() {
+    let cluster = Cluster::for_redis(2, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let mut redis = cluster.nodes[leader].redis();
+    for is_logged in ["yes", "no"] {
+        assert_eq!(redis.run(&format!("CONFIG SET pubsub-replication {is_logged}")), Reply::ok());
+        let mut subscriber = cluster.nodes[1 - leader].redis();
+        assert_eq!(subscriber.wire("PSUBSCRIBE *"), "*3 $10 psubscribe $1 * :1");
+        assert_eq!(subscriber.wire("SSUBSCRIBE news"), "*3 $10 ssubscribe $4 news :1");
+        assert_eq!(redis.wire("PUBSUB SHARDCHANNELS n*"), "*1 $4 news");
+        assert_eq!(redis.wire("PUBSUB SHARDNUMSUB news"), "*2 $4 news :1");
+        assert_eq!(redis.wire("PUBSUB CHANNELS"), "*0");
+        assert_eq!(redis.pipeline(&["SPUBLISH news a", "PUBLISH news b"])[0], Reply::Number(1));
+        assert_eq!(subscriber.next_wire(), "*3 $8 smessage $4 news $1 a");
+        assert_eq!(subscriber.next_wire(), "*4 $8 pmessage $1 * $4 news $1 b");
+        assert_eq!(subscriber.wire("SUNSUBSCRIBE"), "*3 $12 sunsubscribe $4 news :0");
+    }
+}

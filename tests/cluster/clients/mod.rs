@@ -24,17 +24,22 @@
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, and in the largest entries |
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
-//! | `role` | `--redis-role` |
+//! | `role`, `cluster_mode` | `--redis-role`; `--redis-mode cluster` |
+//! | `handshakes` | what libraries send when they connect |
+//! | `caching`, `replies` | CLIENT TRACKING; CLIENT REPLY and WAIT |
 //! | `count` | the number of keys with a prefix |
 
 mod blocking;
 mod bulk;
+mod caching;
+mod cluster_mode;
 mod collections;
 mod coordination;
 mod count;
 mod databases;
 mod expiry;
 mod forwarding;
+mod handshakes;
 mod hostile;
 mod leases;
 mod limits;
@@ -43,6 +48,7 @@ mod messages;
 mod notifications;
 mod outsiders;
 mod redelivery;
+mod replies;
 mod restarts;
 mod role;
 mod root_secret;

@@ -199,3 +199,32 @@ fn a_node_that_other_machines_can_reach_is_protected_or_does_not_start() {
     assert_eq!((node.http_get("/status").0, node.http_get("/metrics").0, node.http_get("/readyz").0), (401, 401, 200));
     node.client(TIMEOUT).ping(&node.client_address, b"").expect("a health check needs no user");
 }
+
+#[test]
+fn a_setting_keeps_flushing_to_admins_and_grants_cover_shard_channels_and_sort_patterns() {
+    let cluster = start_protected(Cluster::new(1));
+    let log_in = |name: &str, secret: &[u8]| {
+        let mut redis = cluster.nodes[0].redis();
+        assert_eq!(redis.call(&["AUTH", name, &String::from_utf8_lossy(secret)]).ok(), Some(Reply::ok()));
+        redis
+    };
+    let [mut wide, mut narrow] = [("wide", ""), ("narrow", "w/")].map(|(name, prefix)| {
+        let grants = Vec::from_iter(Grant::named("read-write", prefix.as_bytes()));
+        let user = User { secrets: vec![Hash::of(SECRET)], grants, ..User::default() };
+        cluster.client(TIMEOUT).put_user(name, 0, &user).expect("root may");
+        log_in(name, SECRET)
+    });
+    let mut root = log_in("root", ROOT);
+    assert_eq!(wide.run("FLUSHALL"), Reply::ok());
+    assert_eq!(root.run("CONFIG SET flush-requires-admin yes"), Reply::ok());
+    assert_eq!(narrow.pipeline(&["RPUSH w/list 1", "SPUBLISH w/news x"]), [1, 0].map(Reply::Number));
+    for command in ["SORT w/list GET secret*", "SORT w/list BY secret*", "SPUBLISH news x", "SSUBSCRIBE news"] {
+        assert!(narrow.run(command).is_error("NOPERM"), "{command}");
+    }
+    assert_eq!(narrow.wire("SSUBSCRIBE w/news"), "*3 $10 ssubscribe $6 w/news :1");
+    for command in ["FLUSHALL", "FLUSHDB ASYNC", "EVAL redis.pcall('FLUSHDB') 0", "CONFIG SET flush-requires-admin no"]
+    {
+        assert!(wide.run(command).is_error("NOPERM only admins"), "{command}");
+    }
+    assert_eq!(root.pipeline(&["DBSIZE", "FLUSHALL"]), [Reply::Number(1), Reply::ok()]);
+}

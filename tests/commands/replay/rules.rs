@@ -7,6 +7,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 const HOUR_MS: i64 = 3_600_000;
 /// Numbers in this range are Unix times.
 const TIMES: std::ops::Range<i64> = 1 << 40..1 << 42;
+/// The starts of the names of fields whose values are not compared.
+const VARYING: [&[u8]; 4] = [b"idle", b"inactive", b"active-time", b"radix-tree-"];
 /// Stands for a page that is not the whole scan. It agrees with any other page.
 pub(super) const PARTIAL_PAGE: &str = "a part of the scan";
 
@@ -123,11 +125,11 @@ fn page(args: &Args, reply: Value, width: usize) -> Value {
     sorted(map_items(found, with_exponent), width)
 }
 
-/// ZSCAN writes a score from 10^17 on with or without an exponent, depending on Redis's encoding.
+/// ZSCAN writes a score with a fraction, or from 10^17 on, in a form that depends on Redis's encoding.
 fn with_exponent(item: &Value) -> Value {
     let Value::Bulk(bytes) = item else { return item.clone() };
     match String::from_utf8_lossy(bytes).parse::<f64>() {
-        Ok(number) if number.abs() >= 1e17 => Value::Line(format!(",{number:e}")),
+        Ok(number) if number.abs() >= 1e17 || number.fract() != 0.0 => Value::Line(format!(",{number:e}")),
         _ => item.clone(),
     }
 }
@@ -173,7 +175,7 @@ fn timeless(reply: Value) -> Value {
         },
         Value::Aggregate(kind, mut items) => {
             for at in 1..items.len() {
-                if matches!(&items[at - 1], Value::Bulk(name) if name == b"idle" || name.starts_with(b"radix-tree-")) {
+                if matches!(&items[at - 1], Value::Bulk(name) if VARYING.iter().any(|start| name.starts_with(start))) {
                     items[at] = Value::Line(":?".to_owned());
                 }
             }

@@ -49,7 +49,7 @@ pub(super) struct Case {
     rule: Rule,
     /// Whether the generator may change its arguments at random, which mostly makes it invalid.
     pub(super) is_mutable: bool,
-    /// Whether it is a blocking command. Redis refuses these in scripts.
+    /// Whether it is a blocking command.
     pub(super) blocks: bool,
 }
 

@@ -49,7 +49,13 @@ const COMMANDS: &str = "
     zunion 0 z; zunionstore d 0 z; zintercard 0 z; zdiff -1 z; zunion 1 str foo; zunion 2 z s weights 0 inf withscores
     zinter 2 f f weights 0 0 aggregate min withscores; zunion 2 f f weights 1 -1 withscores; zrangestore str n 0 1; exists str
     rpush nums 10 _2 '' 1e1 -inf 0x2; sort nums; sort nums desc limit -1 4; sort l; sort_ro l store d; sort l limit 9 1; sort n store d
-    sort l by nosort desc limit 1 5; sort z by nosort desc; sort t by nosort desc store d; lrange d 0 -1";
+    sort l by nosort desc limit 1 5; sort z by nosort desc; sort t by nosort desc store d; lrange d 0 -1
+    rpush ids 1 2 3 4; mset w1 30 w2 4 w3 -1 t1 one t2 '' t3 three a1-> arrow; hset h1 f 9; hset h2 f 10; hset h3 g 1; rpush w4 list
+    sort ids by w*; sort ids by w* alpha desc; sort ids by t*; sort ids by h*->f desc; sort_ro ids by none* limit 1 2 get #
+    sort ids get t* get # get h*->f get h* get t*->f get plain get a*-> get *; sort ids by nosort by w* get w*; sort ids get
+    sort ids by w* by h*->f; sort ids by w* get t* get # store d; lrange d 0 -1; sort n by w* get t*; sort nums get *
+    zadd texts 1700000000.123 a 1700000000.1234567 b 0.1 c 0.000001 d 0.0000001 e 0.00012345 f 0.001234567891 g 1e17 h 5e18 i
+    zadd texts 1234567890123e7 j 1234567890123e8 k -1.5e300 l; zrange texts 0 -1 withscores; zrank texts a withscore";
 
 /// Like [`COMMANDS`], for streams. `MAX` is the greatest number of an id.
 const STREAM_COMMANDS: &str = "
@@ -74,7 +80,9 @@ const STREAM_COMMANDS: &str = "
     xclaim s g c 0 1 retrycount x; xclaim s g c 0 1 lastid x; xclaim s g c 0 force 1; xclaim s g c 0 justid; xclaim s g c 0 6 6 force
     xautoclaim n g c x 0; xautoclaim n g c 0 (MAX-MAX; xautoclaim n g c 0 0 count 576460752303423488; xautoclaim s g c 0 0 count
     xinfo stream n x; xinfo stream s x; xinfo stream s full count; xinfo stream s full count x; xinfo consumers s no; xinfo groups str
-    xtrim s maxlen ~ 0; xreadgroup group g c streams s 0; xautoclaim s g c 0 0 count 2; xinfo stream s full";
+    xtrim s maxlen ~ 0; xreadgroup group g c streams s 0; xautoclaim s g c 0 0 count 2; xinfo stream s full
+    xadd t 1 f v; xadd t 2 f v; xadd t 3 f v; xgroup create t g 0; xreadgroup group g c count 1 streams t >; xtrim t maxlen 1
+    xinfo groups t; xreadgroup group g c streams t >; xinfo groups t; xreadgroup group g polls streams t >; xinfo consumers t g";
 /// Redis refuses these before it queues them.
 const WRONG_SUBCOMMANDS: &str =
     "xgroup foo; xgroup help x; xgroup create s g; xgroup destroy s g x; xinfo foo s; xinfo stream";
@@ -165,9 +173,7 @@ fn arities(recorder: &mut Recorder) {
         names.sort();
         // In a transaction, nothing blocks, and each command is checked as it is queued.
         for name in names {
-            // These two take WITHSCORE, as in Redis 7.2.
-            let counts = if matches!(&name[..], b"zrank" | b"zrevrank") { 0..3 } else { 0..8 };
-            let cases: Vec<Case> = counts.map(|count| Case::new(args![name.clone(), "x ".repeat(count)])).collect();
+            let cases: Vec<Case> = (0..8).map(|count| Case::new(args![name.clone(), "x ".repeat(count)])).collect();
             recorder.record(Mode::Multi, &cases);
         }
     }

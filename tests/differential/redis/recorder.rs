@@ -26,7 +26,7 @@ impl Recorder {
             version: 2,
             role: Role::Leader,
             abbreviates: true,
-            text: "# The replies of Redis 7.0. `make record` writes this file; ../replay/mod.rs describes it.\n"
+            text: "# The replies of Redis 7.2. `make record` writes this file; ../replay/mod.rs describes it.\n"
                 .to_owned(),
         }
     }

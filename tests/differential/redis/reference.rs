@@ -7,8 +7,7 @@ use apexkv_kit::redis::Redis;
 use apexkv_kit::wait_for;
 use std::process::{Child, Command, Stdio};
 
-const REMEDY: &str =
-    "this test needs redis-server 7.0 on the PATH, as in Debian 12 and Ubuntu 24.04 (apt-get install redis-server)";
+const REMEDY: &str = "this test needs redis-server 7.2 on the PATH, which `make differential` fetches";
 
 pub(crate) struct Reference {
     child: Child,
@@ -30,7 +29,7 @@ impl Reference {
         let mut connection = wait_for("redis-server listens", TIMEOUT, || Redis::connect(&reference.address).ok());
         let info = String::from_utf8_lossy(&connection.value(args!["INFO server"]).bytes()).into_owned();
         let version = info.lines().find_map(|line| line.strip_prefix("redis_version:")).unwrap_or_default();
-        assert!(version.starts_with("7.0."), "{REMEDY}; other releases reply differently, and this is {version}");
+        assert!(version.starts_with("7.2."), "{REMEDY}; other releases reply differently, and this is {version}");
         reference
     }
 

@@ -157,6 +157,20 @@ impl Redis {
         self.receive_value().map(Reply::from)
     }
 
+    /// Returns the next reply or push as it is on the wire, with spaces for its line ends.
+    #[track_caller]
+    pub fn next_wire(&mut self) -> String {
+        let bytes = self.receive_bytes().expect("a reply");
+        String::from_utf8_lossy(&bytes).replace("\r\n", " ").trim_end().to_owned()
+    }
+
+    /// Sends a command, and returns [`Redis::next_wire`].
+    #[track_caller]
+    pub fn wire(&mut self, command: &str) -> String {
+        self.send(&[command]).expect("the connection is open");
+        self.next_wire()
+    }
+
     /// Waits for the next reply or message, and returns it in detail.
     pub fn receive_value(&mut self) -> io::Result<Value> {
         let bytes = self.receive_bytes()?;

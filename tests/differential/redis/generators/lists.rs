@@ -21,7 +21,8 @@ pub(super) fn case(random: &mut Generator) -> Case {
         ]),
         12 => Case::new(args!["LMOVE", key, other, side(random), side(random)]),
         13 => Case::new(args!["RPOPLPUSH", key, other]),
-        14 => Case::new(args!["LSET", key, random.index(), random.name()]),
+        // Redis 7.2 cuts a huge index to 32 bits.
+        14 => Case::new(args!["LSET", key, random.index(), random.name()]).immutable(),
         15..=18 => Case::new(args!["LINSERT", key, random.pick(&["BEFORE", "after"]), random.name(), random.name()]),
         19..=20 => Case::new(args!["LREM", key, random.index(), random.name()]),
         21 => Case::new(args!["LTRIM", key, random.count(), random.index()]),

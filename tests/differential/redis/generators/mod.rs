@@ -94,9 +94,6 @@ impl Generator {
         self.mode = mode;
         let family = self.family();
         let mut case = (family.case)(self);
-        if case.blocks && mode == Mode::Script {
-            return self.case(mode);
-        }
         // One wrong arity aborts a whole transaction. A changed timeout could block for ever.
         if case.is_mutable
             && (mode == Mode::Multi || !case.blocks)

@@ -96,8 +96,9 @@ pub(super) fn case(random: &mut Generator) -> Case {
         15 => Case::new(args!["BZMPOP", random.timeout(), random.counted_keys("zset"), end, count(random)]).blocking(),
         16 => Case::new(args!["ZCARD", key]),
         17 => Case::new(args!["ZSCORE", key, random.name()]),
-        // These take an option from Redis 7.2 on, so an extra argument gets another error than in 7.0.
-        18..=19 => Case::new(args![random.pick(&["ZRANK", "ZREVRANK"]), key, random.name()]).immutable(),
+        18..=19 => {
+            Case::new(args![random.pick(&["ZRANK", "ZREVRANK"]), key, random.name(), random.pick(&["", "WITHSCORE"])])
+        }
         20 => {
             let options = random.maybe(|random| args![random.index(), with_scores(random)]);
             Case::new(args!["ZRANDMEMBER", key, options]).checked(Rule::Sample(2))
