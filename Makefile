@@ -178,7 +178,7 @@ endif
 BUILD_RELEASED = CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised
 PAIRS = --new $(or $(NEW),$(BIN)) --load $(or $(NEW),$(BIN))/load --scratch-in $(SCRATCH)
 bench-pairs: $(if $(NEW),,bench-build)
-	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && $(USE_REDIS) \
 	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
 
 # The etcd server, and where the source of its Go client is installed.

@@ -11,14 +11,13 @@ import os
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from pathlib import Path
 
 import loads
 import plot
 from measuring import machine
 from processes import Failure, Scratch, output, require_programs, run_main, scratch_in
 from rounds import Sample, Samples, add_options, count, details, folder, interleave, keep_going, median, ratio, select, spread, table
-from stores import ApexKV, Etcd, Redis, Store, version
+from stores import ApexKV, Etcd, Redis, Store, slow_syncs, version
 
 STORES = {
     "new": "ApexKV", "leases": "ApexKV with read leases", "old": "old build",
@@ -111,11 +110,7 @@ def start(options: argparse.Namespace, scratch: Scratch, name: str, environment:
 
 def prepare(options: argparse.Namespace, scratch: Scratch, setup: Setup, rows: list[Row]) -> dict[str, Store]:
     """Starts the stores that these rows need, with all keys if a row measures throughput."""
-    environment = {}
-    if setup is Setup.SLOW_SYNC:
-        library = scratch.folder / "slow_sync.so"
-        output(["cc", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"), "-ldl"])
-        environment = {"LD_PRELOAD": str(library), "SYNC_US": "1000"}
+    environment = slow_syncs(scratch, 1000) if setup is Setup.SLOW_SYNC else {}
     names = [name for name in STORES if name not in options.without and any(name in row.stores for row in rows)]
     stores = {name: start(options, scratch, name, environment) for name in names}
     for name, store in stores.items():

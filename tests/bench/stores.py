@@ -31,6 +31,13 @@ def info(port: int) -> dict[str, str]:
     return dict(line.split(":", 1) for line in call(port, [["INFO"]]).splitlines() if ":" in line)
 
 
+def slow_syncs(scratch: Scratch, microseconds: int) -> dict[str, str]:
+    """The environment in which each sync of a server takes so much longer."""
+    library = scratch.new_folder("slow-sync") / "slow_sync.so"
+    output(["cc", "-shared", "-fPIC", "-O2", "-o", library, Path(__file__).with_name("slow_sync.c"), "-ldl"])
+    return {"LD_PRELOAD": str(library), "SYNC_US": str(microseconds)}
+
+
 class Store:
     """Some nodes. `ports` are their ports for Redis clients, `etcd_ports` those for etcd clients."""
 
@@ -54,7 +61,9 @@ class Store:
         return f"{HOST}:{self.ports[node]}"
 
     def pids(self) -> str:
-        return ",".join(str(node.child.pid) for node in self.nodes)
+        """The leader's comes first."""
+        leader = self.leader()
+        return ",".join(str(node.child.pid) for node in self.nodes[leader:] + self.nodes[:leader])
 
     def wait_ready(self) -> None:
         """Waits until all nodes take part."""

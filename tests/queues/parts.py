@@ -8,6 +8,7 @@ from argparse import Namespace
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import astuple
+from pathlib import Path
 
 from apiserver import ApiServer
 from measuring import progress
@@ -122,20 +123,35 @@ def with_redelivery(scratch: Scratch, names: Sequence[str], options: Namespace) 
     return passed
 
 
+def script_cpu_seconds(store: Store) -> float:
+    """The CPU time of the thread that runs the leader's scripts."""
+    threads = Path(f"/proc/{store.nodes[store.leader()].child.pid}/task").iterdir()
+    thread = next(thread for thread in threads if (thread / "comm").read_text().strip() in ("executor", "redis-server"))
+    return int((thread / "schedstat").read_text().split()[0]) / 1e9
+
+
 def compare_speed(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:
-    """Measures both servers in turns, so that a temporary slowdown of the machine affects both."""
-    cluster = ApexKV(scratch, options.server.parent, server=options.server)
-    cluster.wait_ready()
-    redis = Redis(scratch, replicas=0)
+    """Measures the servers in turns, so that a temporary slowdown of the machine affects all."""
+    stores = {"ApexKV": ApexKV(scratch, options.server.parent, server=options.server), "Redis": Redis(scratch, replicas=0)}
+    if options.old:
+        stores["old"] = ApexKV(scratch, options.server.parent, server=options.old / "apexkv")
+    for store in stores.values():
+        store.wait_ready()
 
-    def measure(store: Store) -> list[float]:
+    def measure(name: str) -> list[float]:
+        store = stores[name]
         command = [*PROGRAMS["bullmq"].command, "speed", store.ports[store.leader()], options.jobs]
-        return list(json.loads(output(command, timeout=TIMEOUT_SECONDS + options.jobs / 100, warns=True)))
+        before = script_cpu_seconds(store)
+        rates = json.loads(output(command, timeout=TIMEOUT_SECONDS + options.jobs / 100, warns=True))
+        return [*rates, (script_cpu_seconds(store) - before) * 1e6 / options.jobs]
 
-    rates = in_rounds("bullmq", [cluster, redis], options.rounds, measure).values()
-    method = f"medians of {options.rounds} pairs of {options.jobs} jobs, 50 at a time"
-    print(f"\nbullmq: {method}; three nodes, and Redis with appendfsync always")
-    for index, what in enumerate(["added", "processed"]):
-        ours, theirs = (statistics.median(run[index] for run in side) for side in rates)
-        print(f"  jobs {what} per second: ApexKV {ours:.0f}, Redis {theirs:.0f}, ratio {ours / theirs:.2f}")
+    runs = in_rounds("bullmq", list(stores), options.rounds, measure)
+
+    def cell(name: str, figure: int) -> str:
+        ratio = statistics.median(ours[figure] / run[figure] for ours, run in zip(runs["ApexKV"], runs[name], strict=True))
+        return f"{statistics.median(run[figure] for run in runs[name]):,.0f} ({ratio:.2f})"
+
+    print(f"\nbullmq: medians of {options.rounds} rounds of {options.jobs} jobs, 50 at a time; in brackets, ApexKV divided by that")
+    figures = ["jobs added per second", "jobs processed per second", "microseconds of the scripts' thread per job"]
+    print(table(["", *stores], [[what, *(cell(name, figure) for name in stores)] for figure, what in enumerate(figures)]))
     return True

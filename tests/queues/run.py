@@ -79,7 +79,8 @@ def parse_flags() -> argparse.Namespace:
     add("--rate", type=count, default=20, help="the most jobs that a program sends per second")
     add("--patience", type=count, default=120, help="seconds after which a job that has not run counts as lost")
     add("--jobs", type=count, default=10_000, help="jobs in each run of the speed comparison")
-    add("--rounds", type=count, default=3, help="pairs of such runs")
+    add("--rounds", type=count, default=5, help="rounds of such runs")
+    add("--old", type=folder, metavar="DIR", help="folder of another apexkv for the speed comparison")
     return parser.parse_args()
 
 

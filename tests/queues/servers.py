@@ -8,7 +8,7 @@ from pathlib import Path
 
 from network import Network
 from processes import HOST, Scratch, output
-from stores import ApexKV, Redis, call, info
+from stores import ApexKV, Redis, call, info, slow_syncs
 
 FAULTS = ("kill", "freeze", "partition")
 VOTERS = 3
@@ -23,19 +23,13 @@ class Disks:
 
     def __init__(self, scratch: Scratch) -> None:
         self.folder = scratch.new_folder("disks")
-        self.library = self.folder / "slow_sync.so"
-        source = Path(__file__).resolve().parents[1] / "bench" / "slow_sync.c"
-        output(["cc", "-shared", "-fPIC", "-O2", "-o", self.library, source, "-ldl"])
+        self.slow = slow_syncs(scratch, EXTRA_SYNC_MICROSECONDS)
 
     def stall_file(self, disk: int) -> Path:
         return self.folder / f"stall-{disk}"
 
     def environment(self, disk: int) -> dict[str, str]:
-        return {
-            "LD_PRELOAD": str(self.library),
-            "SYNC_US": str(EXTRA_SYNC_MICROSECONDS),
-            "SYNC_STALL_FILE": str(self.stall_file(disk)),
-        }
+        return {**self.slow, "SYNC_STALL_FILE": str(self.stall_file(disk))}
 
     def stall(self, disks: Sequence[int], seconds: float) -> None:
         for disk in disks:

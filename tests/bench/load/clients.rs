@@ -1,6 +1,9 @@
-//! The load generator: one thread that sends native or Redis requests, serving its connections round-robin.
+//! The load generator: one thread that sends native or Redis requests, on whichever connection has its replies.
 
 use apexkv_client::protocol::{self, Command, Status};
+use rustix::buffer::spare_capacity;
+use rustix::event::{Timespec, epoll};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -30,6 +33,13 @@ pub(crate) enum Request {
     /// Alternating GET and SET of the same key.
     GetSet,
     EvalSha,
+    /// These four use one key each, as `redis-benchmark` does.
+    Lpush,
+    Rpop,
+    Hset,
+    Zadd,
+    /// Alternating SET and WAIT for one replica.
+    SetWait,
     /// To the channel `load`. A message that reaches no subscriber counts as failed.
     Publish,
 }
@@ -73,13 +83,21 @@ impl Load {
             Request::Set | Request::Get | Request::SetNxPx | Request::Del => format!("value:{:010}", number % KEYS),
             Request::Incr | Request::EvalSha => format!("count:{:010}", number % KEYS),
             Request::IncrGet => format!("count:{:010}", number / 2 % KEYS),
-            Request::GetSet => format!("value:{:010}", number / 2 % KEYS),
+            Request::GetSet | Request::SetWait => format!("value:{:010}", number / 2 % KEYS),
+            Request::Lpush | Request::Rpop => "list".to_owned(),
+            // A new member each time. Redis writes nothing for a ZADD that changes nothing.
+            Request::Hset | Request::Zadd => format!("{:016x}", RandomState::new().hash_one(number)),
             Request::Publish => "load".to_owned(),
         };
         let key = key.as_bytes();
         if self.protocol == Protocol::Redis {
             return match self.request {
-                Request::Set => encode_redis(out, &[b"SET", key, VALUE]),
+                Request::SetWait if number % 2 == 1 => encode_redis(out, &[b"WAIT", b"1", b"0"]),
+                Request::Set | Request::SetWait => encode_redis(out, &[b"SET", key, VALUE]),
+                Request::Lpush => encode_redis(out, &[b"LPUSH", key, VALUE]),
+                Request::Rpop => encode_redis(out, &[b"RPOP", key]),
+                Request::Hset => encode_redis(out, &[b"HSET", b"hash", key, VALUE]),
+                Request::Zadd => encode_redis(out, &[b"ZADD", b"sorted", number.to_string().as_bytes(), key]),
                 Request::SetNxPx => {
                     encode_redis(out, &[b"SET", key, VALUE, b"NX", b"PX", TTL_MS.to_string().as_bytes()])
                 }
@@ -103,9 +121,7 @@ impl Load {
                 let set = [&[1], &key_length[..], &value_length, &TTL_MS.to_le_bytes(), key].concat();
                 protocol::encode_request(out, Command::Txn, b"", &[&counts, &is_absent, &set, VALUE]);
             }
-            Request::Incr | Request::IncrGet | Request::GetSet | Request::EvalSha | Request::Publish => {
-                return Err(ErrorKind::Unsupported.into());
-            }
+            _ => return Err(ErrorKind::Unsupported.into()),
         }
         Ok(())
     }
@@ -133,6 +149,11 @@ impl Connection {
         let succeeded = self.receive(Protocol::Redis)?;
         let text = String::from_utf8_lossy(&self.reply).trim_end().to_owned();
         if succeeded { Ok(text) } else { Err(Error::other(format!("{} failed with {text}", args[0]))) }
+    }
+
+    /// Whether the keys of GET exist. The loads set and remove them in ascending order.
+    pub(crate) fn has_all_values(&mut self) -> bool {
+        [0, KEYS - 1].into_iter().all(|number| self.call(&["GET", &format!("value:{number:010}")]).is_ok())
     }
 
     /// Reads a reply. Returns false for an error, a missing key or a failed condition.
@@ -172,7 +193,7 @@ pub(crate) struct Clients {
 pub(crate) struct ReplyCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
-    /// The longest time that one pipeline on every connection took.
+    /// The longest time that one pipeline took.
     pub(crate) slowest: Duration,
 }
 
@@ -206,21 +227,42 @@ pub(crate) fn run_pipelines(
 ) -> Result<ReplyCounts> {
     let deadline = Instant::now() + time;
     let (mut replies, mut sent, mut bytes) = (ReplyCounts::default(), 0, Vec::new());
-    let mut in_flight = vec![0; connections.len()];
-    while sent == 0 || replies.succeeded + replies.failed < sent {
-        let started = Instant::now();
-        let keep_sending = sent == 0 || started < deadline;
-        for (connection, in_flight) in connections.iter_mut().zip(&mut in_flight) {
-            for _ in 0..*in_flight {
+    let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+    for (number, connection) in (0..).zip(connections.iter()) {
+        epoll::add(&poller, connection.stream.get_ref(), epoll::EventData::new_u64(number), epoll::EventFlags::IN)?;
+    }
+    // The number of requests in flight on each connection, and when they were sent.
+    let mut pipelines = vec![(0, Instant::now()); connections.len()];
+    let mut ready: Vec<usize> = (0..connections.len()).collect();
+    let mut events = Vec::with_capacity(connections.len());
+    while !ready.is_empty() {
+        let keep_sending = sent == 0 || Instant::now() < deadline;
+        for number in ready.drain(..) {
+            let connection = &mut connections[number];
+            let (in_flight, sent_at) = &mut pipelines[number];
+            while *in_flight > 0 {
                 *(if connection.receive(protocol)? { &mut replies.succeeded } else { &mut replies.failed }) += 1;
+                *in_flight -= 1;
+                if connection.stream.buffer().is_empty() {
+                    break;
+                }
             }
+            if *in_flight > 0 {
+                continue;
+            }
+            replies.slowest = replies.slowest.max(sent_at.elapsed());
+            *sent_at = Instant::now();
             *in_flight = if keep_sending { depth.min(count - sent) } else { 0 };
             bytes.clear();
             (sent..sent + *in_flight).try_for_each(|number| encode(&mut bytes, number))?;
             connection.stream.get_mut().write_all(&bytes)?;
             sent += *in_flight;
         }
-        replies.slowest = replies.slowest.max(started.elapsed());
+        if replies.succeeded + replies.failed == sent {
+            return Ok(replies);
+        }
+        epoll::wait(&poller, spare_capacity(&mut events), Timespec::try_from(TIMEOUT).ok().as_ref())?;
+        ready.extend(events.drain(..).map(|event: epoll::Event| event.data.u64() as usize));
     }
-    Ok(replies)
+    Err(ErrorKind::TimedOut.into())
 }

@@ -1,6 +1,6 @@
 //! Measures the throughput of one kind of request, and the servers' CPU time meanwhile.
 
-use crate::clients::{Clients, KEYS, Load, Protocol, Request};
+use crate::clients::{Clients, Connection, KEYS, Load, Protocol, Request};
 use crate::seconds;
 use crate::usage::CpuTimes;
 use serde_json::{Value, json};
@@ -15,8 +15,8 @@ pub(crate) struct Options {
     /// The node that gets the writes which prepare the keys
     #[arg(long)]
     leader: String,
-    /// The processes of all nodes
-    #[arg(long, value_delimiter = ',')]
+    /// The processes of all nodes, the leader's first
+    #[arg(long, value_delimiter = ',', required = true)]
     pids: Vec<u32>,
     #[arg(long, value_parser = seconds)]
     time: Duration,
@@ -24,20 +24,25 @@ pub(crate) struct Options {
     load: Load,
 }
 
-/// GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys are
+/// GET, DEL and RPOP need existing keys and SET NX needs absent ones. All but GET use them up, so the keys are
 /// prepared again, outside the measured time.
 pub(crate) fn measure(options: &Options) -> Result<Value> {
     let (preparation, count) = match options.load.request {
+        // Writes leave work behind, which would disturb the reads.
+        Request::Get if Connection::open(&options.leader)?.has_all_values() => (None, u64::MAX),
         Request::Get | Request::GetSet => (Some(Request::Set), u64::MAX),
         Request::SetNxPx => (Some(Request::Del), KEYS),
         Request::Del => (Some(Request::Set), KEYS),
-        Request::Set | Request::Incr | Request::IncrGet | Request::EvalSha | Request::Publish => (None, u64::MAX),
+        Request::Rpop => (Some(Request::Lpush), KEYS),
+        _ => (None, u64::MAX),
     };
     let mut clients = Clients::connect(&options.address, options.load)?;
     // Warms each connection up.
     clients.run(count, Duration::ZERO)?;
     let mut time = Duration::ZERO;
     let mut cpu = Duration::ZERO;
+    let mut leader_cpu = Duration::ZERO;
+    let mut switches = 0;
     let mut succeeded = 0;
     let mut failed = 0;
     while time < options.time {
@@ -49,14 +54,22 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
         let started = Instant::now();
         let replies = clients.run(count, options.time - time)?;
         time += started.elapsed();
-        cpu += CpuTimes::of(&options.pids)?.since(&cpu_before);
+        leader_cpu += CpuTimes::of(&options.pids[..1])?.since(&cpu_before);
+        let cpu_after = CpuTimes::of(&options.pids)?;
+        cpu += cpu_after.since(&cpu_before);
+        switches += cpu_after.switches_since(&cpu_before);
         succeeded += replies.succeeded;
         failed += replies.failed;
+    }
+    if options.load.request == Request::SetWait {
+        succeeded /= 2;
     }
     Ok(json!({
         "succeeded": succeeded,
         "failed": failed,
         "seconds": time.as_secs_f64(),
         "cpu_seconds": cpu.as_secs_f64(),
+        "leader_cpu_seconds": leader_cpu.as_secs_f64(),
+        "switches": switches,
     }))
 }

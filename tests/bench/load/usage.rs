@@ -6,13 +6,20 @@ use std::io::{Error, Result};
 use std::path::Path;
 use std::time::Duration;
 
-/// The CPU time of each thread of some processes, in nanoseconds.
-pub(crate) struct CpuTimes(HashMap<OsString, u64>);
+/// The CPU time of each thread of some processes.
+pub(crate) struct CpuTimes(HashMap<OsString, ThreadTime>);
+
+struct ThreadTime {
+    nanoseconds: u64,
+    /// How often a CPU has switched to the thread.
+    switches: u64,
+}
 
 /// Unlike `stat`, `schedstat` is not rounded to clock ticks. Returns `None` if the thread has exited.
-fn thread_time(thread: &Path) -> Option<u64> {
+fn thread_time(thread: &Path) -> Option<ThreadTime> {
     let text = std::fs::read_to_string(thread.join("schedstat")).ok()?;
-    text.split(' ').next()?.parse().ok()
+    let field = |at| text.split_whitespace().nth(at)?.parse().ok();
+    Some(ThreadTime { nanoseconds: field(0)?, switches: field(2)? })
 }
 
 impl CpuTimes {
@@ -30,8 +37,15 @@ impl CpuTimes {
 
     /// Returns the CPU time since `before`, excluding threads that have exited.
     pub(crate) fn since(&self, before: &CpuTimes) -> Duration {
-        let used = self.0.iter().map(|(thread, now)| now.saturating_sub(*before.0.get(thread).unwrap_or(&0)));
-        Duration::from_nanos(used.sum())
+        Duration::from_nanos(self.growth(before, |time| time.nanoseconds))
+    }
+
+    pub(crate) fn switches_since(&self, before: &CpuTimes) -> u64 {
+        self.growth(before, |time| time.switches)
+    }
+
+    fn growth(&self, before: &CpuTimes, figure: fn(&ThreadTime) -> u64) -> u64 {
+        self.0.iter().map(|(thread, now)| figure(now).saturating_sub(before.0.get(thread).map_or(0, figure))).sum()
     }
 }
 
