@@ -117,9 +117,9 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let budget = *txn.meter()?.budget();
     let memory = txn.meter()?.memory_left();
     let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
-    let command = &mut |parts: &[Vec<u8>], script_bytes| {
+    let command = &mut |args: Args<'_>, script_bytes| {
         txn.meter()?.hold(script_bytes)?;
-        let reply = match txn.briefly(|txn| call(txn, Args::from_parts(parts), read_only, find)) {
+        let reply = match txn.briefly(|txn| call(txn, args, read_only, find)) {
             Err(Stop::Error(fault)) => fault.into(),
             other => other?,
         };

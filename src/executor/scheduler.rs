@@ -7,7 +7,7 @@ use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
 use crate::executor::past_state::has_read_one_state;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
-use crate::keyspace::cells::{Cells, Key};
+use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
 use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
 use crate::replica::event::{Request, Slot};
@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 /// A batch ends when its records have this many bytes: the log takes or refuses all of them together.
-const BATCH_BYTES_MAX: usize = 256 << 10;
+const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
 /// A batch ends when its replies have this many bytes.
 const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.

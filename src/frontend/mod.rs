@@ -32,6 +32,7 @@ use crate::net::tls::Tls;
 use crate::peers::Peers;
 use crate::protocols::etcd;
 use crate::replica::position::PublishedPosition;
+use crate::runtime::allocator;
 use crate::runtime::mailbox::two_lanes;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
@@ -248,7 +249,11 @@ impl Frontend {
             outlet: Arc::clone(&node.outlet),
         };
         let executor = new_executor(ExecutorKind::Commands, answers, inbox);
-        self.threads.push(spawn("executor", move || executor.run())?);
+        let run = move || {
+            allocator::favour_speed();
+            executor.run();
+        };
+        self.threads.push(spawn("executor", run)?);
         let solo_executor = new_executor(ExecutorKind::Solo, solo_answers, solo_inbox);
         self.threads.push(spawn("etcd-executor", move || solo_executor.run())?);
         Ok(())

@@ -22,7 +22,8 @@ pub(crate) use crate::keyspace::entry::Key;
 /// its whole record.
 pub(crate) const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
 /// The maximum at level 2. In a record that exceeds the other one, each value is a typed put with a CRC of its own.
-const GROUP_BYTES_MAX: usize = 256 << 10;
+/// A key gets one record per commit, so this bounds the throughput of a queue with large items.
+pub(crate) const GROUP_BYTES_MAX: usize = 768 << 10;
 
 /// A key as the commands of a batch see it.
 #[derive(Debug)]

@@ -10,8 +10,8 @@ pub(crate) const WALL_CLOCK_FACTOR: u32 = 10;
 /// work on a busy machine. A wall-clock limit of ten times the budget stops work that mostly waits for the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct CpuBudget {
-    /// The budget cannot be used up before this instant, which is cheap to check.
-    earliest: Instant,
+    /// The budget cannot be used up before this time of the coarse clock, which is cheap to check.
+    earliest: Duration,
     cpu_deadline: Duration,
     latest: Instant,
 }
@@ -19,25 +19,28 @@ pub struct CpuBudget {
 impl CpuBudget {
     /// Starts a budget of `limit`.
     pub fn new(limit: Duration) -> CpuBudget {
-        let now = Instant::now();
         CpuBudget {
-            earliest: now + limit,
+            earliest: time_of(ClockId::MonotonicCoarse) + limit,
             cpu_deadline: thread_cpu_time() + limit,
-            latest: now + WALL_CLOCK_FACTOR * limit,
+            latest: Instant::now() + WALL_CLOCK_FACTOR * limit,
         }
     }
 
     /// Whether the work must stop.
     pub fn is_used_up(&self) -> bool {
-        let now = Instant::now();
-        now >= self.earliest && (now >= self.latest || thread_cpu_time() >= self.cpu_deadline)
+        time_of(ClockId::MonotonicCoarse) >= self.earliest
+            && (Instant::now() >= self.latest || thread_cpu_time() >= self.cpu_deadline)
     }
 }
 
 /// Returns the CPU time that this thread has used.
 fn thread_cpu_time() -> Duration {
-    let used = clock_gettime(ClockId::ThreadCPUTime);
-    Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
+    time_of(ClockId::ThreadCPUTime)
+}
+
+fn time_of(clock: ClockId) -> Duration {
+    let time = clock_gettime(clock);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 #[cfg(test)]

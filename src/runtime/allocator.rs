@@ -1,10 +1,77 @@
-//! The memory allocator of the C library.
+//! The server's memory allocator: mimalloc for the small blocks of the executor, and the C library for all others.
+//!
+//! Scripts allocate and free small blocks all the time, which mimalloc does much faster. But it keeps over 100 kB for
+//! each thread that uses it, and a node has a thread for each connection.
 
 #![allow(unsafe_code)]
 
-/// Returns freed memory to the operating system. The GNU allocator keeps that of small blocks, and may not use it for
-/// large ones or in other threads. Call it rarely: allocations can wait for it for tens of milliseconds.
+use mimalloc::MiMalloc;
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+
+/// No block of mimalloc is larger.
+const SMALL_BYTES_MAX: usize = 8 << 10;
+
+thread_local! {
+    static FAVOURS_SPEED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Has the current thread take its small blocks from mimalloc. Any thread may free them.
+pub(crate) fn favour_speed() {
+    FAVOURS_SPEED.set(true);
+}
+
+/// The global allocator of the `apexkv` binary.
+#[derive(Debug)]
+pub struct Allocator;
+
+fn goes_to_mimalloc(size: usize) -> bool {
+    size <= SMALL_BYTES_MAX && FAVOURS_SPEED.get()
+}
+
+fn is_of_mimalloc(block: *mut u8, layout: Layout) -> bool {
+    // SAFETY: the call takes any address.
+    layout.size() <= SMALL_BYTES_MAX && unsafe { mimalloc::sys::mi_any_heap_contains(block.cast()) }
+}
+
+// SAFETY: each block is resized and freed by the allocator that has made it.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        unsafe { if goes_to_mimalloc(layout.size()) { MiMalloc.alloc(layout) } else { System.alloc(layout) } }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        unsafe { System.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        unsafe {
+            if is_of_mimalloc(block, layout) { MiMalloc.dealloc(block, layout) } else { System.dealloc(block, layout) }
+        }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        unsafe {
+            if !is_of_mimalloc(block, layout) {
+                return System.realloc(block, layout, size);
+            }
+            let moved = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+            if !moved.is_null() {
+                moved.copy_from_nonoverlapping(block, size.min(layout.size()));
+                MiMalloc.dealloc(block, layout);
+            }
+            moved
+        }
+    }
+}
+
+/// Returns freed memory to the operating system. Call it rarely: it can take tens of milliseconds.
 pub(crate) fn release_free_memory() {
+    mimalloc::collect(true);
     // SAFETY: the call takes the allocator's locks, and touches no memory that is in use.
     #[cfg(target_env = "gnu")]
     unsafe {

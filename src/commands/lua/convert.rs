@@ -1,124 +1,15 @@
-//! Lua values to arguments and replies, and replies to Lua values, as Redis converts them.
+//! The result of a script to a reply, as Redis converts it.
 
-use crate::commands::errors::error_line;
-use crate::commands::lua::library::reply_table;
-use crate::commands::lua::lists::{STRINGS_PER_CALL, set_strings};
 use crate::commands::lua::watchdog::{Watchdog, no_memory};
-use crate::commands::numbers::double_text;
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_DEPTH_MAX;
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
-use smallvec::SmallVec;
 
 /// The memory of a value in a reply, besides its bytes.
 const VALUE_OVERHEAD: usize = size_of::<Reply<'_>>() + 16;
 /// The unused capacity of a list counts up to this size. The pages of a larger one are never touched.
 const SPARE_BYTES_MAX: usize = 128 << 10;
-
-/// Returns the length of the strings among the arguments of `redis.call`. All of them may be the same long one.
-pub(super) fn string_bytes(values: &[LuaValue]) -> usize {
-    values.iter().filter_map(LuaValue::as_string).map(|text| text.as_bytes().len()).sum()
-}
-
-/// Converts the arguments of `redis.call` to bytes.
-pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
-    if values.is_empty() {
-        return Err("ERR Please specify at least one argument for this redis lib call");
-    }
-    let word = |word: &LuaValue| match word {
-        LuaValue::String(text) => Some(text.as_bytes().to_vec()),
-        LuaValue::Integer(number) => Some(number.to_string().into_bytes()),
-        // Adding 0 turns -0 into 0.
-        LuaValue::Number(number) => Some(double_text(*number + 0.0).into_bytes()),
-        _ => None,
-    };
-    values
-        .iter()
-        .map(word)
-        .collect::<Option<_>>()
-        .ok_or("ERR Lua redis lib command arguments must be strings or integers")
-}
-
-/// Converts the reply of a command to a Lua value.
-pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bool) -> mlua::Result<LuaValue> {
-    // Strings that were made to have equal hashes take quadratic time.
-    watchdog.check(lua)?;
-    match reply {
-        Reply::Nil | Reply::NilArray | Reply::Silent => {
-            Ok(if resp3 { LuaValue::Nil } else { LuaValue::Boolean(false) })
-        }
-        Reply::Bool(truth) => Ok(LuaValue::Boolean(truth)),
-        Reply::Simple(text) => reply_table(lua, "ok", text.as_bytes()),
-        Reply::Version(_) => reply_table(lua, "ok", b"OK"),
-        Reply::Error(fault) => reply_table(lua, "err", error_line(&fault).as_bytes()),
-        Reply::Int(number) => Ok(LuaValue::Integer(number)),
-        Reply::LuaNumber(number) => Ok(LuaValue::Number(number)),
-        Reply::Double(number) if resp3 => Ok(LuaValue::Table(lua.create_table_from([("double", number)])?)),
-        Reply::Double(number) => Ok(LuaValue::String(lua.create_string(double_text(number))?)),
-        Reply::Set(items) if resp3 => {
-            keyed_table(lua, watchdog, "set", items.into_iter().map(|item| (item, Reply::Bool(true))))
-        }
-        Reply::Map(pairs) | Reply::Keyed(pairs) if resp3 => keyed_table(lua, watchdog, "map", pairs.into_iter()),
-        Reply::Bytes(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
-        Reply::Encoded(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
-        Reply::Verbatim(text) => Ok(LuaValue::String(lua.create_string(text)?)),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
-            list_table(lua, watchdog, items, resp3).map(LuaValue::Table)
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) if !resp3 => {
-            let items = pairs.into_iter().flat_map(|(name, value)| [name, value]);
-            to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
-        }
-        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
-            let items = pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value]));
-            to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
-        }
-        Reply::Stored(_) | Reply::StoredFields(_) | Reply::Pinned(_) | Reply::PinnedFields(_) => {
-            unreachable!("a script gets detached replies")
-        }
-    }
-}
-
-/// Converts the items of a reply, and frees them as it goes.
-fn list_table(lua: &Lua, watchdog: &Watchdog, items: Vec<Reply<'_>>, resp3: bool) -> mlua::Result<Table> {
-    let list = lua.create_table_with_capacity(items.len(), 0)?;
-    let mut rest = items.into_iter();
-    let mut converted = 0;
-    loop {
-        let strings = leading_strings(rest.as_slice());
-        let count = strings.len();
-        set_strings(lua, watchdog, &list, converted, &strings)?;
-        drop(strings);
-        if count > 0 {
-            rest.nth(count - 1);
-            converted += count;
-            continue;
-        }
-        let Some(item) = rest.next() else { return Ok(list) };
-        converted += 1;
-        list.raw_set(converted, to_lua(lua, watchdog, item, resp3)?)?;
-    }
-}
-
-fn leading_strings<'a>(items: &'a [Reply<'_>]) -> SmallVec<[&'a [u8]; STRINGS_PER_CALL]> {
-    let bytes = |item: &'a Reply<'_>| if let Reply::Bytes(bytes) = item { Some(&**bytes) } else { None };
-    items.iter().take(STRINGS_PER_CALL).map_while(bytes).collect()
-}
-
-/// Converts a RESP3 map or set to a table whose only field, `kind`, holds the pairs.
-fn keyed_table<'a>(
-    lua: &Lua,
-    watchdog: &Watchdog,
-    kind: &str,
-    pairs: impl Iterator<Item = (Reply<'a>, Reply<'a>)>,
-) -> mlua::Result<LuaValue> {
-    let table = lua.create_table()?;
-    for (name, value) in pairs {
-        table.raw_set(to_lua(lua, watchdog, name, true)?, to_lua(lua, watchdog, value, true)?)?;
-    }
-    Ok(LuaValue::Table(lua.create_table_from([(kind, table)])?))
-}
 
 /// Converts the result of a script to a reply, within the script's limits.
 pub(super) struct ResultReader<'a> {

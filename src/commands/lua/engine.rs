@@ -1,12 +1,12 @@
 //! Runs scripts in a Lua 5.1 sandbox. A script reaches keys only through the function that it is given, and has no
-//! other access to the process. Each call gets a fresh environment, built by `prelude.lua`, and is stopped if it
-//! exceeds its time or memory limit.
+//! other access to the process. All scripts share a read-only environment, built by `prelude.lua`. A script is stopped
+//! if it exceeds its time or memory limit.
 
-use crate::commands::errors::error_line;
-use crate::commands::lua::convert::{ResultReader, arguments, string_bytes, to_lua};
+use crate::commands::lua::call::{self, Commands, RunCommand};
+use crate::commands::lua::convert::ResultReader;
 use crate::commands::lua::frame::{Library, PRELUDE_NAME, SCRIPT_NAME, script_line};
-use crate::commands::lua::library::{self, Lrand48, message, reply_error};
-use crate::commands::lua::lists::set_strings;
+use crate::commands::lua::library::{self, Lrand48, message};
+use crate::commands::lua::push::string_list;
 use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
 use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -15,9 +15,9 @@ use crate::runtime::allocator::release_free_memory;
 use crate::service::fault::Fault;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
-use crate::service::script_cache::{Script, sha1hex};
+use crate::service::script_cache::Script;
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value as LuaValue, Variadic};
+use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value as LuaValue};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -51,17 +51,7 @@ pub(crate) struct Invocation<'a> {
     pub(crate) memory: usize,
     /// Another thread sets it to end the script.
     pub(crate) must_stop: &'a Arc<AtomicBool>,
-    pub(crate) command: RunCommand<'a>,
-}
-
-/// Implements `redis.call`, given its arguments and the bytes that the script uses.
-type RunCommand<'a> = &'a mut dyn FnMut(&[Vec<u8>], usize) -> Result<CallResult, Stop>;
-
-/// What a script gets from a command.
-pub(crate) struct CallResult {
-    pub(crate) reply: Reply<'static>,
-    /// The bytes that the script may use from now on. It shares them with the changes of its commands.
-    pub(crate) memory: usize,
+    pub(crate) command: &'a mut RunCommand<'a>,
 }
 
 /// Why a script has no result. The caller must discard all its effects.
@@ -95,19 +85,17 @@ fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
 
 struct LuaEngine {
     lua: Lua,
-    /// The function that `prelude.lua` returns.
+    /// The functions that `prelude.lua` returns.
     run: Function,
-    explain: Function,
-    sha1hex: Function,
+    clean_up: Function,
+    resp3: Rc<Cell<bool>>,
     watchdog: Rc<Watchdog>,
     random: Rc<Lrand48>,
     json_settings: Rc<RefCell<cjson::Settings>>,
     /// The compiled scripts by SHA-1, and their approximate memory usage. They are in the registry, because `mlua` has
-    /// only 8,000 references, and `redis.call` needs one for each argument.
+    /// only 8,000 references, and a library function needs one for each argument.
     compiled: RefCell<HashMap<String, RegistryKey>>,
     compiled_bytes: Cell<usize>,
-    /// The environment of a script between its calls.
-    empty_environment: Table,
 }
 
 impl LuaEngine {
@@ -120,6 +108,7 @@ impl LuaEngine {
         }
         let watchdog = Rc::new(Watchdog::new());
         let random = Rc::default();
+        let resp3 = Rc::default();
         let json_settings = Rc::default();
         let build = |define: &dyn Fn(&Library<'_>) -> mlua::Result<()>| -> mlua::Result<Table> {
             let library = Library::new(&lua, &watchdog)?;
@@ -127,7 +116,8 @@ impl LuaEngine {
             Ok(library.table)
         };
         let native = build(&|native| {
-            library::define(native, &random)?;
+            library::define(native, &random, &resp3)?;
+            call::define(&lua, &native.table)?;
             native.define("next_match", string::next_match)
         })?;
         native.raw_set("string", build(&string::define)?)?;
@@ -135,29 +125,19 @@ impl LuaEngine {
         native.raw_set("cjson", build(&|library| cjson::define(library, &json_settings))?)?;
         native.raw_set("cmsgpack", build(&cmsgpack::define)?)?;
         native.raw_set("struct", build(&structs::define)?)?;
-        let run = lua.load(include_str!("prelude.lua")).set_name(PRELUDE_NAME).call(native)?;
-        let explain = lua.create_function(explain)?;
-        let watching = Rc::clone(&watchdog);
-        let sha1hex = lua.create_function(move |lua, args: Variadic<LuaValue>| {
-            watching.check(lua)?;
-            Ok(match library::hashed_text(lua, &args)? {
-                Some(text) => sha1hex(&text.as_bytes()),
-                None => sha1hex(b""),
-            })
-        })?;
-        let empty_environment = lua.create_table()?;
+        native.raw_set("explain", lua.create_function(explain)?)?;
+        let (run, clean_up) = lua.load(include_str!("prelude.lua")).set_name(PRELUDE_NAME).call(native)?;
         lua.set_memory_limit(IDLE_BYTES_MAX)?;
         Ok(LuaEngine {
             lua,
             run,
-            explain,
-            sha1hex,
+            clean_up,
+            resp3,
             watchdog,
             random,
             json_settings,
             compiled: RefCell::default(),
             compiled_bytes: Cell::new(0),
-            empty_environment,
         })
     }
 
@@ -221,15 +201,17 @@ impl LuaEngine {
         };
         self.random.reseed();
         self.json_settings.take();
-        let halted = RefCell::new(None);
+        self.resp3.set(false);
+        let LuaEngine { lua, watchdog, resp3, .. } = self;
+        let mut commands = Commands { lua, watchdog, resp3, run: call.command, halt: None, reply: Reply::Nil };
         let started = self.watchdog.start(&self.lua, call.budget, call.must_stop, self.compiled_bytes.get());
-        let result = started.and_then(|()| self.call(&function, call, &halted));
+        let result =
+            started.and_then(|()| commands.serve(|| self.call(function, call.keys, call.arguments, call.memory)));
+        drop(commands.reply);
         self.lua.remove_global_hook();
         // The script may have had no memory left. Ignore errors: this interpreter has a limit already.
         let _ = self.lua.set_memory_limit(self.lua.used_memory() + IDLE_BYTES_MAX);
-        // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in
-        // memory.
-        let _ = function.set_environment(self.empty_environment.clone());
+        self.clean_up.call::<()>(()).expect("it has memory, and no time limit");
         // Ignore errors: nothing is allocated.
         let _ = library::forget_thrown(&self.lua);
         // Lua's collector would wait until memory usage has doubled.
@@ -239,7 +221,7 @@ impl LuaEngine {
         if self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
             self.release_memory();
         }
-        if let Some(halt) = halted.into_inner() {
+        if let Some(halt) = commands.halt {
             return Err(ScriptStop::Command(halt));
         }
         if self.watchdog.has_fired() {
@@ -257,63 +239,16 @@ impl LuaEngine {
     /// Runs a loaded script. Returns whether it succeeded, and its result or error.
     fn call(
         &self,
-        function: &Function,
-        call: Invocation<'_>,
-        halted: &RefCell<Option<Stop>>,
+        function: Function,
+        keys: &[&[u8]],
+        arguments: &[&[u8]],
+        memory: usize,
     ) -> mlua::Result<(bool, Reply<'static>)> {
-        self.watchdog.limit_memory(&self.lua, call.memory)?;
-        let resp3 = Cell::new(false);
-        let command = RefCell::new(call.command);
-        let run_command = |lua: &Lua, args: &[LuaValue]| -> mlua::Result<Reply<'static>> {
-            if halted.borrow().is_some() {
-                return Err(Error::runtime("the script was stopped"));
-            }
-            self.watchdog.check(lua)?;
-            self.watchdog.check_room(string_bytes(args))?;
-            let result = match arguments(args) {
-                Ok(args) => (command.borrow_mut())(&args, self.watchdog.used_memory(lua)),
-                Err(text) => return Ok(Fault::coded(text).into()),
-            };
-            match result {
-                Ok(CallResult { reply, memory }) => {
-                    self.watchdog.limit_memory(lua, memory)?;
-                    Ok(reply)
-                }
-                Err(halt) => {
-                    *halted.borrow_mut() = Some(halt);
-                    self.watchdog.stop(lua)?;
-                    Err(Error::runtime("the script was stopped"))
-                }
-            }
-        };
-        self.lua.scope(|scope| {
-            // Not a wrapper in Lua: a tail call to one would take the script's line off the stack.
-            let raising = scope.create_function(|lua, args: Variadic<LuaValue>| match run_command(lua, &args)? {
-                Reply::Error(fault) => Err(reply_error(error_line(&fault))),
-                value => to_lua(lua, &self.watchdog, value, resp3.get()),
-            })?;
-            let protected = scope.create_function(|lua, args: Variadic<LuaValue>| {
-                let reply = run_command(lua, &args)?;
-                to_lua(lua, &self.watchdog, reply, resp3.get())
-            })?;
-            let setresp = scope.create_function(|lua, args: Variadic<LuaValue>| {
-                let version = library::resp_version(lua, &args)?;
-                resp3.set(version == 3);
-                Ok(())
-            })?;
-            let keys = self.list(call.keys)?;
-            let arguments = self.list(call.arguments)?;
-            let inputs = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
-            let (done, value): (bool, LuaValue) = self.run.call(inputs)?;
-            Ok((done, ResultReader::read(&self.lua, &self.watchdog, &value, resp3.get())?))
-        })
-    }
-
-    /// Builds the table `KEYS` or `ARGV`.
-    fn list(&self, items: &[&[u8]]) -> mlua::Result<Table> {
-        let list = self.lua.create_table_with_capacity(items.len(), 0)?;
-        set_strings(&self.lua, &self.watchdog, &list, 0, items)?;
-        Ok(list)
+        self.watchdog.limit_memory(&self.lua, memory)?;
+        let keys = string_list(&self.lua, &self.watchdog, keys)?;
+        let arguments = string_list(&self.lua, &self.watchdog, arguments)?;
+        let (done, value): (bool, LuaValue) = self.run.call((function, keys, arguments))?;
+        Ok((done, ResultReader::read(&self.lua, &self.watchdog, &value, self.resp3.get())?))
     }
 }
 

@@ -5,6 +5,7 @@
 //! script sees one.
 
 use crate::commands::lua::frame::{Frame, Library};
+use crate::service::script_cache::sha1hex;
 use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::Cell;
 use std::fmt;
@@ -67,7 +68,19 @@ impl Lrand48 {
 }
 
 /// Defines the functions that `prelude.lua` installs or uses.
-pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>) -> Result<()> {
+pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>, resp3: &Rc<Cell<bool>>) -> Result<()> {
+    let resp3 = Rc::clone(resp3);
+    library.define("setresp", move |frame| {
+        resp3.set(resp_version(frame.lua, frame.args)? == 3);
+        frame.results(())
+    })?;
+    library.define("sha1hex", |frame| {
+        frame.check_time()?;
+        frame.results(match hashed_text(frame.lua, frame.args)? {
+            Some(text) => sha1hex(&text.as_bytes()),
+            None => sha1hex(b""),
+        })
+    })?;
     let generator = Rc::clone(random);
     library.define("random", move |frame| frame.results(generator.draw(frame)?))?;
     let generator = Rc::clone(random);
@@ -135,14 +148,14 @@ fn status_reply(lua: &Lua, text: Value) -> Result<Value> {
 }
 
 /// Builds the table for a status (`ok`) or an error (`err`).
-pub(super) fn reply_table(lua: &Lua, field: &str, text: &[u8]) -> Result<Value> {
+fn reply_table(lua: &Lua, field: &str, text: &[u8]) -> Result<Value> {
     let table = lua.create_table()?;
     table.raw_set(field, lua.create_string(text)?)?;
     Ok(Value::Table(table))
 }
 
 /// Parses the argument of `redis.setresp`.
-pub(super) fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
+fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
     let version = args.first().ok_or_else(|| reply_error("ERR redis.setresp() requires one argument."))?;
     let version = lua.coerce_number(version.clone())?.map(|version| version as i32);
     version.filter(|version| matches!(version, 2 | 3)).ok_or_else(|| reply_error("ERR RESP version must be 2 or 3."))
@@ -150,13 +163,13 @@ pub(super) fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
 
 /// Returns the text that `redis.sha1hex` hashes, or `None` (treated as empty) for values other than strings and
 /// numbers.
-pub(super) fn hashed_text(lua: &Lua, args: &[Value]) -> Result<Option<LuaString>> {
+fn hashed_text(lua: &Lua, args: &[Value]) -> Result<Option<LuaString>> {
     let value = args.first().ok_or_else(|| reply_error("ERR wrong number of arguments"))?;
     lua.coerce_string(value.clone())
 }
 
 /// An error that Redis raises as the table `{err = text}`. The text begins with an error code.
-pub(super) fn reply_error(text: impl Into<String>) -> Error {
+fn reply_error(text: impl Into<String>) -> Error {
     Error::external(text.into())
 }
 

@@ -1,5 +1,5 @@
--- The sandbox of scripts. This file runs once in the real globals, and returns a function that runs a script in an environment of its
--- own. Scripts reach none of the tables here: they see them through empty, read-only proxies.
+-- The sandbox of scripts. This file runs once in the real globals, and returns the functions that run a script and clean up after it.
+-- Scripts reach none of the tables here: they see them through empty, read-only proxies.
 local native = ... -- the functions that are written in Rust
 local error, getmetatable, next, pairs, rawget, rawset, select, setmetatable, tostring, type, xpcall =
   error, getmetatable, next, pairs, rawget, rawset, select, setmetatable, tostring, type, xpcall
@@ -14,33 +14,33 @@ local function unknown(_, name)
   error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
 end
 
--- The metatable of each read-only proxy.
-local proxies = setmetatable({}, { __mode = 'kv' })
+-- The content of each read-only proxy.
+local proxies = {}
 
 local function protect(content)
-  local metatable = { __index = content, __newindex = readonly, __metatable = false }
-  local proxy = setmetatable({}, metatable)
-  proxies[proxy] = metatable
+  local proxy = setmetatable({}, { __index = content, __newindex = readonly, __metatable = false })
+  proxies[proxy] = content
   return proxy
 end
 
--- The proxies of the libraries serve all calls, until a script gets a copy of some proxy's members, which it could change.
-local has_libraries = false
+-- The copies of contents that the current script has got, by proxy. It can change them, so no later script may see them.
+local copies
 
--- What raw access sees of a table. For a proxy that is a copy of its content, and of the tables that the content inherits from.
+-- What raw access sees of a table. For a proxy that is a copy of its content.
 local function members(value)
-  local metatable = proxies[value]
-  if metatable and not metatable.members then
-    local copy, layer = {}, metatable.__index
-    while type(layer) == 'table' do
-      for name, member in next, layer do
-        copy[name] = member
-      end
-      layer = (getmetatable(layer) or {}).__index
-    end
-    metatable.members, has_libraries = copy, false
+  local content = proxies[value]
+  if not content then
+    return value
   end
-  return metatable and metatable.members or value
+  copies = copies or {}
+  if not copies[value] then
+    local copy = {}
+    for name, member in next, content do
+      copy[name] = member
+    end
+    copies[value] = copy
+  end
+  return copies[value]
 end
 
 local function writable(value)
@@ -228,34 +228,33 @@ end
 base.gcinfo = gcinfo
 setmetatable(base, { __index = unknown })
 
-local libraries = { string = string, table = table, math = math, bit = native.bit, cjson = native.cjson, cmsgpack = native.cmsgpack,
-  struct = native.struct }
-
-local constants = { REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x00070204, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2,
+local redis = { REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x00070204, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2,
   LOG_WARNING = 3, REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3, error_reply = native.error_reply,
-  status_reply = native.status_reply }
-function constants.replicate_commands()
+  status_reply = native.status_reply, call = native.call, pcall = native.pcall, setresp = native.setresp, sha1hex = native.sha1hex }
+function redis.replicate_commands()
   return true
 end
-function constants.breakpoint()
+function redis.breakpoint()
   return false
 end
-function constants.debug() end
-function constants.set_repl() end
-function constants.log() end
+function redis.debug() end
+function redis.set_repl() end
+function redis.log() end
 
-return function(script, keys, arguments, call, protected_call, setresp, sha1hex, explain)
-  local redis = setmetatable({ call = call, pcall = protected_call, setresp = setresp, sha1hex = sha1hex }, { __index = constants })
-  local environment
-  if not has_libraries then
-    for name, library in pairs(libraries) do
-      base[name] = protect(library)
-    end
-    has_libraries = true
-  end
-  local globals = { KEYS = keys, ARGV = arguments, redis = protect(redis), _G = false }
-  environment = protect(setmetatable(globals, { __index = base }))
-  globals._G = environment
-  setfenv(script, environment)
-  return xpcall(script, explain)
+for name, library in pairs({ string = string, table = table, math = math, bit = native.bit, cjson = native.cjson,
+  cmsgpack = native.cmsgpack, struct = native.struct, redis = redis, _G = base }) do
+  base[name] = protect(library)
 end
+
+local function run(script, keys, arguments)
+  base.KEYS, base.ARGV = keys, arguments
+  setfenv(script, base._G)
+  return xpcall(script, native.explain)
+end
+
+local function clean_up()
+  base.KEYS, base.ARGV, copies = false, false, nil
+end
+
+clean_up()
+return run, clean_up

@@ -1,6 +1,7 @@
 //! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.2.txt`.
 
 use super::*;
+use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
@@ -16,7 +17,7 @@ const LONG: &str = "local s = ('a'):rep(2^23)";
 
 /// `redis.call` returns the number of its arguments.
 fn run_for(limit: Duration, text: &str) -> Result<Reply<'static>, ScriptStop> {
-    let command = &mut |args: &[Vec<u8>], _| Ok(CallResult { reply: Reply::count(args.len()), memory: MEMORY });
+    let command = &mut |args: Args<'_>, _| Ok(CallResult { reply: Reply::count(args.len()), memory: MEMORY });
     let budget = CpuBudget::new(limit);
     let call = Invocation { keys: &[], arguments: &[], budget, memory: MEMORY, must_stop: &Arc::default(), command };
     run(&Script::new(text.as_bytes()), call)

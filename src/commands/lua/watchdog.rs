@@ -15,6 +15,7 @@ const INSTRUCTIONS: u32 = 256;
 const UNCOLLECTED_PART: usize = 16;
 /// Lua's out-of-memory error.
 pub(super) const NO_MEMORY: &str = "not enough memory";
+pub(super) const STOPPED: &str = "the script was stopped";
 
 /// Stops a script that exceeds its limits.
 #[derive(Debug)]
@@ -125,7 +126,7 @@ impl Watchdog {
             return Ok(());
         }
         self.stop(lua)?;
-        Err(Error::runtime("the script was stopped"))
+        Err(Error::runtime(STOPPED))
     }
 
     /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors
@@ -133,9 +134,7 @@ impl Watchdog {
     pub(super) fn stop(&self, lua: &Lua) -> Result<()> {
         self.has_fired.set(true);
         // Another kind of hook needs space on the C stack, which a script may have used up.
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| {
-            Err(Error::runtime("the script was stopped"))
-        })
+        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime(STOPPED)))
     }
 
     pub(super) fn has_fired(&self) -> bool {

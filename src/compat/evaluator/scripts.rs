@@ -4,6 +4,7 @@
 use crate::commands::errors::error_line;
 use crate::commands::lua::{self, CallResult, Invocation, ScriptStop};
 use crate::compat::evaluator::program::Halt;
+use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::Stop;
 use crate::replica::outcome::Value;
@@ -37,8 +38,9 @@ pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
     let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
     let memory = Limits::default().command_memory;
-    let command = &mut |args: &[Vec<u8>], _| {
-        let value = (call.command)(args).map_err(Halt::into_stop)?;
+    let command = &mut |args: Args<'_>, _| {
+        let args: Vec<_> = args.from(0).map(<[u8]>::to_vec).collect();
+        let value = (call.command)(&args).map_err(Halt::into_stop)?;
         Ok(CallResult { reply: reply_of(value), memory })
     };
     let script = rehashed(script);
