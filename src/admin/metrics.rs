@@ -49,6 +49,12 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
         text.gauge("read_lease_held", help, f64::from(lease.is_held(machine_time)));
         text.counter("reads_by_lease_total", "Reads that a read lease has confirmed.", lease.reads.get() as f64);
     }
+    let reads = status.member.get().map_or(0, |member| member.shared.follower_reads.load(Ordering::Relaxed));
+    text.counter(
+        "follower_reads_total",
+        "Linearizable reads that this node has answered without leading.",
+        reads as f64,
+    );
     let blocked = status.member.get().map_or(0, |member| member.shared.blocked_clients.load(Ordering::Relaxed));
     text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
     let version = env!("CARGO_PKG_VERSION");

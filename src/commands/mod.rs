@@ -47,7 +47,7 @@ mod sorted_sets;
 pub(crate) mod streams;
 mod strings;
 
-use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, NO_SCRIPT, POINT, PUBLISH, READ, SCRIPT, WRITE};
+use crate::keyspace::command::flags::{BLIND, DIRECT, LEADER, LONG, NO_SCRIPT, POINT, PUBLISH, READ, SCRIPT, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use ahash::RandomState;
 use apexkv_client::protocol::Command as Metric;
@@ -114,10 +114,10 @@ static TABLE: &[Command] = &[
     Command::new("expireat", -3, KeySpec::First, WRITE, |txn, args| expiry::expireat(txn, args, 1000)),
     Command::new("pexpireat", -3, KeySpec::First, WRITE, |txn, args| expiry::expireat(txn, args, 1)),
     Command::new("persist", 2, KeySpec::First, WRITE, expiry::persist),
-    Command::new("ttl", 2, KeySpec::First, POINT, |txn, args| expiry::ttl(txn, args, 1000)),
-    Command::new("pttl", 2, KeySpec::First, POINT, |txn, args| expiry::ttl(txn, args, 1)),
-    Command::new("expiretime", 2, KeySpec::First, POINT, |txn, args| expiry::expiretime(txn, args, 1000)),
-    Command::new("pexpiretime", 2, KeySpec::First, POINT, |txn, args| expiry::expiretime(txn, args, 1)),
+    Command::new("ttl", 2, KeySpec::First, POINT | LEADER, |txn, args| expiry::ttl(txn, args, 1000)),
+    Command::new("pttl", 2, KeySpec::First, POINT | LEADER, |txn, args| expiry::ttl(txn, args, 1)),
+    Command::new("expiretime", 2, KeySpec::First, POINT | LEADER, |txn, args| expiry::expiretime(txn, args, 1000)),
+    Command::new("pexpiretime", 2, KeySpec::First, POINT | LEADER, |txn, args| expiry::expiretime(txn, args, 1)),
     Command::new("publish", 3, KeySpec::None, PUBLISH, pubsub::publish).counted_as(Metric::Ping),
     Command::new("spublish", 3, KeySpec::None, PUBLISH, pubsub::spublish).counted_as(Metric::Ping),
     Command::new("pubsub", -2, KeySpec::None, READ | DIRECT, pubsub::pubsub).counted_as(Metric::Ping),

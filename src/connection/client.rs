@@ -1,6 +1,7 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
 use crate::connection::dispatched::DispatchedRequests;
+use crate::dispatch::follower_read;
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
@@ -320,6 +321,8 @@ impl ConnectedClient {
         // With less time, a write would end as UNKNOWN.
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
         let mut is_delayed = is_resend;
+        // Only the leader can wait for a batch that was given up.
+        let mut may_read_here = !self.history.has_gap;
         while !(is_delayed && self.is_abandoned(first)) {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
             let route = if is_forwardable { self.host.route() } else { Route::Local(0) };
@@ -345,6 +348,19 @@ impl ConnectedClient {
                         && let Err(fault) = self.pipeline.wait_for_memory(first.timeout_ms)?
                     {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
+                    }
+                    if may_read_here
+                        && follower_read::takes(requests)
+                        && let Some(read) = link.read_points.join()
+                    {
+                        let point = read.wait(|| self.pipeline.time_left(first.timeout_ms) > min_time);
+                        match point
+                            .map(|point| follower_read::answer(&mut self.pipeline, requests, &self.sender, point))
+                        {
+                            Some(count @ 1..) => return Ok(count),
+                            _ => may_read_here = false,
+                        }
+                        continue;
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| {
                         protocol.encode(request, with_scripts, out)

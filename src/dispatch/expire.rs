@@ -10,6 +10,7 @@
 use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, WritePath};
 use crate::dispatch::request::Request;
+use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{BLIND, READ, STALE};
 use crate::replica::event::{self, ClientBatch};
 use crate::replica::permissions::Permissions;
@@ -19,12 +20,28 @@ use crate::service::reply::{Guards, Reply};
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
 use crate::storage::files::record::{HEADER_BYTES, Operation, encode_operation};
 use crate::storage::files::reserved::{database_key, is_reserved};
+use crate::storage::index::store::Store;
 use apexkv_client::protocol::Status;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// The client gets no reply for these writes.
 const UNANSWERED: ReplyFormat = ReplyFormat::new(|_, _, _| Status::Ok, 0);
+
+/// Returns the stored keys of a call that expire by `time`, with their versions.
+pub(super) fn overdue_keys(store: &Store, call: &Call<'_>, time: u64) -> Vec<(Box<[u8]>, u64)> {
+    let mut overdue = Vec::new();
+    call.command.for_each_key(&call.args, &mut |key| {
+        let stored_key = database_key(call.args.database, key);
+        if let Some(found) = store.lookup(&stored_key)
+            && (1..=time).contains(&found.life)
+            && !is_reserved(key)
+        {
+            overdue.push((stored_key.into(), found.version));
+        }
+    });
+    overdue
+}
 
 /// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is
 /// overdue.
@@ -41,15 +58,7 @@ pub(super) fn remove_overdue(
     let mut overdue: BTreeMap<Box<[u8]>, u64> = BTreeMap::new();
     let takes_direct_path = |request: &&Request<'_>| request.has(BLIND) || (request.has(READ) && !request.has(STALE));
     for call in requests.iter().filter(takes_direct_path).filter_map(Request::call) {
-        call.command.for_each_key(&call.args, &mut |key| {
-            let stored_key = database_key(call.args.database, key);
-            if let Some(found) = attached.values.store.lookup(&stored_key)
-                && (1..=time).contains(&found.life)
-                && !is_reserved(key)
-            {
-                overdue.insert(stored_key.into(), found.version);
-            }
-        });
+        overdue.extend(overdue_keys(&attached.values.store, call, time));
     }
     if overdue.is_empty() {
         return Ok(());

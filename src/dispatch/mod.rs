@@ -13,6 +13,7 @@
 //! | `pipeline` | one client's requests in flight: admission, timeouts, backpressure |
 //! | `route` | chooses one of the three paths |
 //! | `read`, `write`, `execute` | the three paths; `emit` passes large replies to the client in chunks |
+//! | `follower_read` | the reads that a follower answers itself |
 //! | `expire` | removes the overdue keys of requests before they run |
 //! | `lease`, `session`, `token_key` | the requests for leases, sessions and logins, in the steps of `blocking` |
 //! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
@@ -26,6 +27,7 @@ pub(crate) mod blocking;
 mod emit;
 mod execute;
 mod expire;
+pub(crate) mod follower_read;
 pub(crate) mod lease;
 pub(crate) mod node;
 pub(crate) mod nonblocking;

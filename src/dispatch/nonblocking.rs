@@ -7,7 +7,7 @@ use crate::replica::admission::Blocked;
 use crate::replica::event::{ClientBatch, Request};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
-use crate::runtime::promise::{Promise, Waker};
+use crate::runtime::promise::Promise;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::clock::machine_time;
 use crate::service::fault::Fault;
@@ -52,18 +52,18 @@ pub(crate) fn confirm(
     attached: &Attached,
     term: u64,
     deadline: Instant,
-    wake: &Waker,
-) -> Result<Arc<Promise<Result<(), Fault>>>, Fault> {
-    admit(node, term, REQUEST_OVERHEAD, false)?;
+    promise: Arc<Promise<Result<(), Fault>>>,
+) {
+    if let Err(fault) = admit(node, term, REQUEST_OVERHEAD, false) {
+        return promise.fulfil(Err(fault));
+    }
     let replies = ReplyQueue::detached(&node.outlet);
-    let promise = Promise::new(wake);
     let arrived = Instant::now();
     let slot = replies.next_slot();
     let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]), number: None };
-    replies.push([ReplySlot::Polled(pending, Arc::clone(&promise))], |_| ());
+    replies.push([ReplySlot::Polled(pending, promise)], |_| ());
     let deadline_ms = timeout_ms(deadline.saturating_duration_since(arrived));
     attached.raft.confirm(EarlyRead { client: ReplyTo::Client(replies), slot, term, deadline_ms });
-    Ok(promise)
 }
 
 /// Proposes a fence, if this node serves in `term`. The node that asks for it sees the outcome in its own log.

@@ -39,7 +39,7 @@ use std::time::Instant;
 const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
 /// The keys of this many reads are prefetched.
-const PREFETCH_MIN: usize = 3;
+pub(super) const PREFETCH_MIN: usize = 3;
 /// How often a read of collections is tried on the client's thread.
 const ATTEMPTS: usize = 2;
 

@@ -44,7 +44,7 @@ pub(crate) struct BatchHistory {
     /// Requests of the last batch were returned unexecuted, perhaps because the leader lacks a script.
     is_resend: bool,
     /// This node has given up on a batch, and no later one has run.
-    has_gap: bool,
+    pub(crate) has_gap: bool,
     /// Set while the leader returns parts of batches. Sending the whole rest each time would be quadratic.
     requests_max: Option<usize>,
     /// The last batch ended as [`BatchEnd::Congested`].

@@ -54,7 +54,7 @@ impl Forwarder {
         decode: DecodeBatch,
         serve_calls: ServeCalls,
     ) -> Arc<Forwarder> {
-        let server = ForwardServer::new(Arc::clone(&node), decode, serve_calls);
+        let server = ForwardServer::new(Arc::clone(&node), Arc::clone(&position), decode, serve_calls);
         let forwarder = Arc::new(Forwarder {
             node,
             position,
@@ -123,7 +123,12 @@ impl Forwarder {
 
 impl LinkService for Forwarder {
     fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error {
-        let link = Arc::new(Outbound::new(peer, Arc::clone(&self.node), Arc::clone(&self.outcomes)));
+        let link = Arc::new(Outbound::new(
+            peer,
+            Arc::clone(&self.node),
+            Arc::clone(&self.position),
+            Arc::clone(&self.outcomes),
+        ));
         self.links.write().insert(peer, Arc::clone(&link));
         let cause = link.run(self.last_link.fetch_add(1, Relaxed), &stream);
         self.links.write().remove(&peer);

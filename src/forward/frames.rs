@@ -30,6 +30,7 @@ pub(super) const CREDIT_BYTES: usize = 256 << 10;
 pub(super) const SUBSCRIPTIONS_LANE: u64 = 0;
 /// A ping in this lane says that the leader has put its timeouts off for long work. Release 0.2.0 ignores it.
 pub(super) const PROGRESS_LANE: u64 = u64::MAX;
+pub(super) const READS_LANE: u64 = u64::MAX - 1;
 
 /// The kind of a frame, with its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +67,11 @@ pub(super) enum FrameKind {
     EtcdUrl,
     /// To the leader, from feature level 3 on: its term, and the source and number of a fence (u64 each).
     Fence,
+    /// To the leader, from feature level 3 on: the term (u64). Each gets one answer, before the next is sent.
+    ReadRequest,
+    /// From the leader: the index and the overdue time (u64 each), and whether its clients must log in (u8). It is
+    /// empty if the request is refused.
+    ReadPoint,
 }
 
 /// The header of a chunk.
@@ -95,8 +101,8 @@ impl ChunkHeader {
     /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<(ChunkHeader, &[u8])>, Malformed> {
         use FrameKind::{
-            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Fence, Interest, Lost, Message, Ping, Rejected,
-            Replies, Sync, Synced,
+            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Fence, Interest, Lost, Message, Ping, ReadPoint,
+            ReadRequest, Rejected, Replies, Sync, Synced,
         };
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let frame_bytes = LE::read_u32(&header[9..]) as usize;
@@ -109,8 +115,23 @@ impl ChunkHeader {
             return Err(Malformed("the CRC of a chunk does not match its bytes".to_owned()));
         }
         let kinds = [
-            Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker,
-            EtcdUrl, Fence,
+            Ping,
+            Batch,
+            Credit,
+            Cancel,
+            Interest,
+            Sync,
+            Replies,
+            Rejected,
+            Evicted,
+            Synced,
+            Message,
+            Lost,
+            EndMarker,
+            EtcdUrl,
+            Fence,
+            ReadRequest,
+            ReadPoint,
         ];
         let kind =
             *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;

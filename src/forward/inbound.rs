@@ -13,8 +13,10 @@ use crate::forward::frames::{
 };
 use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
+use crate::forward::read_point;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
+use crate::replica::position::PublishedPosition;
 use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
@@ -44,6 +46,7 @@ type RunningBatches = Mutex<HashMap<(u64, u64), (Arc<ReplyQueue>, Arc<BatchSink>
 /// What all inbound links of a node share.
 pub(super) struct ForwardServer {
     node: Arc<NodeContext>,
+    position: Arc<PublishedPosition>,
     decode: DecodeBatch,
     serve_calls: ServeCalls,
     workers: Arc<WorkerPool<BatchTask>>,
@@ -71,9 +74,14 @@ impl RemoteNode for Inbound {
 }
 
 impl ForwardServer {
-    pub(super) fn new(node: Arc<NodeContext>, decode: DecodeBatch, serve_calls: ServeCalls) -> ForwardServer {
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        position: Arc<PublishedPosition>,
+        decode: DecodeBatch,
+        serve_calls: ServeCalls,
+    ) -> ForwardServer {
         let workers = WorkerPool::new("forward-worker", node.shared.limits.connections_max);
-        ForwardServer { node, decode, serve_calls, workers, running: Arc::default(), links: Mutex::default() }
+        ForwardServer { node, position, decode, serve_calls, workers, running: Arc::default(), links: Mutex::default() }
     }
 
     /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
@@ -249,6 +257,9 @@ impl FrameHandler for InboundReader<'_> {
             FrameKind::Fence => {
                 let term = fields.u64()?;
                 nonblocking::propose_fence(node, term, read_request_id(&mut fields)?);
+            }
+            FrameKind::ReadRequest => {
+                read_point::serve(node, &self.server.position, link.peer, fields.u64()?, &link.outbox);
             }
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);

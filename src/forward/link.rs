@@ -58,6 +58,7 @@ pub(super) fn run(
     input: &Arc<InputBudget>,
     handler: &mut dyn FrameHandler,
 ) -> io::Error {
+    outbox.open(stream);
     let writing = Arc::clone(stream);
     let frames = Arc::clone(outbox);
     let writer = spawn("forward-writer", move || {

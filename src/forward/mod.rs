@@ -19,6 +19,7 @@
 //! | `outcomes`, `inquiry` | what the log shows of numbered requests, and a batch that waits for that |
 //! | `inbound` | the leader: a link from another node, whose batches run on a thread pool |
 //! | `call` | both ends of a single call, for protocols whose threads never wait |
+//! | `read_point` | both ends of the request that lets a follower answer reads itself |
 //! | `forwarder` | all links of a node, and the route to the leader |
 
 pub(crate) mod batch;
@@ -31,3 +32,4 @@ mod link;
 pub(crate) mod outbound;
 mod outbox;
 pub(crate) mod outcomes;
+pub(crate) mod read_point;

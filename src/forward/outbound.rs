@@ -7,8 +7,10 @@ use crate::forward::inquiry::Inquiry;
 use crate::forward::link::{self, Frame, FrameHandler};
 use crate::forward::outbox::Outbox;
 use crate::forward::outcomes::Outcomes;
+use crate::forward::read_point::ReadPoints;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
+use crate::replica::position::PublishedPosition;
 use crate::service::pubsub::{self, ChannelMessage, Leader, Voter};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Malformed};
@@ -82,6 +84,7 @@ pub(crate) struct Outbound {
     peer: NodeId,
     node: Arc<NodeContext>,
     pub(super) outbox: Arc<Outbox>,
+    pub(crate) read_points: Arc<ReadPoints>,
     last_batch: AtomicU64,
     batches: Mutex<HashMap<u64, Arc<dyn Recipient>, RandomState>>,
     synced: Mutex<Synced>,
@@ -106,12 +109,19 @@ impl Voter for Outbound {
 }
 
 impl Outbound {
-    pub(super) fn new(peer: NodeId, node: Arc<NodeContext>, outcomes: Arc<Mutex<Outcomes>>) -> Outbound {
+    pub(super) fn new(
+        peer: NodeId,
+        node: Arc<NodeContext>,
+        position: Arc<PublishedPosition>,
+        outcomes: Arc<Mutex<Outcomes>>,
+    ) -> Outbound {
         let fence = outcomes.lock().next_id();
+        let outbox = Arc::default();
         Outbound {
+            read_points: ReadPoints::new(peer, Arc::clone(&node), position, Arc::clone(&outbox)),
             peer,
             node,
-            outbox: Arc::default(),
+            outbox,
             last_batch: AtomicU64::new(0),
             batches: Mutex::default(),
             synced: Mutex::default(),
@@ -151,6 +161,7 @@ impl Outbound {
         );
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
         let cause = link::run(stream, &self.outbox, &self.node.outlet.memory.input, &mut reader);
+        self.read_points.close();
         channels.remove_voter(id);
         channels.interrupt(self.peer);
         for (id, batch) in std::mem::take(&mut *self.batches.lock()) {
@@ -301,6 +312,7 @@ impl FrameHandler for OutboundReader<'_> {
                 synced.demands_login = Some(demands_login);
                 link.acknowledged.notify_all();
             }
+            FrameKind::ReadPoint => link.read_points.receive(&payload)?,
             FrameKind::Ping => *link.progress.lock() = Some(Instant::now()),
             FrameKind::Message => self.message(fields)?,
             FrameKind::EtcdUrl => link.node.shared.etcd_urls.learn(link.peer, &payload),

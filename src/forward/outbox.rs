@@ -3,6 +3,7 @@
 //! lane.
 
 use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, SUBSCRIPTIONS_LANE};
+use crate::net::stream::Stream;
 use crate::service::memory::ClientMemory;
 use crate::service::message_holders::MessageHolder;
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -18,6 +19,7 @@ const BUSY_WRITES: u32 = 4;
 const YIELDS_MAX: u32 = 3;
 /// The memory of a queued message besides its bytes.
 const FRAME_OVERHEAD: usize = 64;
+const PING: ChunkHeader = ChunkHeader { kind: FrameKind::Ping, lane: 0, frame_bytes: 0 };
 
 #[derive(Default)]
 pub(super) struct Outbox {
@@ -29,6 +31,8 @@ pub(super) struct Outbox {
 
 #[derive(Default)]
 struct OutboxState {
+    /// Set while the link runs.
+    stream: Option<Arc<Stream>>,
     /// Encoded chunks.
     ready: Vec<u8>,
     lanes: HashMap<u64, Lane>,
@@ -179,6 +183,31 @@ impl Outbox {
         true
     }
 
+    pub(super) fn open(&self, stream: &Arc<Stream>) {
+        self.state.lock().stream = Some(Arc::clone(stream));
+    }
+
+    /// Like [`Outbox::send`], for a small frame that gains nothing from waiting for others. On an idle link the caller
+    /// writes it, which saves a thread switch.
+    pub(super) fn send_at_once(&self, kind: FrameKind, lane: u64, parts: &[&[u8]]) -> bool {
+        let mut state = self.state.lock();
+        let is_idle = state.is_empty() && !state.is_writing;
+        let (OutboxState { stream: Some(stream), ready, .. }, true) = (&mut *state, is_idle) else {
+            drop(state);
+            return self.send(kind, lane, parts);
+        };
+        ChunkHeader { kind, lane, frame_bytes: parts.iter().map(|part| part.len()).sum() }.write(parts, ready);
+        // The writer will meet the same error, and end the link.
+        let (taken, is_sent) = stream.offer(ready).unwrap_or_default();
+        ready.drain(..taken);
+        if !is_sent {
+            // TLS may have taken all bytes, and sends them with the next ones.
+            PING.write(&[], ready);
+            self.changed.notify_all();
+        }
+        true
+    }
+
     /// Drops the batch of a lane unless its last chunk has been sent, and returns whether it did. This keeps later
     /// batches from overtaking it. The other node discards the chunks that it has received at the next
     /// [`FrameKind::Cancel`].
@@ -208,7 +237,7 @@ impl Outbox {
         state.is_writing = false;
         while state.is_empty() && !state.is_closed {
             if self.changed.wait_until(&mut state, deadline).timed_out() {
-                ChunkHeader { kind: FrameKind::Ping, lane: 0, frame_bytes: 0 }.write(&[], &mut state.ready);
+                PING.write(&[], &mut state.ready);
             }
         }
         state.is_writing = true;

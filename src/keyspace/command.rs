@@ -38,6 +38,8 @@ pub(crate) mod flags {
     pub(crate) const BLOCKS: u16 = 1 << 11;
     /// The command takes an item that is lost if its client is gone, so it is not resent for a client that has hung up.
     pub(crate) const TAKES: u16 = WRITE | 1 << 12;
+    /// The read uses the leader's clock, or what else only the leader knows, so no follower answers it.
+    pub(crate) const LEADER: u16 = READ | 1 << 13;
 }
 
 /// Which arguments are keys.

@@ -3,7 +3,7 @@
 
 use parking_lot::Mutex;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 /// Makes a thread poll again. It must not block.
 pub(crate) type Waker = Arc<dyn Fn() + Send + Sync>;
@@ -17,6 +17,22 @@ pub(crate) struct Promise<T> {
 impl<T> Promise<T> {
     pub(crate) fn new(wake: &Waker) -> Arc<Promise<T>> {
         Arc::new(Promise { value: Mutex::new(None), wake: Arc::clone(wake) })
+    }
+
+    /// Creates a promise that nobody polls. The producer passes the result to `callback`, which must not block.
+    pub(crate) fn with_callback(callback: impl Fn(T) + Send + Sync + 'static) -> Arc<Promise<T>>
+    where
+        T: Send + 'static,
+    {
+        Arc::new_cyclic(|promise: &Weak<Promise<T>>| {
+            let promise = promise.clone();
+            let wake = move || {
+                if let Some(value) = promise.upgrade().and_then(|promise| promise.take()) {
+                    callback(value);
+                }
+            };
+            Promise { value: Mutex::new(None), wake: Arc::new(wake) }
+        })
     }
 
     /// Stores the result, and wakes the thread that polls.

@@ -64,6 +64,8 @@ pub(crate) struct SharedState {
     pub(crate) standing: PublishedStanding,
     pub(crate) exports: Arc<ExportSlots>,
     pub(crate) lookups: LookupCounts,
+    /// The linearizable reads that this node has answered without leading.
+    pub(crate) follower_reads: AtomicU64,
     pub(crate) collection_ids: CollectionIds,
     pub(crate) etcd_urls: EtcdUrls,
     /// The number of clients that wait in a blocking command, like BLPOP.

@@ -31,6 +31,8 @@ pub(crate) struct Bounds {
     pub(crate) heartbeat_timeouts: u8,
     /// Number of reads.
     pub(crate) reads: u8,
+    /// Number of requests for read points.
+    pub(crate) follower_reads: u8,
     /// Maximum messages in flight from one member to another. One more drops the oldest.
     pub(crate) link: usize,
     /// The first two members are partitioned from each other.
@@ -58,6 +60,7 @@ const BASE: Bounds = Bounds {
     duplicates: 0,
     heartbeat_timeouts: 0,
     reads: 0,
+    follower_reads: 0,
     link: 1,
     partitioned: false,
     heartbeats: false,
@@ -110,6 +113,7 @@ pub(crate) fn small() -> Vec<Bounds> {
         Bounds { name: "losses", terms: 1, slow_writes: true, proposals: 1, crashes: 1, ..BASE },
         Bounds { name: "appends", terms: 1, proposals: 1, duplicates: 1, link: 2, ..BASE },
         Bounds { name: "reads", reads: 1, ..BASE },
+        Bounds { name: "points", follower_reads: 1, nodes: 4, candidates: 2, led: true, ..BASE },
         stale_appends(),
         figure_8(),
         growth(),
@@ -143,6 +147,8 @@ pub(crate) fn large() -> Vec<Bounds> {
         Bounds { nodes: 3, terms: 2, slow_writes: false, ..growth() },
         Bounds { proposals: 1, terms: 3, ..replaced() },
         Bounds { name: "asked", changes: 1, reads: 1, heartbeats: true, ..rivals() },
+        Bounds { name: "points", follower_reads: 1, proposals: 1, slow_votes: true, led: true, ..BASE },
+        Bounds { name: "pairs", follower_reads: 1, terms: 3, ..rivals() },
     ]
 }
 
@@ -162,6 +168,7 @@ impl fmt::Display for Bounds {
             self.heartbeat_timeouts
         )?;
         for (flag, text) in [
+            (self.follower_reads > 0, "reads at followers"),
             (self.led, "starts with a leader"),
             (self.lost.is_some(), "one disk lost"),
             (self.partitioned, "two partitioned from each other"),

@@ -70,8 +70,12 @@ impl InvariantHistory {
         Ok(())
     }
 
+    pub(crate) fn committed(&self) -> u64 {
+        self.committed.len() as u64
+    }
+
     pub(crate) fn read_admitted(&mut self, host: &Host, ticket: ReadTicket) {
-        let committed = self.committed.len() as u64;
+        let committed = self.committed();
         self.reads.push(PendingRead { at: host.node.id(), term: host.node.term(), ticket, committed });
     }
 

@@ -7,6 +7,7 @@
 //! | `host` | one member: the core, and a disk that keeps only what was synced |
 //! | `world` | a state: members, messages in flight, and the possible moves |
 //! | `check` | the invariants, and the history that they need |
+//! | `read_points` | a read at a follower |
 //! | `search` | parallel breadth-first search with a set of visited states |
 //! | `progress` | progress output for long searches |
 //! | `bounds` | the sets of bounds: small for every test run, large for `make model` |
@@ -24,6 +25,7 @@ mod bounds;
 mod check;
 mod host;
 mod progress;
+mod read_points;
 mod search;
 mod world;
 

@@ -5,6 +5,7 @@ use apexkv::raft::{Config, Envelope, LogTerms, Message, NodeId, quorum};
 use super::bounds::Bounds;
 use super::check::InvariantHistory;
 use super::host::{Host, LONG};
+use super::read_points::FollowerRead;
 use std::fmt;
 use std::sync::Arc;
 
@@ -21,6 +22,8 @@ pub(crate) struct World {
     duplicates: u8,
     heartbeat_timeouts: u8,
     reads: u8,
+    follower_reads: u8,
+    follower_read: Option<FollowerRead>,
 }
 
 /// A state transition.
@@ -51,6 +54,9 @@ pub(crate) enum Move {
     Read {
         node: usize,
     },
+    AskReadPoint(FollowerRead),
+    /// That request or its answer arrives.
+    DeliverRead(FollowerRead),
     FinishHardState {
         node: usize,
     },
@@ -103,6 +109,8 @@ impl World {
             duplicates: 0,
             heartbeat_timeouts: 0,
             reads: 0,
+            follower_reads: 0,
+            follower_read: None,
         };
         if bounds.led { world.with_leader(bounds).expect("a first election breaks nothing") } else { world }
     }
@@ -123,7 +131,7 @@ impl World {
 
     /// Returns the moves that are possible in this state.
     pub(crate) fn moves(&self, bounds: &Bounds) -> Vec<Move> {
-        let mut moves = Vec::new();
+        let mut moves = Vec::from_iter(self.follower_read.map(Move::DeliverRead));
         for index in 0..self.messages.len() {
             moves.push(Move::Deliver { index, keep: false });
             if self.duplicates < bounds.duplicates {
@@ -165,6 +173,9 @@ impl World {
                     self.pre_vote_quorums(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
                 moves.extend(majorities.map(|asks| Move::TimeOut { node, asks }));
             }
+        }
+        if self.follower_reads < bounds.follower_reads {
+            moves.extend(FollowerRead::ask(&host.node, self.history.committed()).map(Move::AskReadPoint));
         }
         if self.crashes < bounds.crashes {
             for (landed_write, landed_state) in [(false, false), (true, false), (false, true), (true, true)] {
@@ -226,6 +237,17 @@ impl World {
                     world.history.read_admitted(host, ticket);
                 }
                 world.input(node, bounds, |_| ())?;
+            }
+            Move::AskReadPoint(read) => {
+                world.follower_reads += 1;
+                world.follower_read = Some(read);
+            }
+            Move::DeliverRead(FollowerRead { follower, term, point: Some(index), .. }) => {
+                world.follower_read = None;
+                world.input(follower.0 as usize - 1, bounds, |host| host.node.learn_commit(term, index))?;
+            }
+            Move::DeliverRead(read) => {
+                world.follower_read = read.judge(&world.hosts[read.leader.0 as usize - 1].node)?;
             }
             Move::FinishHardState { node } => world.input(node, bounds, |host| {
                 host.finish_hard_state();

@@ -25,7 +25,7 @@ mod read;
 mod stream;
 
 use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
-use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
+use crate::keyspace::command::flags::{BLOCKS, LEADER, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 
 pub(crate) use read::{blocking_read, last_id};
@@ -42,10 +42,10 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("xreadgroup", -7, KeySpec::Movable(read::visit_keys), WRITE | BLOCKS, read::xreadgroup),
     Command::new("xgroup", -2, KEY_AFTER_SUBCOMMAND, WRITE, manage::xgroup).with_subcommands(manage::SUBCOMMANDS),
     Command::new("xack", -4, KeySpec::First, WRITE, pending::xack),
-    Command::new("xpending", -3, KeySpec::First, READ, pending::xpending),
+    Command::new("xpending", -3, KeySpec::First, LEADER, pending::xpending),
     Command::new("xclaim", -6, KeySpec::First, WRITE, pending::xclaim),
     Command::new("xautoclaim", -6, KeySpec::First, WRITE, pending::xautoclaim),
-    Command::new("xinfo", -2, KEY_AFTER_SUBCOMMAND, READ, info::xinfo).with_subcommands(info::SUBCOMMANDS),
+    Command::new("xinfo", -2, KEY_AFTER_SUBCOMMAND, LEADER, info::xinfo).with_subcommands(info::SUBCOMMANDS),
 ];
 
 #[cfg(test)]

@@ -5,7 +5,12 @@ use super::*;
 impl Forwarder {
     pub(crate) fn without_peers(node: Arc<NodeContext>, decode: DecodeBatch) -> Arc<Forwarder> {
         Arc::new(Forwarder {
-            server: ForwardServer::new(Arc::clone(&node), decode, Box::new(|_| panic!("no peer sends calls"))),
+            server: ForwardServer::new(
+                Arc::clone(&node),
+                Arc::default(),
+                decode,
+                Box::new(|_| panic!("no peer sends calls")),
+            ),
             node,
             position: Arc::default(),
             peers: Weak::new(),

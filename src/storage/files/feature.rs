@@ -33,6 +33,8 @@ pub(crate) enum Feature {
     LargeEntries,
     /// Tokens of the etcd API that are encrypted.
     SealedTokens,
+    /// Requests for read points.
+    FollowerReads,
 }
 
 impl Feature {
@@ -53,6 +55,7 @@ impl Feature {
             | Feature::TimedReceipts
             | Feature::LargeEntries
             | Feature::MutedReplies
+            | Feature::FollowerReads
             | Feature::SealedTokens => 3,
         }
     }
@@ -70,6 +73,7 @@ impl Feature {
             Feature::BulkRecords => "large transactions need",
             Feature::SegmentsWithoutFill => "segments without fill need",
             Feature::MutedReplies => "turning replies off needs",
+            Feature::FollowerReads => "reads at followers need",
             Feature::Headroom => "the headroom of a disk needs",
             Feature::Origins => "exactly-once forwarding needs",
             Feature::Messages => "replicated messages need",

@@ -15,21 +15,14 @@ use std::thread;
 
 const SECRET: &str = "the-secret-of-the-users-of-these-tests";
 
-pub(super) fn metric(node: &Node, name: &str) -> u64 {
-    let (_, text) = node.http_get("/metrics");
-    let value =
-        text.lines().find_map(|line| line.strip_prefix("apexkv_")?.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
-    value.unwrap_or_else(|| panic!("no metric {name} in {text}"))
-}
-
 pub(super) fn wait_metric(node: &Node, name: &str, wanted: u64) {
-    wait_for(&format!("{name} is {wanted} at {}", node.id), TIMEOUT, || (metric(node, name) == wanted).then_some(()));
+    wait_for(&format!("{name} is {wanted} at {}", node.id), TIMEOUT, || (node.metric(name) == wanted).then_some(()));
 }
 
 /// Sends commands, of which the last blocks and all earlier ones succeed, and waits until the client is blocked. No
 /// other client of the node may be about to wake.
 pub(super) fn block(node: &Node, commands: &[&str]) -> Redis {
-    let (before, mut redis) = (metric(node, "blocked_clients"), node.redis());
+    let (before, mut redis) = (node.metric("blocked_clients"), node.redis());
     redis.send(commands).expect("the node reads");
     for command in &commands[..commands.len() - 1] {
         let reply = next(&mut redis);
@@ -201,7 +194,7 @@ fn waiters_are_served_in_order_and_one_that_has_left_takes_nothing() {
 
         let requests = || {
             ["get", "update"]
-                .map(|kind| metric(leader, &format!("requests_total{{command=\"{kind}\"}}")))
+                .map(|kind| leader.metric(&format!("requests_total{{command=\"{kind}\"}}")))
                 .iter()
                 .sum::<u64>()
         };
@@ -271,7 +264,7 @@ fn waiting_writes_nothing() {
     }
     assert_eq!(last_index(), before);
     assert_eq!(
-        metric(leader, "request_duration_seconds_count{kind=\"write\"}"),
+        leader.metric("request_duration_seconds_count{kind=\"write\"}"),
         4,
         "only the four commands before the waits are writes"
     );
@@ -338,7 +331,7 @@ fn blocked_clients_outlast_a_handover_a_failover_and_a_lost_majority_and_delay_n
     let mut blocked: Vec<[Redis; 2]> =
         cluster.nodes.iter().map(|node| commands.map(|command| block(node, &[command]))).collect();
     cluster.transfer_to((cluster.wait_leader().0 + 1) % 3);
-    cluster.nodes.iter().for_each(|node| assert_eq!(metric(node, "blocked_clients"), 2));
+    cluster.nodes.iter().for_each(|node| assert_eq!(node.metric("blocked_clients"), 2));
 
     let (leader, _) = cluster.wait_leader();
     let (stopped, survivor) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -1,6 +1,6 @@
 //! The cluster setting `pop-redelivery`, and what happens to an item whose reply is lost.
 
-use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric};
+use crate::clients::blocking::{block, next, run_all, shown, wait_metric};
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
@@ -79,7 +79,7 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
     pop_without_reading(node, "SELECT 4", left, "flushed", "PING");
     wait_metric(node, "pop_receipts", 4);
     run_all(&mut redis, "DEL deleted; SET retyped text; SELECT 4; FLUSHDB");
-    assert_eq!(metric(node, "pop_receipts"), 3);
+    assert_eq!(node.metric("pop_receipts"), 3);
 
     // Receipts survive a restart, which shortens their wait.
     cluster.nodes[0].kill();

@@ -114,12 +114,6 @@ impl Watcher {
     }
 }
 
-fn metric(node: &Node, name: &str) -> u64 {
-    let (_, text) = node.http_get("/metrics");
-    let value = text.lines().find_map(|line| line.strip_prefix(&format!("apexkv_{name} "))?.parse().ok());
-    value.unwrap_or_else(|| panic!("there is no metric {name}: {text}"))
-}
-
 #[test]
 fn a_watch_resumes_at_another_node_after_a_failover_and_an_isolated_follower_ends_its_watches() {
     let mut cluster = Cluster::new(3);
@@ -231,9 +225,9 @@ fn wrong_requests_and_too_many_watches_get_errors_and_leave_the_connection_open(
     assert!(ids.into_iter().eq(1..1_000));
     let names =
         ["watches", "watch_events_total", "watch_resyncs_total", "history_oldest_revision", "feature_level", "leases"];
-    assert_eq!(names.map(|name| metric(node, name)), [999, 999, 0, 1, 3, 0]);
+    assert_eq!(names.map(|name| node.metric(name)), [999, 999, 0, 1, 3, 0]);
     drop(watcher);
-    wait_for("the watches end with their connection", TIMEOUT, || (metric(node, "watches") == 0).then_some(()));
+    wait_for("the watches end with their connection", TIMEOUT, || (node.metric("watches") == 0).then_some(()));
 }
 
 #[test]
@@ -245,7 +239,7 @@ fn a_client_that_never_reads_costs_bounded_memory_delays_nobody_and_is_resynchro
     let (seen, value) = (client.set(b"key", b"").expect("written"), vec![7; 100_000]);
     (1..=100).for_each(|id| stalled.watch(id, b"key", 0, seen));
     reading.watch(1, b"key", 0, seen);
-    wait_for("the watches are open", TIMEOUT, || (metric(node, "watches") == 101).then_some(()));
+    wait_for("the watches are open", TIMEOUT, || (node.metric("watches") == 101).then_some(()));
     let (before, mut versions) = (node.anonymous_bytes(), Vec::new());
     for _ in 0..40 {
         let last = client.set(b"key", &value).expect("written");
@@ -253,16 +247,16 @@ fn a_client_that_never_reads_costs_bounded_memory_delays_nobody_and_is_resynchro
         versions.push(last);
     }
     assert!(node.anonymous_bytes() < before + (40 << 20), "400 MB of events are not queued");
-    assert!(metric(node, "history_bytes") <= 4 << 10);
+    assert!(node.metric("history_bytes") <= 4 << 10);
     // On a very slow machine, the client has already been closed for not reading.
-    while let Some(message) = (metric(node, "client_connections_cut_total") == 0).then(|| stalled.message()) {
+    while let Some(message) = (node.metric("client_connections_cut_total") == 0).then(|| stalled.message()) {
         if message.kind == WATCH_STATE {
             let version = versions
                 .into_iter()
                 .rfind(|version| *version <= message.revision)
                 .expect("a state after the first write");
             assert!(message.items == [put(b"key", version, &value)]);
-            return assert!(metric(node, "watch_resyncs_total") > 0);
+            return assert!(node.metric("watch_resyncs_total") > 0);
         }
     }
 }

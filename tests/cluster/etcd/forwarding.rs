@@ -50,6 +50,20 @@ fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
 }
 
 #[test]
+fn a_follower_answers_a_linearizable_range_itself() {
+    let etcd = Etcd::started(3);
+    let [leader, follower, _] = etcd.roles();
+    let (mut writer, mut reader) = (etcd.gateway(leader), etcd.gateway(follower));
+    wait_for("reads at the follower", TIMEOUT, || {
+        for number in 0..50 {
+            call(&mut writer, "kv/put", &pair("a", &number.to_string()));
+            assert_eq!(value(&call(&mut reader, "kv/range", &named("a"))), number.to_string());
+        }
+        (etcd.cluster.nodes[follower].metric("follower_reads_total") > 0).then_some(())
+    });
+}
+
+#[test]
 fn requests_and_replies_may_be_larger_than_the_credit_of_the_link() {
     let etcd = Etcd::started(3);
     let [leader, follower, _] = etcd.roles();

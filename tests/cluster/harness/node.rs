@@ -266,6 +266,13 @@ impl Node {
         }
     }
 
+    /// Returns a metric without labels, by its name after `apexkv_`.
+    pub(crate) fn metric(&self, name: &str) -> u64 {
+        let (_, text) = self.http_get("/metrics");
+        let value = text.lines().find_map(|line| line.strip_prefix(&format!("apexkv_{name} "))?.parse().ok());
+        value.unwrap_or_else(|| panic!("there is no metric {name}: {text}"))
+    }
+
     /// Waits until `/readyz` returns 200.
     pub(crate) fn wait_ready(&self) {
         wait_for(&format!("{} is ready", self.id), TIMEOUT, || {

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `failover` | leaders that are killed or paused |
 //! | `read_leases` | reads without a ReadIndex round, across a pause, a transfer and a restart |
+//! | `follower_reads` | reads that followers and learners answer themselves |
 //! | `partitions` | network partitions |
 //! | `slow_links` | links that take seconds to carry a value |
 //! | `stalls` | disks that hang for seconds |
@@ -18,6 +19,7 @@
 mod busy;
 mod exactly_once;
 mod failover;
+mod follower_reads;
 mod handover;
 mod partitions;
 mod quiet;

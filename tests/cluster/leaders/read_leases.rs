@@ -50,7 +50,7 @@ fn read_leases_serve_all_reads_and_no_stale_one() {
     assert_uses_lease(&cluster, "a native read", |_| client.get(b"key") == Ok(Some(b"old".to_vec())));
     assert_uses_lease(&cluster, "a large read", |_| client.get(b"large") == Ok(Some(large.clone())));
     let at = |node: usize| cluster.nodes[node % 3].redis();
-    assert_uses_lease(&cluster, "a forwarded read", |leader| at(leader + 1).run("GET key") == Reply::text("old"));
+    assert_uses_lease(&cluster, "a forwarded read", |leader| at(leader + 1).run("TTL key") == Reply::Number(-1));
     wait_for("the feed", TIMEOUT, || (at(0).run("CONFIG SET pubsub-replication no") == Reply::ok()).then_some(()));
     assert_uses_lease(&cluster, "a PUBLISH", |leader| at(leader).run("PUBLISH news hello") == Reply::Number(0));
     assert_uses_lease(&cluster, "a transaction", |leader| at(leader).transact(&["GET key"]) == Reply::texts(&["old"]));

@@ -123,6 +123,7 @@ pub(crate) struct Counts {
     /// Batches of reads that a read lease confirmed, in clusters of several voters and of one.
     pub(crate) lease_reads: u64,
     pub(crate) sole_voter_reads: u64,
+    pub(crate) follower_reads: u64,
     pub(crate) scans: u64,
     /// Transactions whose reply included the states of keys.
     pub(crate) transactions: u64,
@@ -201,7 +202,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 111] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 112] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -270,6 +271,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 111] = [
     ("confirmations without the Raft thread", |all| &mut all.direct_reads),
     ("confirmed by a read lease", |all| &mut all.lease_reads),
     ("confirmed by a sole voter", |all| &mut all.sole_voter_reads),
+    ("reads at followers", |all| &mut all.follower_reads),
     ("pages", |all| &mut all.scans),
     ("transactions", |all| &mut all.transactions),
     ("additions", |all| &mut all.additions),
@@ -317,8 +319,9 @@ pub(crate) const COUNTERS: [(&str, CounterField); 111] = [
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 48] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 49] {
         [
+            ("reads at followers", self.follower_reads),
             ("hints", self.hints),
             ("retirements", self.retirements),
             ("merges", self.merges),

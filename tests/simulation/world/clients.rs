@@ -3,6 +3,7 @@
 //! Batches enter a node's inbox as a connection thread would send them. The oracle checks replies as soon as they
 //! exist, because the shortest intervals give the strictest checks.
 
+use crate::simulation::world::follower_reads::READ_POINTS;
 use std::collections::BTreeMap;
 
 use apexkv::replica::event::{ClientBatch, Event, Request, Slot, TransactionReads};
@@ -277,7 +278,7 @@ impl World {
         (operation as u64) << 32 | client.next_slot
     }
 
-    fn invoke(&mut self, key: u64, action: ClientAction) -> usize {
+    pub(super) fn invoke(&mut self, key: u64, action: ClientAction) -> usize {
         let bytes = self.random.between(self.plan.value_bytes);
         self.oracle.invoke(key, action, bytes)
     }
@@ -412,6 +413,9 @@ impl World {
         }
         if reply.client == PIPELINES {
             return self.answer_pipelined_write(node, reply.slot, &reply.outcome);
+        }
+        if reply.client == READ_POINTS {
+            return self.confirm_read_point(reply.slot, &reply.outcome);
         }
         if reply.client == FENCES {
             return;

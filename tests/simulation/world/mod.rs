@@ -21,6 +21,7 @@
 //! | `archiver` | a continuous backup, and restores at random revisions |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
+//! | `follower_reads` | linearizable reads at followers and learners |
 //! | `pipelines` | Redis clients at every node, whose requests are forwarded and take effect exactly once |
 //! | `watchers` | clients that watch keys, and the threads that serve them |
 //! | `leases`, `sessions`, `queues`, `listings` | clients that use these; `requests` and `blocking` are their path through a node |
@@ -32,6 +33,7 @@ pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
+mod follower_reads;
 mod large_entries;
 mod lasting_history;
 pub(crate) mod leases;
@@ -208,6 +210,11 @@ pub(crate) enum SimEvent {
         incarnation: u64,
         step: PipelineEvent,
     },
+    FollowerRead {
+        node: usize,
+        incarnation: u64,
+        step: follower_reads::ReadStep,
+    },
     Watcher(usize),
     /// A step of the notifier.
     Notify {
@@ -285,6 +292,7 @@ pub(crate) struct World {
     blocked: Vec<SimEvent>,
     lasting_history: lasting_history::LastingHistory,
     archiver: archiver::Archiver,
+    follower_reads: follower_reads::FollowerReads,
     pub(crate) random: Random,
     pub(crate) bootstrap: Arc<BootstrapRecord>,
     pub(crate) members: Vec<SimulatedNode>,
@@ -358,6 +366,7 @@ impl World {
             blocked: Vec::new(),
             lasting_history: lasting_history::LastingHistory::new(plan.seed),
             archiver: archiver::Archiver::new(plan.seed),
+            follower_reads: follower_reads::FollowerReads::default(),
             random: Random::new(plan.seed, 3),
             bootstrap,
             members,
@@ -445,6 +454,7 @@ impl World {
             | SimEvent::Scrubbed { node, .. }
             | SimEvent::AskPeers { node, .. }
             | SimEvent::Pipeline { node, .. }
+            | SimEvent::FollowerRead { node, .. }
             | SimEvent::Repair { node, .. }
             | SimEvent::FlushWatermarks { node, .. } => Some(*node),
             SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => {
@@ -528,7 +538,13 @@ impl World {
             SimEvent::Pipeline { node, incarnation, step } if self.alive(node, incarnation) => {
                 self.pipeline_step(node, step)
             }
-            SimEvent::Answer { .. } | SimEvent::PollLeasedKeys { .. } | SimEvent::Pipeline { .. } => {}
+            SimEvent::FollowerRead { node, incarnation, step } if self.alive(node, incarnation) => {
+                self.read_step(node, step)
+            }
+            SimEvent::Answer { .. }
+            | SimEvent::FollowerRead { .. }
+            | SimEvent::PollLeasedKeys { .. }
+            | SimEvent::Pipeline { .. } => {}
             SimEvent::Watcher(number) => self.watcher_turn(number),
             SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
             SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),

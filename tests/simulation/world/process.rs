@@ -2,6 +2,7 @@
 //!
 //! The seed determines the order of the work, and how much of it is done when the process dies.
 
+use crate::simulation::world::follower_reads::ReadStep;
 use std::sync::Arc;
 
 use apexkv::error::Error;
@@ -71,6 +72,9 @@ impl World {
         }
         member.clock = (0, now, member.clock.2);
         self.connect_pipelines(node);
+        if self.plan.has_follower_reads {
+            self.schedule_read_step(node, 0, ReadStep::Read);
+        }
         if rolled_back {
             self.look_for_witnesses(node);
         }

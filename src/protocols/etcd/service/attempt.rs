@@ -84,10 +84,19 @@ impl Attempt {
                 attempt
             }
             _ => {
-                let confirmation = nonblocking::confirm(node, attached, term, job.deadline, &job.wake);
-                Attempt::Confirmation(term, confirmation.map_err(|fault| job.setback(fault))?)
+                let confirmation = Promise::new(&job.wake);
+                nonblocking::confirm(node, attached, term, job.deadline, Arc::clone(&confirmation));
+                Attempt::Confirmation(term, confirmation)
             }
         })
+    }
+
+    /// Answers a read on a follower that has applied its read point.
+    pub(super) fn at_read_point(job: &Arc<Job>) -> Attempt {
+        let node = job.services.node();
+        node.shared.follower_reads.fetch_add(1, Relaxed);
+        node.outlet.metrics.read_duration.observe(job.began.elapsed());
+        Attempt::answer(job, 0, None)
     }
 
     /// Answers a forwarded write from its entry `index`, which this node has applied, and the `record` in its origin.

@@ -1,9 +1,10 @@
-//! A unary call from its request to its reply. It runs here if this node leads, and otherwise goes over the forwarding
-//! link. It is tried again, until its deadline, while it has had no effect. **A write without a reply is sent again
-//! only if the log shows that it has not run.**
+//! A unary call from its request to its reply. It runs here if this node leads or if it reads keys, and otherwise goes
+//! over the forwarding link. It is tried again, until its deadline, while it has had no effect. **A write without a
+//! reply is sent again only if the log shows that it has not run.**
 
 use crate::forward::call::{CallRequest, ForwardedCall};
 use crate::forward::forwarder::Route;
+use crate::forward::read_point::{self, PendingRead, ReadState};
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::service::attempt::Attempt;
 use crate::protocols::etcd::service::job::{Job, Setback};
@@ -64,7 +65,7 @@ pub(super) struct Unary {
     /// The request, for the leader.
     message: Vec<u8>,
     state: UnaryState,
-    /// A serializable read has failed on this node, whose state may be stale.
+    /// A read has failed on this node, whose state may be stale.
     has_failed_here: bool,
     /// When the last attempt began, and the term of the last one that went to a leader.
     tried_at: Instant,
@@ -80,6 +81,7 @@ enum UnaryState {
         attempt: Attempt,
         is_leader: bool,
     },
+    AwaitingReadPoint(PendingRead),
     Forwarded(RemoteAttempt),
 }
 
@@ -148,11 +150,27 @@ impl Unary {
                     None if now < deadline + GRACE => return UnaryStep::Pending(deadline + GRACE),
                     None => Err(Status::TIMED_OUT.into()),
                     // The user or the revision may be too new for this node.
-                    Some(Err(Setback::Final(status))) if !*is_leader && self.may_ask_leader() => {
+                    Some(Err(Setback::Final(status))) if !*is_leader && self.is_tried_here_first() => {
                         self.has_failed_here = true;
                         Err(Setback::Passing(status))
                     }
                     Some(outcome) => outcome,
+                },
+                UnaryState::AwaitingReadPoint(read) => match read.poll() {
+                    ReadState::Waiting if now < deadline => {
+                        return UnaryStep::Pending(deadline.min(now + read_point::POLL_INTERVAL));
+                    }
+                    ReadState::Waiting => Err(Status::TIMED_OUT.into()),
+                    ReadState::Ready(_) => {
+                        self.state = UnaryState::Here { attempt: Attempt::at_read_point(&self.job), is_leader: false };
+                        continue;
+                    }
+                    ReadState::Failed => {
+                        self.has_failed_here = true;
+                        self.tried_for += now.saturating_duration_since(self.tried_at);
+                        self.state = UnaryState::Paused(now, None);
+                        continue;
+                    }
                 },
                 UnaryState::Forwarded(attempt) => match attempt.poll(&self.job, now) {
                     RemoteStep::Pending(time) => return UnaryStep::Pending(time),
@@ -191,7 +209,7 @@ impl Unary {
     pub(super) fn cancel(&self) -> bool {
         self.job.is_abandoned.store(true, Relaxed);
         match &self.state {
-            UnaryState::Paused(..) => false,
+            UnaryState::Paused(..) | UnaryState::AwaitingReadPoint(_) => false,
             UnaryState::Here { attempt, .. } => attempt.is_running(),
             UnaryState::Forwarded(attempt) => attempt.is_running(),
         }
@@ -224,6 +242,12 @@ impl Unary {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
+                if self.is_tried_here_first()
+                    && let Some(read) = link.read_points.join()
+                {
+                    read.notify(&job.wake);
+                    return Ok(UnaryState::AwaitingReadPoint(read));
+                }
                 let output = &services.node().outlet.memory.output;
                 let request = CallRequest {
                     context: wire::context_of(self.method),
@@ -253,8 +277,9 @@ impl Unary {
         is_readable && (!matches!(route, Route::Link(..)) || headers.has_caught_up() && !self.has_failed_here)
     }
 
-    fn may_ask_leader(&self) -> bool {
-        self.job.operation.placement() == Placement::Anywhere && !self.has_failed_here
+    /// Whether it is a read that this node tries first, and the leader if that fails.
+    fn is_tried_here_first(&self) -> bool {
+        matches!(self.job.operation, Operation::Read(_)) && !self.has_failed_here
     }
 
     fn may_retry(&self, status: &Status, now: Instant) -> bool {
