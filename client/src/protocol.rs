@@ -163,6 +163,9 @@
 //! A request must arrive in full within 10 s of its first byte, plus 1 s for each 256 KiB received. Otherwise the node
 //! closes the connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request
 //! has no effect.
+//!
+//! With TLS, the same bytes travel inside the session. Set `TCP_NODELAY`: the node sends nothing after the client's
+//! last handshake message, so Nagle's algorithm would delay the first request by about 40 ms.
 
 pub mod archive;
 pub mod coordination;

@@ -1,5 +1,7 @@
 //! Commands on the bits of a string. Bit 0 is the highest bit of the first byte, and a string reads as zeros beyond its
 //! end.
+//!
+//! `OVERFLOW SAT` saturates values near -2^63 to the minimum, where Redis overflows.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};

@@ -3,6 +3,11 @@
 //! leader pushes the item back.
 //!
 //! The key of a receipt is [`RECEIPTS`] and its id: the number of the database (1 byte) and a random number (16).
+//!
+//! The node keeps the receipt if the client resets the connection within 50 ms, as one does that has closed without the
+//! reply; a proxy may hide that. DEL does not cancel a receipt, but FLUSHDB does. The item is dropped and logged if the
+//! TTL that its list had at the pop has passed, or if the key has another type. After a start, a node refuses both pops
+//! until it has caught up, since it may not know the setting yet.
 
 use crate::commands::lists::{End, List};
 use crate::keyspace::args::Args;

@@ -1,4 +1,8 @@
 //! Admission of connections: starts a thread for each new client, evicting an idle client if necessary.
+//!
+//! A blocked client, or one with an etcd watch, is not idle. Sentinel's clients go first, as do those that have not
+//! logged in within a second. Eight connections are reserved for this machine, so that an operator can always connect.
+//! Above three quarters of the limit, only a member's address gets more than half of all connections.
 
 use crate::connection::client::Host;
 use crate::connection::handle::Connection;

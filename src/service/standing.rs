@@ -1,4 +1,9 @@
 //! Whether a node's clients should wait for a leader or try another node. `src/frontend/monitor.rs` decides it.
+//!
+//! A node keeps its clients while it can tell that no other has a leader: during an election, or when so many nodes
+//! refuse connections that no majority is left. Frozen, switched-off or loading nodes look like a partition, and a
+//! firewall that rejects connections looks like stopped nodes. A loading node knows nothing of the others, so it sends
+//! its clients away even when the whole cluster restarts.
 
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 

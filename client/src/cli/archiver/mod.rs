@@ -1,5 +1,9 @@
 //! `backup --follow`, the *archiver*, and `backup --forget`. [`apexkv_client::archive`] describes the files.
 //!
+//! Times come from the archiver's own clock, and it looks four times a second. Changes that it fetches late have exact
+//! revisions, but no times. Two restores of one file without `--now` have the same cluster id, so the second needs a
+//! new directory.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `follower` | fetches the changes of one cluster, and decides when a base is due |

@@ -1,6 +1,10 @@
 //! Runs the COMMAND of `lock`, `elect`, `register` and `watch` in a process group of its own, which never outlives this
 //! process.
 //!
+//! INT, TERM, HUP, QUIT, USR1, USR2 and WINCH go to the group. If this process is killed or stopped, a guard process
+//! ends the group before the lease can expire. Ctrl-Z suspends the renewals too. A process that leaves the group, or
+//! runs as another user, escapes all this, and only the fencing token protects against it.
+//!
 //! | file | what it does |
 //! |---|---|
 //! | `supervisor` | waits for the group, forwards signals, and ends the group if its lease is not renewed |

@@ -8,6 +8,9 @@
 //!
 //! A key exists until an entry removes it. So calls see a key whose TTL has just passed, as etcd's do.
 //!
+//! etcd lets a Txn put a key and also delete it, if the delete has no end or is nested. Here that gives one event, and
+//! is a `duplicate key` if the Txn has a range, `prev_kv`, `ignore_value` or `ignore_lease`.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `context` | what the caller supplies for a reply |

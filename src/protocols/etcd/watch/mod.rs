@@ -1,6 +1,9 @@
 //! The Watch service. A call is a stream with any number of watches, each a range and a position in the history (see
 //! [`crate::watch`]). Events are read only when the transport polls, so a slow client costs one message of memory.
 //!
+//! Unlike in etcd, a watch on one existing key that has not changed since before its start revision is never compacted,
+//! and the watch id -1 is refused. A stream whose client has closed its sending side ends after its last watch.
+//!
 //! | file | contents |
 //! |---|---|
 //! | this one | the [`Call`], and how other threads wake or evict it |

@@ -10,6 +10,10 @@
 //!
 //! The timeout never interrupts an attempt.
 //!
+//! A client that disconnects while it waits pops nothing, unless 16 KiB or more of later requests hide the
+//! disconnection. One that waits for several keys gets WRONGTYPE if an earlier key has changed its type when a later
+//! one is filled.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `attempt` | one attempt, and which of its replies reach the client |
