@@ -2,7 +2,7 @@
 """Runs the examples of the README and of "Getting started" as a reader would type them, and compares their output.
 
 In a `console` block, lines that begin with `$ ` are commands, and the others their output, in which `…` matches any text. `sh` blocks have
-only commands. A command whose comment says "until Ctrl-C" keeps running to the end of its page.
+only commands. A command whose comment says "until Ctrl-C" keeps running until the next such command, or the end of its page.
 
 The pages run in a scratch folder, on free ports instead of the default ones, and with binaries that are already built.
 """
@@ -88,6 +88,7 @@ class Terminal:
 
     def localise(self, command: str) -> str:
         command = re.sub(r"\b900([123])\b", lambda port: str(self.first_port + 999 + int(port[1])), command)
+        command = command.replace("localhost:8001", f"localhost:{self.first_port}")
         # This script is a part of `make check`.
         command = command.replace("make check", "make --dry-run check")
         return command.replace("make cluster", f"make cluster ARGS='--base-port {self.first_port}'")
@@ -102,7 +103,7 @@ class Terminal:
 
     @contextmanager
     def run_until_interrupt(self, example: Example) -> Iterator[None]:
-        """Starts the cluster of a page, waits until it says that it is ready, and finally presses Ctrl-C."""
+        """Starts a node or a cluster, waits until it says that it is ready, and finally presses Ctrl-C."""
         log = self.folder / "cluster.log"
         with log.open("w") as output:
             process = subprocess.Popen(
@@ -111,7 +112,8 @@ class Terminal:
             )
         try:
             deadline = time.monotonic() + TIMEOUT
-            while not all(matches(expected, log.read_text("utf-8")) for expected in (example.output, "…ready;…")):
+            ready = "…ready;…" if example.command.startswith("make") else "…ready id=…"
+            while not all(matches(expected, log.read_text("utf-8")) for expected in (example.output, ready)):
                 if process.poll() is not None or time.monotonic() > deadline:
                     sys.exit(f"$ {example.command}\nexpected:\n{example.output}\ngot:\n{log.read_text('utf-8')}")
                 time.sleep(0.05)
@@ -145,11 +147,13 @@ def main() -> None:
         with ExitStack() as stack:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             terminal = Terminal(folder, options.binaries.resolve(), stack.enter_context(free_ports()))
+            running = stack.enter_context(ExitStack())
             for example in examples((ROOT / page).read_text("utf-8")):
                 if example.needs_redis_client and not options.redis_clients:
                     continue
                 if "until Ctrl-C" in example.command:
-                    stack.enter_context(terminal.run_until_interrupt(example))
+                    running.close()
+                    running.enter_context(terminal.run_until_interrupt(example))
                 else:
                     check(terminal, example)
                 print(f"ok {page}: {example.command.splitlines()[0]}", flush=True)

@@ -43,8 +43,8 @@
 //!
 //! It may also hold operation 9, which stores a value with its type: code u8, key length u32, value length u32, expiry
 //! time u64, type u8, a CRC u32 of the operation's other bytes, a collection id u64 (unless the type is 0 or 1), key,
-//! value. The server's `docs/storage-format.md` lists the types, and the system keys that hold the elements of
-//! collections and the other Redis databases.
+//! value. The server's `docs/contributing/storage-format.md` lists the types, and the system keys that hold the
+//! elements of collections and the other Redis databases.
 //!
 //! A *time record* sets the system key `ff "apexkv" 00 09 "backup-time"` to the cluster's clock and the Unix time of
 //! the state (u64 each, in ms). It counts only if its version is the index in the header.

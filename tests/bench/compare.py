@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares ApexKV with Redis, with Redis and two replicas, with etcd, and with an older build: `make bench-compare`.
 
-docs/benchmarks.md describes the method. The servers inherit the environment.
+docs/contributing/measuring.md describes the method. The servers inherit the environment.
 """
 
 import argparse

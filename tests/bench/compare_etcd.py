@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares ApexKV's etcd API with etcd, three nodes each, under the same clients: `make bench-etcd`.
 
-docs/benchmarks.md describes the method. The servers inherit the environment.
+docs/contributing/measuring.md describes the method. The servers inherit the environment.
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""The drill of docs/undo.md: BullMQ under load, FLUSHALL, find the moment, undo it."""
+"""The drill of docs/backup.md: BullMQ under load, FLUSHALL, find the moment, undo it."""
 
 import re
 import shlex
@@ -14,7 +14,7 @@ BACKLOG = 3000
 
 
 def commands_of_manual() -> list[str]:
-    section = (HERE.parents[1] / "docs" / "undo.md").read_text().split("\n## Undo an accident\n")[1].split("\n## ")[0]
+    section = (HERE.parents[1] / "docs" / "backup.md").read_text().split("\n## Undo an accident\n")[1].split("\n## ")[0]
     return re.findall(r"^ *\$ (.*)", section, re.M)
 
 

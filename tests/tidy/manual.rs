@@ -65,6 +65,6 @@ fn the_readme_links_to_every_page_of_the_manual() {
     let readme = read(&root().join("README.md"));
     let pages = super::files(&["docs"], "md");
     let unlisted: Vec<&String> =
-        pages.iter().map(|(name, _)| name).filter(|name| !readme.contains(&format!("]({name}) |"))).collect();
-    assert!(!pages.is_empty() && unlisted.is_empty(), "add these to the table in README.md: {unlisted:?}");
+        pages.iter().map(|(name, _)| name).filter(|name| !readme.contains(&format!("]({name})"))).collect();
+    assert!(!pages.is_empty() && unlisted.is_empty(), "add these to the manual in README.md: {unlisted:?}");
 }

@@ -1,5 +1,5 @@
 //! Exports: the actions 3 to 5 of [`Command::Backup`](super::Command::Backup). They read the keys that the user may
-//! read, from one state, as the JSON lines that `docs/migrating.md` specifies. A node of release 0.1.0 returns
+//! read, from one state, as the JSON lines that `docs/export-format.md` specifies. A node of release 0.1.0 returns
 //! `BAD_REQUEST`.
 //!
 //! | value | effect | payload of `OK` |

@@ -114,7 +114,7 @@ fn a_problem_that_comes_and_goes_is_logged_once() {
 
 #[test]
 fn the_manual_lists_every_cause() {
-    let manual = include_str!("../../../docs/monitoring.md");
+    let manual = include_str!("../../../docs/troubleshooting.md");
     for (cause, _) in CHECKS {
         assert!(manual.contains(&format!("\n| `{cause}` |")), "{cause}");
     }

@@ -1,4 +1,4 @@
-//! Writes the JSON lines of an export. `docs/migrating.md` specifies them, and `apexkv-client import` reads them.
+//! Writes the JSON lines of an export. `docs/export-format.md` specifies them, and `apexkv-client import` reads them.
 
 use crate::commands::contents::ExportedItem;
 use crate::commands::streams::contents::StreamItem;

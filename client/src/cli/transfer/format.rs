@@ -1,5 +1,5 @@
-//! Parses one line of an export; `docs/migrating.md` specifies it. An unknown field is an error, so that a misspelt TTL
-//! is not lost.
+//! Parses one line of an export; `docs/export-format.md` specifies it. An unknown field is an error, so that a misspelt
+//! TTL is not lost.
 
 use super::json::{self, WalkError, scalar};
 use super::parts::Parts;
