@@ -198,6 +198,53 @@ class Check:
         browser.click("#detail a", "Last")
         self.shows("a collection is paged", "#detail td:last-child", *map(str, range(951, 1000)))
 
+    def job_queues(self, node: Node) -> None:
+        browser, noon = self.browser, 1_781_524_800_000
+        node.send(
+            ["SELECT", 5],
+            ["HSET", "{app}:mail:meta", "version", 5],
+            ["XADD", "{app}:mail:events", "*", "jobId", 7],
+            ["RPUSH", "{app}:mail:wait", 8, 9],
+            ["ZADD", "{app}:mail:prioritized", 1, 10],
+            ["ZADD", "{app}:mail:delayed", noon * 4096, 7],
+            ["HSET", "{app}:mail:7", "data", '{"to":"ada"}', "timestamp", noon],
+            ["SADD", "_kombu.binding.tasks", "tasks\x06\x16\x06\x16tasks"],
+            ["RPUSH", "tasks\x06\x163", "task"],
+            ["SADD", "rq:queues", "rq:queue:low"],
+            ["ZADD", "rq:failed:low", 1, "id"],
+            ["SADD", "queues", "default"],
+            ["ZADD", "retry", 1, "job"],
+        )
+        browser.open(node.url + "/#queues?db=5")
+        none = "\N{EN DASH}"
+        rows = [
+            ["{app}:mail", "BullMQ", "3", "0", "1", "0"],
+            ["tasks", "Celery", "1", none, none, none],
+            ["all its queues", "Celery", none, "0", none, none],
+            ["low", "RQ", "0", "0", "0", "1"],
+            ["default", "Sidekiq", "0", none, none, none],
+            ["all its queues", "Sidekiq", none, none, "1", "0"],
+        ]
+        self.shows("a row for each job queue", "#jobs td", *(cell for row in rows for cell in row))
+        browser.click("#jobs td:nth-child(5) a")
+        self.says("a delayed job says when it is due", "#detail time", "2026-06-1")
+        browser.click("#detail td a", "7")
+        self.says("an id links to its job, whose JSON is indented", "#detail td", '{\n  "to": "ada"\n}')
+        self.says("a timestamp is readable", "#detail time", "2026-06-1")
+
+    def streams(self, node: Node) -> None:
+        read = "redis.call('XREADGROUP', 'GROUP', 'mail', 'ada', 'COUNT', 2, 'STREAMS', KEYS[1], '>') return 1"
+        for length in (3, 300):
+            key = f"events{length}"
+            entries = (["XADD", key, number + 1, "n", number] for number in range(length))
+            node.send(["SELECT", 5], *entries, ["XGROUP", "CREATE", key, "mail", 0], ["EVAL", read, 1, key])
+            self.browser.open(f"{node.url}/#queues?db=5&key={key}")
+            self.shows("a group with its lag", "#groups table:first-child td", "mail", "1", "2", str(length - 2))
+            self.shows("its pending entries", "#groups table + table td:first-child", "1-0", "2-0")
+            self.shows("the newest entries", "#detail > table td:first-child", *[f"{n}-0" for n in range(length, 0, -1)][:50])
+        self.browser.click("#detail a", "Last")
+        self.shows("the oldest entries", "#detail > table td:first-child", *(f"{n}-0" for n in range(50, 0, -1)))
+
     def locks(self, node: Node, etcd_port: int) -> None:
         def etcd(path: str, request: object) -> None:
             urllib.request.urlopen(f"http://{HOST}:{etcd_port}/v3/{path}", json.dumps(request).encode(), TIMEOUT_SECONDS).close()
@@ -206,6 +253,7 @@ class Check:
         browser.open(node.url + "/#locks")
         holder = node.lock("jobs/report")
         self.shows("a lock", cells, "jobs/report", "holds")
+        self.says("its holder", "#list tbody a", f"pid {holder.child.pid} on {socket.gethostname()}, asked at 2")
         waiter = node.lock("jobs/report")
         self.shows("its waiter", cells, "jobs/report", "holds", "", "waits")
         client = browser.texts("#list tbody a")[1]
@@ -244,6 +292,8 @@ class Check:
         self.hidden_tab()
         self.hostile_keys(follower)
         self.large_values(follower)
+        self.job_queues(follower)
+        self.streams(follower)
         self.locks(follower, etcd_ports[0])
         self.other_origins(follower, other)
         self.browser.open(follower.url + "/#slow")

@@ -1,12 +1,11 @@
 //! Pages of keys and of queues. Names are grouped into folders at `:` and `/`. A folder is counted and skipped by rank,
 //! so a page costs the same however many keys there are.
 
+use crate::admin::browse::jobs;
 use crate::admin::browse::names::resolve;
 use crate::admin::browse::reader::{Reader, ViewResult};
 use crate::admin::browse::scope::{Found, Scope};
 use crate::admin::browse::text::escape;
-use crate::commands::items::tag_of;
-use crate::keyspace::collection::window::Window;
 use crate::service::limits::{BROWSE_NAME_BYTES_MAX, BROWSE_NAMES_BYTES_MAX, BROWSE_ROWS_MAX};
 use crate::storage::index::subsets::Subset;
 use serde_json::{Value, json};
@@ -19,7 +18,9 @@ pub(super) fn keys(reader: &Reader<'_>) -> ViewResult {
 }
 
 pub(super) fn queues(reader: &Reader<'_>) -> ViewResult {
-    page(reader, Some(Subset::Queues), UNFOLDED_QUEUES_MAX)
+    let mut view = page(reader, Some(Subset::Queues), UNFOLDED_QUEUES_MAX)?;
+    view["jobs"] = jobs::view(reader)?;
+    Ok(view)
 }
 
 fn is_separator(byte: &u8) -> bool {
@@ -112,8 +113,7 @@ fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewR
 fn row(reader: &Reader<'_>, found: &Found) -> ViewResult {
     let mut length = 0;
     if found.located.kind().is_head() {
-        let key = reader.keys.stored_key(&found.name);
-        length = Window::read(reader.values, &key, tag_of, 0..0)?.map_or(0, |window| window.len);
+        length = reader.window(&found.name, 0)?.map_or(0, |window| window.len);
     }
     let mut row = reader.describe(&found.name, &found.located, length);
     row["preview"] = Value::from(reader.preview(found)?);

@@ -7,9 +7,12 @@
 //! | `scope` | the keys that a user may read |
 //! | `reader` | one request: its parameters and its budget |
 //! | `listing`, `value`, `leases` | the views: keys and queues; one key; leases and locks |
+//! | `jobs`, `groups` | the queues of job libraries; the consumer groups of a stream |
 //! | `text`, `names` | bytes as text; references to keys of any length |
 //! | `page.js`, `page.css` | the browser's part of the page |
 
+mod groups;
+mod jobs;
 mod leases;
 mod listing;
 mod names;
@@ -93,7 +96,8 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
         return Err(unavailable(STALE));
     }
     let applied = values.store.applied();
-    let mut view = view(&Reader::new(values, &permissions, &request.query)?)?;
+    let shared = status.member.get().map(|member| &*member.shared);
+    let mut view = view(&Reader::new(values, shared, &permissions, &request.query)?)?;
     // The view may show entries that were applied after a revocation.
     if !permissions.include(Need::User) || !permissions.hold_in(&values.store) {
         return Err(unavailable(CHANGED));

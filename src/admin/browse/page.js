@@ -89,6 +89,20 @@ function indented(escaped) {
     token == '{' || token == '[' ? (depth++, token + line()) : token == '}' || token == ']' ? (depth--, line() + token) : token == ',' ? ',' + line() : token == ':' ? ': ' : token).join('');
 }
 
+// Shows a number of seconds or milliseconds since 1970 as a local time, if it lies between 2017 and 2036.
+function moment(number) {
+  const ms = [number, number * 1000].find(ms => ms >= 1.5e12 && ms < 2.1e12);
+  return ms && h('time.faint', new Date(ms).toLocaleString('sv-SE'));
+}
+const DECIMAL = /^\d+(\.\d+)?$/;
+
+// Shows a value of a collection with its JSON indented, and a time beside each timestamp.
+function readable(escaped) {
+  const json = indented(escaped);
+  if (!json) return [data(escaped), DECIMAL.test(escaped) && moment(+escaped)];
+  return h('span.data', json.split(/( \d{10,13}(?:\.\d+)?,?$)/m).map((part, at) => [part, at % 2 == 1 && moment(parseFloat(part))]));
+}
+
 // ---- The URL
 
 const PARAMETERS = ['db', 'prefix', 'from', 'key', 'at', 'as'];
@@ -174,17 +188,22 @@ const keysView = page => [listing(page, 'key', [['Name'], ['Type', 'short'], ['S
   empty('No keys yet', 'Write one with `apexkv-client set greeting hello`, and it appears here.')),
   page.rows.length > 0 && h('p.note.faint.wide', prose('`/` prefix · `↑` `↓` move · `Enter` open · `←` up one folder · `Esc` close'))];
 
-// How job libraries name their keys, and what the names mean.
-const STATES = { wait: 'waiting', queue: 'waiting', wip: 'active', schedule: 'scheduled', retry: 'to retry' };
-const state = word => STATES[word] ?? word;
-const QUEUE_NAMES = [
-  [/^bull:.+:(wait|paused|active|prioritized|delayed|waiting-children|completed|failed|events|marker)$/, word => `BullMQ: ${state(word)}`],
-  [/^rq:(queue|wip|deferred|scheduled|finished|failed|canceled):/, word => `RQ: ${state(word)}`],
-  [/^(queue):|^(schedule|retry|dead)$/, (list, set) => `Sidekiq: ${state(list ?? set)}`],
-  [/^celery$|\\x06\\x16(\d)$/, priority => `Celery: ${priority ? 'priority ' + priority : 'waiting'}`],
-  [/^unacked_index$/, () => 'Celery: unacknowledged'],
-];
-const meaning = key => QUEUE_NAMES.map(([pattern, say]) => { const match = key.match(pattern); return match && say(...match.slice(1)); }).find(Boolean);
+const JOB_STATES = ['Waiting', 'Active', 'Delayed', 'Failed'];
+const SHARED = {
+  Celery: 'Celery counts prefetched and delayed tasks as active, for all its queues together, and keeps no failed ones here.',
+  Sidekiq: 'Sidekiq keeps active, delayed and dead jobs for all its queues together.',
+};
+
+function jobsCard({ rows, has_more }) {
+  const cell = (state, at) => !state?.count ? h('span.faint', state ? '0' : '–')
+    : h(JOB_STATES[at] == 'Failed' ? 'a.problem' : 'a', { href: toKey(state.key) }, grouped(state.count));
+  const columns = [['Queue'], ['Library', 'short.roomy.faint'], ...JOB_STATES.map(state => [state, 'number.jobs'])];
+  const shared = rows.filter(row => row.name == null).map(row => SHARED[row.library]).join(' ');
+  return rows.length > 0 && h('div', { id: 'jobs', 'data-id': 'jobs' },
+    h('div.card', h('div.bar', h('span', h('b', 'Job queues'), has_more && h('span.faint', ` · the first ${rows.length}; type a prefix of their keys to see others`))),
+      table(columns, rows.map(row => ['tr', row.library + row.name, row.name == null ? h('i.faint', 'all its queues') : keyName(row.name), row.library, ...row.states.map(cell)]))),
+    shared && note(shared));
+}
 
 // For each queue on the page, its lengths over the last seconds, as [time, length].
 let lengths = new Map();
@@ -198,10 +217,10 @@ function queuesView(page) {
   const queues = page.rows.filter(row => row.key != null), longest = Math.max(1, ...queues.map(row => row.size));
   const recent = row => (lengths.get(identity(row.key)) ?? []).filter(([time]) => time > page.at - 6000 && time < page.at);
   lengths = new Map(queues.map(row => [identity(row.key), [...recent(row), [page.at, row.size]]]));
-  return [listing(page, 'queue', [['Name'], ['Type', 'short.roomy'], ['Length', 'number'], ['', 'medium.wide'], ['Change', 'number'], ['Looks like', 'medium.wide.faint']],
-    row => [badge(row.type), grouped(row.size), h('progress', { max: longest, value: row.size, 'aria-hidden': true }), trend(row), meaning(row.key)],
+  return [jobsCard(page.jobs), listing(page, 'queue', [['Name'], ['Type', 'short.roomy'], ['Length', 'number'], ['', 'medium.wide'], ['Change', 'number']],
+    row => [badge(row.type), grouped(row.size), h('progress', { max: longest, value: row.size, 'aria-hidden': true }), trend(row)],
     empty('No queues', 'Lists, sorted sets and streams appear here, such as those of Celery, RQ, Sidekiq and BullMQ. Try `redis-cli rpush jobs first`.')),
-    page.rows.length > 0 && note('All lists, sorted sets and streams. An empty list or sorted set does not exist, so a drained queue is not listed.')];
+    page.rows.length > 0 && note('All lists, sorted sets and streams. An empty list or sorted set does not exist, so it is not listed here.')];
 }
 
 function locksView(page) {
@@ -210,7 +229,7 @@ function locksView(page) {
       keyLink(client.key, data(client.preview || client.lease)), client.owner, client.token, ttl(client.ttl_ms)]),
     ...lock.count > lock.clients.length ? [['tr', '\\/' + lock.lock, !lock.clients.length && keyName(lock.lock), '',
       h('span.faint', lock.clients.length ? `and ${grouped(lock.count - lock.clients.length)} more` : `${grouped(lock.count)} or more clients, too many to find the holder`)]] : []]);
-  const columns = [['Lock'], ['State', 'short'], ['Client'], [page.state.has_users && 'User', 'number.wide'], ['Token', 'number.wide'], ['Expires in', 'number.roomy']];
+  const columns = [['Lock'], ['State', 'short'], ['Client', 'wraps.stages'], [page.state.has_users && 'User', 'number.wide'], ['Token', 'number.wide'], ['Expires in', 'number.roomy']];
   return [h('div.card', h('div.bar', h('span', crumbs('All locks'), h('span.faint', ' · ' + (page.has_more ? `the first ${page.rows.length}; type a prefix to see others` : counted(page.rows.length, 'lock'))))),
     rows.length ? table(columns, rows) : empty(route.prefix ? 'No lock with this prefix is held' : page.state.reads_all ? 'No lock is held' : 'No lock that you may read is held',
       'Locks and elections of ApexKV and of etcd clients appear here. Try `apexkv-client lock demo -- sleep 60`.')),
@@ -260,12 +279,28 @@ function stringValue({ text: escaped }, at, isWhole) {
   return [choice, form == 'hex' ? h('pre.hex', hexDump(escaped, at)) : h('pre', form == 'json' ? h('span.data', json) : data(escaped, ['\\\\', '\\n', '\\t']))];
 }
 
-function itemsValue(type, { items }, at) {
-  const fields = item => [item.values.flatMap((value, at) => at % 2 ? [] : h('div', h('span.faint', data(value), ': '), data(item.values[at + 1]))), item.has_more && h('span.faint', 'and more fields')];
-  const content = item => !item.values.length ? h('span.faint', `${bytes(item.bytes)}, too large for this page; read it with redis-cli`) : type == 'stream' ? fields(item) : data(item.values[0]);
-  const [label, value] = { hash: ['Field', 'Value'], list: ['Index', 'Item'], set: ['', 'Member'], zset: ['Score', 'Member'], stream: ['Id', 'Fields'] }[type];
+function groupsValue(groups) {
+  if (groups === null) return h('div.bar.faint', { 'data-id': 'groups' }, 'The groups are too many, or change too fast, to be shown. Use XINFO GROUPS.');
+  if (!groups?.total) return null;
+  const pending = groups.rows.flatMap(group => group.oldest.map(([id, consumer, idle, deliveries]) =>
+    ['tr', group.name + id, data(id), [data(group.name), ' · ', data(consumer)], duration(idle), grouped(deliveries)]));
+  return h('div', { id: 'groups', 'data-id': 'groups' },
+    table([[groups.total > groups.rows.length ? `The first of ${grouped(groups.total)} groups` : 'Group'], ['Consumers', 'number.jobs'], ['Pending', 'number.jobs'], ['Lag', 'number.jobs']],
+      groups.rows.map(group => ['tr', group.name, data(group.name), grouped(group.consumers), grouped(group.pending), group.lag == null ? 'unknown' : grouped(group.lag)])),
+    pending.length > 0 && table([['Oldest pending', 'label'], ['With', 'wraps'], ['For', 'number.jobs'], ['Deliveries', 'number.jobs']], pending));
+}
+
+function itemsValue(type, { items, job_prefix: prefix }, at) {
+  // RQ appends the id of an execution to that of an active job.
+  const job = id => h('a', { href: toKey(prefix + (route.key.startsWith('rq:wip:') ? id.split(':')[0] : id)) }, data(id));
+  const show = (value, isId) => prefix && isId ? job(value) : readable(value);
+  // The score of a delayed job of BullMQ has a counter in its last 12 bits.
+  const due = label => type != 'hash' && moment(parseFloat(label) / (prefix && route.key == prefix + 'delayed' ? 4096 : 1));
+  const fields = item => [item.values.flatMap((value, at) => at % 2 ? [] : h('div', h('span.faint', data(value), ': '), show(item.values[at + 1], value == 'jobId'))), item.has_more && h('span.faint', 'and more fields')];
+  const content = item => !item.values.length ? h('span.faint', `${bytes(item.bytes)}, too large for this page; read it with a client`) : type == 'stream' ? fields(item) : show(item.values[0], true);
+  const [label, value] = { hash: ['Field', 'Value'], list: ['Index', 'Item'], set: ['', 'Member'], zset: ['Score', 'Member'], stream: ['Id, newest first', 'Fields'] }[type];
   return table([[label, items[0].label == null ? 'index.faint' : 'label.wraps'], [value, 'wraps']],
-    items.map((item, index) => ['tr', type == 'stream' || type == 'hash' ? item.label : item.values[0], item.label == null ? grouped(at + index) : data(item.label), content(item)]));
+    items.map((item, index) => ['tr', type == 'stream' || type == 'hash' ? item.label : item.values[0], item.label == null ? grouped(at + index) : [data(item.label), due(item.label)], content(item)]));
 }
 
 // `loaded` is the last reply that had the value. A huge value is loaded again only on request, so it may be older than `key`.
@@ -285,7 +320,7 @@ function detailView({ key, loaded, error }) {
   const steps = isPaged && h('span.steps', to('« First', 0, at > 0), to('‹ Previous', Math.max(0, at - value.step), at > 0), to('Next ›', end, end < total), to('Last »', last, end < total));
   return [title, h('dl', facts.filter(Boolean).map(([term, fact]) => h('div', h('dt', term), h('dd', fact)))),
     key.version != loaded.version && h('div.bar.open', { 'data-id': 'outdated' }, 'This large value has changed.', h('button', { id: 'reload', type: 'button' }, 'Load it again')),
-    (choice || isPaged) && h('div.bar', { 'data-id': 'steps' }, choice, range, steps), body];
+    groupsValue(key.groups), (choice || isPaged) && h('div.bar', { 'data-id': 'steps' }, choice, range, steps), body];
 }
 
 // ---- Loading

@@ -5,15 +5,26 @@ use crate::admin::browse::scope::{Found, Scope};
 use crate::admin::browse::text::{escape_start, unescape};
 use crate::admin::http::HttpResponse;
 use crate::admin::query::Query;
+use crate::commands;
+use crate::commands::items::tag_of;
 use crate::error::Error;
+use crate::keyspace::args::Args;
+use crate::keyspace::collection::window::Window;
+use crate::keyspace::snapshot::SnapshotView;
+use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::limits::{BROWSE_PREVIEW_BYTES, BROWSE_READ_BYTES_MAX, BROWSE_SMALL_VALUE_BYTES};
+use crate::service::reply::Reply;
+use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::reserved::{DATABASE_COUNT, lease_in, lease_key};
 use crate::storage::index::state::Located;
 use crate::storage::index::subsets::Subset;
 use serde_json::{Value, json};
 use std::cell::Cell;
+
+/// How often a command is tried while its collection changes.
+const ATTEMPTS: usize = 4;
 
 /// The JSON of a view, or the error response.
 pub(super) type ViewResult<T = Value> = Result<T, HttpResponse>;
@@ -29,6 +40,8 @@ impl From<Error> for HttpResponse {
 
 pub(super) struct Reader<'a> {
     pub(super) values: &'a Values,
+    /// `None` until this node is a member.
+    shared: Option<&'a SharedState>,
     pub(super) permissions: &'a Permissions,
     pub(super) query: &'a Query,
     /// The readable keys of the requested database.
@@ -46,7 +59,12 @@ fn number(query: &Query, name: &str) -> ViewResult<u64> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(values: &'a Values, permissions: &'a Permissions, query: &'a Query) -> ViewResult<Reader<'a>> {
+    pub(super) fn new(
+        values: &'a Values,
+        shared: Option<&'a SharedState>,
+        permissions: &'a Permissions,
+        query: &'a Query,
+    ) -> ViewResult<Reader<'a>> {
         let Some(database) = u8::try_from(number(query, "db")?).ok().filter(|database| *database < DATABASE_COUNT)
         else {
             return Err(HttpResponse::text(
@@ -55,7 +73,7 @@ impl<'a> Reader<'a> {
             ));
         };
         let keys = Scope::new(&values.store, permissions, database);
-        Ok(Reader { values, permissions, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
+        Ok(Reader { values, shared, permissions, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
     }
 
     pub(super) fn number(&self, name: &str) -> ViewResult<u64> {
@@ -75,6 +93,32 @@ impl<'a> Reader<'a> {
         (0..DATABASE_COUNT)
             .map(|database| Scope::new(&self.values.store, self.permissions, database).with_subset(subset).count())
             .collect()
+    }
+
+    /// Returns a key with its first `count` items, if it exists and is readable.
+    pub(super) fn window(&self, name: &[u8], count: usize) -> ViewResult<Option<Window>> {
+        if !self.keys.covers(name) {
+            return Ok(None);
+        }
+        Ok(Window::read(self.values, &self.keys.stored_key(name), tag_of, 0..count as u64)?)
+    }
+
+    /// Runs a read command of one key, with the user's permissions. Returns `None` if it fails, or is not small.
+    pub(super) fn command(&self, parts: &[&[u8]]) -> Option<Reply<'static>> {
+        let command = commands::find(parts[0]).expect("the browser names known commands");
+        let mut args = Args::from_parts(parts);
+        args.database = self.keys.database;
+        for _ in 0..ATTEMPTS {
+            // A read needs no check of the feature level: it finds only what that has allowed.
+            let mut view = SnapshotView::new(self.values, 0, u32::MAX, None);
+            let mut txn = Txn::new(&mut view, self.permissions, self.shared?);
+            txn.is_probe = true;
+            match command.call(&mut txn, &args).and_then(|reply| txn.detach(reply)) {
+                Err(Stop::KeyBusy(_)) => {}
+                reply => return reply.ok().filter(|reply| self.spend(reply.memory())),
+            }
+        }
+        None
     }
 
     /// Charges a read that verifies `bytes`. Returns false if the request cannot afford it.

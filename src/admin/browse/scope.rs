@@ -64,7 +64,7 @@ fn readable_prefixes(permissions: &Permissions) -> Vec<&[u8]> {
 #[derive(Clone)]
 pub(super) struct Scope<'a> {
     store: &'a Store,
-    database: u8,
+    pub(super) database: u8,
     subset: Option<Subset>,
     /// Ascending and disjoint.
     ranges: Vec<KeyRange>,

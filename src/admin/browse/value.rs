@@ -6,6 +6,7 @@
 use crate::admin::browse::names::resolve;
 use crate::admin::browse::reader::{Reader, ViewResult};
 use crate::admin::browse::text::{escape, escape_start};
+use crate::admin::browse::{groups, jobs};
 use crate::admin::http::HttpResponse;
 use crate::commands::items::{self, Bytes, tag_of};
 use crate::keyspace::collection::Element;
@@ -34,6 +35,9 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
     let ranks = at..at.saturating_add(BROWSE_ITEMS_MAX);
     let Some(Window { head, len, elements }) = Window::read(reader.values, &key, tag_of, ranks)? else { return absent };
     let mut view = reader.describe(&name, &head, len);
+    if head.kind().value_type == ValueType::Stream {
+        view["groups"] = groups::view(reader, &name);
+    }
     let is_large_string = !head.kind().is_head() && head.value_bytes as usize > BROWSE_LIVE_VALUE_BYTES;
     if head.version == known || (known > 0 && is_large_string) {
         return Ok(view);
@@ -44,6 +48,7 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
     if head.kind().is_head() {
         let items = elements.into_iter().map(|element| item(reader, head.kind().value_type, element));
         view["value"] = json!({ "step": BROWSE_ITEMS_MAX, "items": items.collect::<ViewResult<Vec<_>>>()? });
+        view["value"]["job_prefix"] = json!(jobs::job_prefix(reader, &name).map(escape));
     } else {
         let length = u64::from(head.value_bytes);
         let start = at.min(length) as u32;

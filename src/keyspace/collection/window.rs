@@ -21,7 +21,8 @@ pub(crate) struct Window {
 
 impl Window {
     /// Looks up a stored key. `tag_of` gives the first byte of the keys of the wanted elements, if they share one, and
-    /// `ranks` counts among those. The caller must check permissions, and keep `ranks` short.
+    /// `ranks` counts among those, in a stream from the newest entry. The caller must check permissions, and keep
+    /// `ranks` short.
     pub(crate) fn read(
         values: &Values,
         key: &[u8],
@@ -32,14 +33,25 @@ impl Window {
         let Some(head) = index.lookup(key) else { return Ok(None) };
         let kind = head.kind();
         let tags = tag_of(kind.value_type).map_or(0..u8::MAX, |tag| tag..tag + 1);
+        let is_reversed = kind.value_type == ValueType::Stream;
         if kind.collection > 0 {
             let rank_of_tag = |tag: u8| index.rank(&[&element_prefix(kind.collection)[..], &[tag]].concat());
             let start = rank_of_tag(tags.start);
             let end = rank_of_tag(tags.end);
-            let found = index.range(start.saturating_add(ranks.start)..end.min(start.saturating_add(ranks.end)));
-            let elements =
-                found.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) });
-            return Ok(Some(Window { head, len: end - start, elements: elements.collect() }));
+            let len = end - start;
+            let ranks = ranks.start.min(len)..ranks.end.min(len);
+            let found = if is_reversed {
+                index.range(end - ranks.end..end - ranks.start)
+            } else {
+                index.range(start + ranks.start..start + ranks.end)
+            };
+            let mut elements: Vec<_> = found
+                .map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) })
+                .collect();
+            if is_reversed {
+                elements.reverse();
+            }
+            return Ok(Some(Window { head, len, elements }));
         }
         drop(index);
         let mut bytes = Vec::new();
@@ -51,6 +63,9 @@ impl Window {
         // The fields of a small hash keep the order in which they were added, as in HGETALL.
         if kind.value_type != ValueType::Hash {
             all.sort_unstable();
+        }
+        if is_reversed {
+            all.reverse();
         }
         let elements =
             all.iter().take(ranks.end as usize).skip(ranks.start as usize).copied().map(Element::inline).collect();
