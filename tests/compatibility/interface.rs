@@ -54,7 +54,7 @@ pub(crate) fn command_line(program: &Path, words: &[&str]) -> Facts {
         let mut add = |fact: String| facts.extend([format!("{scope}: {fact}")]);
         if indent == 0 {
             section = text;
-        } else if section == "Commands:" {
+        } else if section == "Commands:" || section.ends_with(" commands:") {
             if indent == 2 && first != "help" {
                 facts.extend(command_line(program, &[words, &[first]].concat()));
             }

@@ -3,6 +3,7 @@
 
 use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
+use super::help;
 use super::output::{Format, warn};
 use super::transfer::{ExportArguments, ImportArguments};
 use super::users::UserArguments;
@@ -16,18 +17,19 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+const EXIT_CODES: &str = "Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader \
+    or only BUSY until the timeout; 5 not logged in or permission denied; 6 outcome unknown (the write may have taken \
+    effect); 7 local I/O; 8 lock not acquired within --wait; 9 lock or lease lost; 130 Ctrl-C. lock, elect and register \
+    pass on the exit code of their COMMAND.";
+
 /// Command-line client for an ApexKV cluster.
 ///
 /// Any one endpoint of the cluster is enough: the client finds the leader, and finds it again after a failover.
-///
-/// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until
-/// the timeout; 5 not logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O;
-/// 8 lock not acquired within --wait; 9 lock or lease lost; 130 Ctrl-C. lock, elect and register pass on the exit code
-/// of their COMMAND.
 #[derive(Debug, Parser)]
 #[command(
     name = "apexkv-client",
     version,
+    after_long_help = EXIT_CODES,
     max_term_width = 110,
     subcommand_required = true,
     arg_required_else_help = true
@@ -59,7 +61,10 @@ pub(crate) enum Command {
     /// Store a value; prints its version, except with --keep-ttl
     #[command(alias = "put")]
     Set(SetArguments),
-    /// Print the value of a key, byte for byte (a newline is added only on a terminal)
+    /// Print the value of a key of any type
+    ///
+    /// A string is printed byte for byte; a newline is added only on a terminal. A collection has a line for each item,
+    /// with TABs between its parts, escaped with backslashes. Only the leader answers for a collection.
     Get {
         /// The key
         key: OsString,
@@ -521,7 +526,9 @@ const ETCD_HINTS: [(&str, &str); 6] = [
 impl Arguments {
     /// Parses the command line. Exits the process on a usage error.
     pub(crate) fn read() -> Arguments {
-        let mut command = Arguments::command();
+        let command = Arguments::command();
+        let template = help::template(&command);
+        let mut command = command.help_template(template);
         // These subcommands need no cluster, so invalid cluster settings in the environment must not stop them.
         if std::env::args_os().nth(1).is_some_and(|first| first == "man" || first == "completions") {
             command = command.mut_args(|arg| arg.env(Resettable::Reset));

@@ -62,6 +62,8 @@ pub(crate) enum CliError {
     LockLost(String),
     /// The reader of standard output has closed it.
     BrokenPipe,
+    /// An error that the code for the Redis protocol has classified.
+    Other { exit: Exit, status: &'static str, message: String },
 }
 
 impl From<Error> for CliError {
@@ -82,6 +84,7 @@ impl CliError {
     pub(crate) fn exit(&self) -> Exit {
         match self {
             CliError::BrokenPipe => Exit::Success,
+            CliError::Other { exit, .. } => *exit,
             CliError::WrongResult(_) => Exit::Failed,
             CliError::NotFound | CliError::NoLeader(_) => Exit::NotFound,
             CliError::NotAcquired(_) => Exit::NotAcquired,
@@ -100,6 +103,7 @@ impl CliError {
     pub(crate) fn status(&self) -> &'static str {
         match self {
             CliError::BrokenPipe => Status::Ok.name(),
+            CliError::Other { status, .. } => status,
             CliError::NotFound | CliError::NoLeader(_) => Status::NotFound.name(),
             CliError::NotAcquired(_) => "NOT_ACQUIRED",
             CliError::LockLost(_) => "LOST",
@@ -147,6 +151,7 @@ impl CliError {
         };
         match self {
             CliError::BrokenPipe => String::new(),
+            CliError::Other { message, .. } => message.clone(),
             CliError::NotFound => "key not found".to_owned(),
             CliError::NoLeader(name) => format!("the election {name} has no leader"),
             CliError::WrongResult(reason) | CliError::Unavailable(reason) => reason.clone(),

@@ -1,9 +1,11 @@
 //! The single-key commands.
 
 use super::args::{SetArguments, bytes};
+use super::cluster::ConnectionOptions;
 use super::exit::{CliError, Exit};
 use super::json::{self, Object};
 use super::output::Output;
+use super::transfer::Collection;
 use super::values::Ttl;
 use apexkv_client::protocol::LARGEST_VALUE;
 use apexkv_client::{Client, Error, KeyState, Transacted, Transaction, When};
@@ -116,16 +118,21 @@ pub(crate) fn compare_and_set(
 }
 
 pub(crate) fn get(
+    options: &ConnectionOptions,
     client: &mut Client,
     output: &mut Output,
     key: &OsStr,
     max_age: Option<Duration>,
 ) -> Result<Exit, CliError> {
-    let value = match max_age {
-        Some(max_age) => client.get_recent(bytes(key), max_age)?.map(|(_, value)| value),
-        None => client.get(bytes(key))?,
+    let found = match max_age {
+        Some(max_age) => client.get_recent(bytes(key), max_age).map(|found| found.map(|(_, value)| value)),
+        None => client.get(bytes(key)),
     };
-    let value = value.ok_or(CliError::NotFound)?;
+    if matches!(&found, Err(Error::Refused { message, .. }) if message.starts_with("WRONGTYPE")) {
+        let collection = Collection::fetch(options, client, bytes(key))?;
+        return collection.print(output, key_object(client, key));
+    }
+    let value = found?.ok_or(CliError::NotFound)?;
     if output.is_json() {
         let mut object = key_object(client, key);
         json::put_bytes(&mut object, "value", &value);

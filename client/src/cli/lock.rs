@@ -1,4 +1,4 @@
-//! The commands `lock`, `elect` and `leader`. An election is a lock whose key has a value.
+//! The commands `lock`, `elect` and `leader`. An election is a lock whose value the user chooses.
 
 use super::args::{ElectArguments, LockArguments, bytes};
 use super::exit::{CliError, Exit};
@@ -7,14 +7,16 @@ use super::json;
 use super::output::{Output, warn};
 use super::signals::Interruptible;
 use apexkv_client::text::escape;
-use apexkv_client::{Cancel, Client, Error, Lock, LockOptions};
+use apexkv_client::{Cancel, Client, Error, Lock, LockOptions, Pair};
 use serde_json::json;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// How often a holder without a COMMAND looks for an interrupt.
 const TICK: Duration = Duration::from_millis(50);
+/// A holder with a longer value is named by its key.
+const LABEL_BYTES_MAX: usize = 200;
 
 /// What `lock` and `elect` have in common.
 struct LockRequest<'a> {
@@ -25,16 +27,30 @@ struct LockRequest<'a> {
     command: &'a [OsString],
 }
 
-pub(crate) fn lock(client: &Client, output: &mut Output, arguments: &LockArguments) -> Result<Exit, CliError> {
+pub(crate) fn lock(client: &mut Client, output: &mut Output, arguments: &LockArguments) -> Result<Exit, CliError> {
     let LockArguments { name, ttl, wait, slots, or_skip, command } = arguments;
-    let options = LockOptions::new(bytes(name)).slots(*slots as usize);
+    let options = LockOptions::new(bytes(name)).slots(*slots as usize).value(this_process().as_bytes());
     match run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command }) {
         Err(CliError::NotAcquired(_)) if *or_skip => Ok(Exit::Success),
         result => result,
     }
 }
 
-pub(crate) fn elect(client: &Client, output: &mut Output, arguments: &ElectArguments) -> Result<Exit, CliError> {
+/// Returns the value of a lock's key. A change would end the lock, so it has the time of the request.
+fn this_process() -> String {
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let now = humantime::format_rfc3339_seconds(SystemTime::now());
+    format!("pid {} on {}, asked at {now}", std::process::id(), host.display())
+}
+
+/// Describes the first holder of a lock, as far as it can still be found.
+fn other_client(client: &mut Client, name: &[u8]) -> String {
+    let Ok(Some(Pair { key, value, .. })) = client.leader(name) else { return "another client".to_owned() };
+    let label = if (1..=LABEL_BYTES_MAX).contains(&value.len()) { value } else { key };
+    format!("another client ({})", escape(&label))
+}
+
+pub(crate) fn elect(client: &mut Client, output: &mut Output, arguments: &ElectArguments) -> Result<Exit, CliError> {
     let ElectArguments { name, value, ttl, wait, command } = arguments;
     let options = LockOptions::new(bytes(name)).value(bytes(value));
     run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command })
@@ -62,12 +78,12 @@ fn holder(key: &[u8], token: u64) -> json::Object {
     object
 }
 
-fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result<Exit, CliError> {
+fn run(client: &mut Client, output: &mut Output, request: LockRequest<'_>) -> Result<Exit, CliError> {
     let LockRequest { name, options, ttl, wait, command } = request;
-    let name = String::from_utf8_lossy(name);
     let interruptible = Interruptible::new();
     let lock = acquire(client, options, ttl, wait, &interruptible.cancel)
-        .map_err(|error| acquire_error(error, &name, wait))?;
+        .map_err(|error| acquire_error(client, error, name, wait))?;
+    let name = String::from_utf8_lossy(name);
     let lost = |reason: String| CliError::LockLost(format!("lost {name}: {reason}"));
     let exit = if command.is_empty() {
         hold(output, &lock, &interruptible.cancel)?;
@@ -116,15 +132,18 @@ fn run(client: &Client, output: &mut Output, request: LockRequest<'_>) -> Result
 }
 
 /// Explains why the wait for the lock `name` failed.
-fn acquire_error(error: Error, name: &str, wait: Option<Duration>) -> CliError {
+fn acquire_error(client: &mut Client, error: Error, name: &[u8], wait: Option<Duration>) -> CliError {
+    let mut holder = || other_client(client, name);
+    let name = String::from_utf8_lossy(name);
     match error {
         Error::NotAcquired { .. } if wait == Some(Duration::ZERO) => {
-            CliError::NotAcquired(format!("{name} is held by another client"))
+            CliError::NotAcquired(format!("{name} is held by {}", holder()))
         }
         Error::NotAcquired { .. } if let Some(wait) = wait => {
             let wait = humantime::format_duration(wait);
             CliError::NotAcquired(format!(
-                "{name} is still held by another client after {wait}; raise --wait, or use --wait forever"
+                "{name} is still held by {} after {wait}; raise --wait, or use --wait forever",
+                holder()
             ))
         }
         // Nothing has run, so the exit code must not be that of a lost lock.

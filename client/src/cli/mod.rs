@@ -16,7 +16,7 @@
 //! | `lines`, `script` | read the lines of a file; those of `shell` and `txn` |
 //! | `words` | splits the lines of `shell` and `txn` |
 //! | `secret_file` | writes a new secret to a file |
-//! | `manual` | generates man pages and completion scripts |
+//! | `help`, `manual` | lay out `--help`; generate man pages and completion scripts |
 //! | `output` | prints results and errors as text, or as JSON with `json`; no other file writes to standard output |
 //! | `exit` | defines errors and exit codes |
 
@@ -29,6 +29,7 @@ mod check;
 mod cluster;
 mod delete;
 mod exit;
+mod help;
 mod job;
 mod json;
 mod keys;
@@ -133,7 +134,7 @@ fn execute(
     match command {
         Command::Check => check::run(client, output),
         Command::Set(options) => keys::set(client, output, options),
-        Command::Get { key, max_age } => keys::get(client, output, key, *max_age),
+        Command::Get { key, max_age } => keys::get(&arguments.cluster, client, output, key, *max_age),
         Command::Getv { key, ttl } => keys::get_versioned(client, output, key, *ttl),
         Command::Ttl { key } => keys::time_to_live(client, output, key),
         Command::Expire { key, ttl, condition } => keys::expire(client, output, key, *ttl, condition.as_deref()),

@@ -60,7 +60,7 @@ fn the_command_gets_the_token_and_others_wait_or_give_up() {
         let refused = locked(&node, flags, "echo ran");
         assert_eq!(refused.next_line(), None);
         let (code, errors) = refused.finish();
-        assert_eq!((code, errors.contains("held by another client")), (expected, expected == 8), "{errors}");
+        assert_eq!((code, errors.contains("held by another client (pid ")), (expected, expected == 8), "{errors}");
     }
     let interrupted = locked(&node, &["--ttl", "1h"], "echo ran");
     wait_until("it waits", || count_keys(&mut client, "job/") == 2);

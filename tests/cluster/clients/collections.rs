@@ -1,9 +1,11 @@
 //! Collections beyond their commands: what native clients see, and the largest entries.
 
+use crate::comparison::client::{client, expect, output_of};
 use crate::harness::node::TIMEOUT;
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, rounds, wait_for};
 use apexkv_client::ScanOptions;
+use serde_json::{Value, json};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -64,5 +66,29 @@ fn a_large_entry_is_atomic_for_readers_and_its_elements_are_collected() {
         wait_for("the elements are gone", TIMEOUT, || {
             node.http_get("/metrics").1.contains("\napexkv_orphaned_elements 0\n").then_some(())
         });
+    }
+}
+
+#[test]
+fn the_command_line_prints_every_type() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut redis = cluster.nodes[0].redis();
+    let get = |arguments: &[&str]| expect(output_of(&mut client(&cluster, arguments)), 0, "");
+    for (command, text, items) in [
+        (&["HSET", "hash", "f", "a\tb"][..], "f\ta\\tb\n", json!([{"field": "f", "value": "a\tb"}])),
+        (&["RPUSH", "list", "OK", ""], "OK\n\n", json!([{"value": "OK"}, {"value": ""}])),
+        (&["SADD", "set", "m"], "m\n", json!([{"member": "m"}])),
+        (&["ZADD", "zset", "inf", "m"], "m\tinf\n", json!([{"member": "m", "score": "inf"}])),
+        (
+            &["XADD", "stream", "1", "f", "v"],
+            "1-0\tf\tv\n",
+            json!([{"id": "1-0", "fields": [{"field": "f", "value": "v"}]}]),
+        ),
+    ] {
+        let key = command[1];
+        redis.call(command).expect("the node works");
+        assert_eq!(get(&["get", key]), text);
+        let object: Value = serde_json::from_str(&get(&["-o", "json", "get", key])).expect("JSON");
+        assert_eq!((&object["type"], &object["items"]), (&json!(key), &items));
     }
 }

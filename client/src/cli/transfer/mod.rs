@@ -9,11 +9,13 @@
 //! | `file`, `format`, `json` | read a file: the order of its lines; the fields of one; its syntax |
 //! | `redis`, `etcd` | read a running server |
 //! | `loader`, `batch`, `target` | cut records into batches; turn them into commands; send these until they are acknowledged |
+//! | `collection` | reads and prints one collection, for `get` |
 //! | `resp`, `socket` | the Redis protocol; TCP and TLS |
 //! | `stop`, `progress` | why an import ends early; the progress line |
 
 mod arguments;
 mod batch;
+mod collection;
 mod etcd;
 mod export;
 mod file;
@@ -32,5 +34,6 @@ mod stop;
 mod target;
 
 pub(crate) use arguments::{ExportArguments, ImportArguments};
+pub(crate) use collection::Collection;
 pub(crate) use export::export;
 pub(crate) use import::import;

@@ -52,3 +52,9 @@ impl From<Error> for Stop {
         CliError::Client(error).into()
     }
 }
+
+impl From<Stop> for CliError {
+    fn from(Stop { exit, status, message }: Stop) -> CliError {
+        CliError::Other { exit, status, message }
+    }
+}

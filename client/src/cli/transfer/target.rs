@@ -89,6 +89,24 @@ impl<'a> Target<'a> {
         Ok(Target { options, client, tls, connection: None, level, cluster_id, revision, is_sent: false })
     }
 
+    /// Runs a command that only reads. After a failover it is repeated, until `--timeout`.
+    pub(super) fn read(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
+        let began = Instant::now();
+        loop {
+            let failure = match self.open()?.map(|mut connection| connection.call(args)) {
+                Ok(Ok(Reply::Error(error))) if is_transient(&error) => error,
+                Ok(Ok(Reply::Error(error))) => return Err(Stop::from_reply("the cluster refused", &error)),
+                Ok(Ok(reply)) => return Ok(reply),
+                Ok(Err(error)) => describe(&error),
+                Err(failure) => failure,
+            };
+            if began.elapsed() > self.options.timeout {
+                return Err(Stop::unavailable(failure));
+            }
+            thread::sleep(RETRY_PAUSE);
+        }
+    }
+
     /// Sends a batch without waiting for the replies. [`Target::settle`] deals with a failure.
     pub(super) fn begin(&mut self, batch: &Batch) {
         self.is_sent = false;
