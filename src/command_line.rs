@@ -26,7 +26,7 @@ pub fn main() -> i32 {
 }
 
 fn run() -> Result<()> {
-    let settings = Settings::read(std::env::args_os().collect())?;
+    let settings = Settings::read(std::env::args_os().collect())?.or_trial()?;
     let flags = settings.flags();
     log_output::install(flags.log_level, flags.log_format)?;
     log_output::install_panic_hook();

@@ -88,7 +88,9 @@ class Terminal:
 
     def localise(self, command: str) -> str:
         command = re.sub(r"\b900([123])\b", lambda port: str(self.first_port + 999 + int(port[1])), command)
-        command = command.replace("localhost:8001", f"localhost:{self.first_port}")
+        peer, client, admin = (f"localhost:{self.first_port + offset}" for offset in OFFSETS)
+        ports = f"--listen-peer {peer} --listen-client {client} --advertise-client {client} --listen-admin {admin}"
+        command = command.replace("release/apexkv ", f"release/apexkv {ports} ")
         # This script is a part of `make check`.
         command = command.replace("make check", "make --dry-run check")
         return command.replace("make cluster", f"make cluster ARGS='--base-port {self.first_port}'")

@@ -315,6 +315,9 @@ pub(crate) struct ClusterArguments {
     /// Also serve the etcd API, at each node's peer port + 3000
     #[arg(long)]
     pub(crate) etcd: bool,
+    /// Show the nodes' whole log, and not only their warnings and errors
+    #[arg(long)]
+    pub(crate) verbose: bool,
     /// Parent of the nodes' data directories; existing data is reused
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub(crate) data_dir: PathBuf,

@@ -1,6 +1,7 @@
 //! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public.
 //! These flags are read through `Settings` instead.
 
+use crate::config::help;
 use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_duration, parse_size, split_address};
 use crate::error::{Error, Result};
 use crate::runtime::system;
@@ -276,7 +277,12 @@ pub(crate) fn listen_addresses<'a>(
 
 /// Returns the server's command line definition, with all flags.
 pub(crate) fn server_command() -> Command {
-    with_added_flags(Flags::command())
+    // The overview is also part of `-h`.
+    let template = format!("{}\n\n{{all-args}}{{after-help}}", help::OVERVIEW);
+    help::group_flags(with_added_flags(Flags::command()))
+        .long_about(help::OVERVIEW)
+        .help_template(template)
+        .after_help(help::SOURCES)
 }
 
 /// Adds these flags to a command that was built from [`Flags`] alone.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
 //! | `added_flags` | flags added after 0.1.0 |
+//! | `help` | the layout of `--help` |
 //! | `data_dir` | reads which node a data directory belongs to |
 //! | `own_id` | determines the node's id if `--id` is omitted |
 //! | `protection` | requires TLS and users on addresses that other machines can reach |
@@ -12,6 +13,7 @@
 
 pub(crate) mod added_flags;
 mod data_dir;
+mod help;
 pub mod own_id;
 pub(crate) mod preflight;
 pub mod protection;
@@ -44,7 +46,7 @@ pub const ROOT_SECRET: &str = "root.secret";
 
 /// A replicated, linearizable, fsync-durable key-value store.
 #[derive(Parser, Debug, Clone)]
-#[command(name = "apexkv", version, about, long_about = LONG_ABOUT, after_help = EXAMPLES)]
+#[command(name = "apexkv", version, about)]
 pub struct Flags {
     /// This node's id and peer address [default: the entry of --peers that is this machine]
     ///
@@ -305,32 +307,6 @@ fn levels() -> impl TypedValueParser<Value = log::LevelFilter> {
     PossibleValuesParser::new(["off", "error", "warn", "info", "debug", "trace"])
         .try_map(|level| level.parse::<log::LevelFilter>())
 }
-
-const LONG_ABOUT: &str = "A replicated, linearizable, fsync-durable key-value store whose Raft log is the database.\n\n\
-                          Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. Flags \
-                          win over the environment, and both over the file. Durations need a unit (250ms, 5s); sizes \
-                          may have one (64MiB; 64M and 64MB mean the same).";
-
-const EXAMPLES: &str = "Three nodes on one machine, one per terminal:\n  \
-    apexkv --id localhost:8001 --peers localhost:8002,localhost:8003\n  \
-    apexkv --id localhost:8002 --peers localhost:8001,localhost:8003\n  \
-    apexkv --id localhost:8003 --peers localhost:8001,localhost:8002\n\n\
-    Three machines: create certificates once, copy each node's directory to it, and run the same command on each:\n  \
-    apexkv certs nodes a.example:8001 b.example:8001 c.example:8001\n  \
-    apexkv --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls \\\n    \
-    --data-dir /var/lib/apexkv/data\n\n\
-    Test disk, names, network and limits before the first start, with the same flags:\n  \
-    apexkv doctor --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls\n\n\
-    Tools for the data directory of a stopped node (see apexkv check --help):\n  \
-    apexkv check DIR                                read every byte and report all corruption\n  \
-    apexkv dump DIR [--keys|--log] [-o text|json]   print the keys, or the log entry by entry\n  \
-    apexkv forget DIR PEER                          readmit a peer that is refused as an old copy\n  \
-    apexkv backup DIR FILE                          back up a survivor after permanent quorum loss\n  \
-    apexkv restore FILE [flags of the node]         create a member of a new cluster from a backup\n\n\
-    Tools for the directory of apexkv-client backup --follow:\n  \
-    apexkv timeline DIR                             show what can be restored, and find an accident\n  \
-    apexkv export DIR [PREFIX] --until TIME         print earlier keys, for apexkv-client import\n\n\
-    Files for systemd, Docker and Kubernetes: apexkv deploy --help";
 
 /// Validated settings. Where a field has the same name as a flag, use the field: it has the default applied.
 #[derive(Clone, Debug)]

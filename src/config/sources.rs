@@ -33,6 +33,8 @@ pub struct Settings {
     file: Option<ConfigFile>,
     /// Warnings about values that are valid but probably unintended.
     warnings: Vec<String>,
+    /// See [`Settings::or_trial`].
+    pub(crate) is_trial: bool,
 }
 
 /// A parsed config file.
@@ -83,7 +85,7 @@ impl Settings {
         let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
         let (matches, warnings) = parse(command);
         let Some(path) = matches.get_one::<PathBuf>("config") else {
-            return Ok(Settings { arguments, matches, file: None, warnings });
+            return Ok(Settings { arguments, matches, file: None, warnings, is_trial: false });
         };
         let text = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| input::decode(&bytes));
         let text = text.map_err(|error| {
@@ -96,7 +98,23 @@ impl Settings {
             command = command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()));
         }
         let (matches, warnings) = parse(&command);
-        Ok(Settings { matches, arguments, file: Some(file), warnings })
+        Ok(Settings { matches, arguments, file: Some(file), warnings, is_trial: false })
+    }
+
+    /// Returns the settings of a single node on this machine, if nothing says which node this is. Any sign of a
+    /// deployment prevents that: a node that lacks its peers must not found a cluster of its own.
+    pub(crate) fn or_trial(self) -> Result<Settings> {
+        let is_given =
+            |id: &str| self.matches.value_source(id).is_some_and(|source| source != ValueSource::DefaultValue);
+        if ["id", "peers", "data_dir", "config", "join", "tls_dir", "listen"].into_iter().any(is_given) {
+            return Ok(self);
+        }
+        let mut arguments = self.arguments.clone();
+        arguments.extend(["--id=localhost:8001", "--data-dir=data/single"].map(OsString::from));
+        if !is_given("browse") && !is_given("listen_admin") {
+            arguments.push("--browse".into());
+        }
+        Ok(Settings { is_trial: true, ..Settings::read(arguments)? })
     }
 
     /// Returns warnings about values that are valid but probably unintended.

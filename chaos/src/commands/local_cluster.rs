@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
         greeted: false,
         read_leases: arguments.read_leases,
     };
-    launcher.start_all(&data_dir)?;
+    launcher.start_all(&data_dir, arguments.verbose)?;
     let outcome = launcher.watch(&stop);
     launcher.stop_all(&data_dir);
     Ok(outcome)
@@ -90,7 +90,7 @@ impl Launcher {
         self.cluster.members()[node].id()
     }
 
-    fn start_all(&mut self, data_dir: &Path) -> Result<(), Error> {
+    fn start_all(&mut self, data_dir: &Path, is_verbose: bool) -> Result<(), Error> {
         self.say(format_args!(
             "starting {} nodes of {}, files in {}",
             self.watched.len(),
@@ -105,7 +105,7 @@ impl Launcher {
             let screen = Arc::clone(&self.screen);
             let spawned = thread::Builder::new()
                 .name(format!("output-{node}"))
-                .spawn(move || copy_lines(output, &prefix, &screen));
+                .spawn(move || copy_lines(output, &prefix, &screen, is_verbose));
             spawned.map_err(|error| Error::local("start a thread for a node's output", error))?;
         }
         Ok(())
@@ -162,12 +162,12 @@ impl Launcher {
     }
 
     fn report_status(&mut self, node: usize, status: &NodeStatus) {
-        if !self.watched[node].up {
-            let again = if self.watched[node].died { " again" } else { "" };
-            self.watched[node].up = true;
+        let is_back = self.watched[node].died && !self.watched[node].up;
+        self.watched[node].up = true;
+        if is_back {
             let pid = status.pid.map_or_else(|| "unknown".to_owned(), |pid| pid.to_string());
             self.say(format_args!(
-                "{} is up{again}: pid {pid}, clients at {}",
+                "{} is up again: pid {pid}, clients at {}",
                 self.id(node),
                 self.cluster.members()[node].client()
             ));
@@ -199,7 +199,7 @@ impl Launcher {
         }
         self.say("ready; Ctrl-C stops all nodes. In another terminal:");
         self.say(format_args!("    {}{endpoints} set greeting hello", client.display()));
-        self.say(format_args!("    {}{endpoints} get greeting", client.display()));
+        self.say(format_args!("    redis-cli -u redis://{} get greeting", self.cluster.members()[0].client()));
         let etcd = self.cluster.etcd_endpoints().join(",");
         if !etcd.is_empty() {
             self.say(format_args!("    etcdctl --endpoints {etcd} get greeting"));
@@ -234,11 +234,15 @@ impl Launcher {
 }
 
 /// Copies a node's output to the screen, line by line, until EOF.
-fn copy_lines(output: PipeReader, prefix: &str, screen: &Screen) {
+fn copy_lines(output: PipeReader, prefix: &str, screen: &Screen, is_verbose: bool) {
     let mut lines = BufReader::new(output);
     let mut line = Vec::new();
     while lines.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
-        screen.line(format_args!("{prefix} {}", String::from_utf8_lossy(&line).trim_end()));
+        let text = String::from_utf8_lossy(&line);
+        let is_routine = text.split(' ').nth(1) == Some("INFO");
+        if is_verbose || !is_routine {
+            screen.line(format_args!("{prefix} {}", text.trim_end()));
+        }
         line.clear();
     }
 }

@@ -145,3 +145,24 @@ fn a_file_is_read_again_only_as_a_whole() {
     write("id = \"a:1\"\nlog-level = \"debug\"\n");
     assert_eq!(settings.differences(&settings.read_again().expect("a good file")), ["log-level"]);
 }
+
+#[test]
+fn only_a_node_without_any_sign_of_a_deployment_runs_as_a_trial() {
+    let read = |flag: &str| {
+        Settings::read(["apexkv", flag].map(OsString::from).into()).and_then(Settings::or_trial).expect("valid flags")
+    };
+    let trial = read("--listen-etcd=localhost:2379");
+    assert!(trial.is_trial && trial.is_browsable());
+    assert_eq!(trial.own().expect("a whole configuration").data_dir, Path::new("data/single"));
+    assert!(!read("--listen-admin=0.0.0.0:10001").is_browsable());
+    for flag in ["--peers=", "--data-dir=d", "--config=/dev/null", "--join", "--tls-dir=tls", "--listen=::"] {
+        assert_eq!(read(flag).flags().id, None, "{flag}");
+    }
+}
+
+#[test]
+fn each_flag_has_a_group_in_the_help() {
+    for arg in server_command().get_arguments() {
+        assert!(arg.get_help_heading().is_some(), "{}", name(arg));
+    }
+}

@@ -1,0 +1,66 @@
+//! The layout of `apexkv --help`: examples, then the tools, then the flags in groups.
+
+use clap::Command;
+
+pub(super) const OVERVIEW: &str = "\
+A replicated key-value store that never loses an acknowledged write.
+
+One node, to try it; connect with `redis-cli -p 9001`:
+  apexkv
+
+Three machines: create certificates once, copy each node's directory to it, and start each alike:
+  apexkv certs nodes a.example:8001 b.example:8001 c.example:8001
+  apexkv --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls \\
+    --data-dir /var/lib/apexkv/data
+
+Set up (each tool has its own --help):
+  apexkv certs                     create a CA, and certificates for nodes and users
+  apexkv deploy                    print files for systemd, Docker and Kubernetes
+  apexkv doctor [FLAGS]            test disk, names, network and limits before the first start
+  apexkv man, apexkv completions   write man pages; print a completion script
+
+Recover from a backup:
+  apexkv timeline DIR              show what can be restored, and find an accident
+  apexkv export DIR --until TIME   print earlier keys, for apexkv-client import
+  apexkv restore FILE [FLAGS]      create a member of a new cluster
+
+Work on the data directory of a stopped node:
+  apexkv check DIR                 read every byte and report all corruption
+  apexkv dump DIR                  print the keys, or the log entry by entry
+  apexkv backup DIR FILE           back up a survivor after permanent quorum loss
+  apexkv forget DIR PEER           readmit a peer that is refused as an old copy";
+
+pub(super) const SOURCES: &str = "Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. \
+    Flags win over the environment, and both over the file. Durations need a unit (250ms, 5s); sizes may have one \
+    (64MiB; 64M and 64MB mean the same).";
+
+/// Each heading with its flags, the most used first.
+const GROUPS: [(&str, &str); 9] = [
+    ("Common flags", "id peers data-dir tls-dir listen-redis listen-etcd browse config check-config"),
+    ("Security", "root-secret-file insecure tls-mode client-cert-auth auth-token-ttl tls-allow-without-uri"),
+    ("Redis clients", "redis-mode redis-role redis-timeout listen-sentinel sentinel-name"),
+    (
+        "Addresses",
+        "listen listen-client listen-peer listen-admin advertise-client advertise-peer advertise-admin advertise-etcd \
+         dial",
+    ),
+    ("Membership", "join replace-after"),
+    ("Log messages", "log-level log-format slow"),
+    ("Timeouts", "request-timeout election-timeout heartbeat-interval disk-stall-handover"),
+    (
+        "Limits",
+        "max-connections max-key-bytes max-value-bytes max-index-bytes max-txn-ops command-time command-memory \
+         history-bytes",
+    ),
+    ("Disk", "segment-bytes retain-log-bytes history-disk-bytes headroom-bytes reserve-bytes"),
+];
+
+pub(super) fn group_flags(mut command: Command) -> Command {
+    for (heading, flags) in GROUPS {
+        for (order, flag) in flags.split(' ').enumerate() {
+            let id = flag.replace('-', "_");
+            command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
+        }
+    }
+    command
+}
