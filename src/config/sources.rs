@@ -22,6 +22,10 @@ use toml::de::{DeTable, DeValue};
 /// The column at which [`Settings::list`] prints each setting's source.
 const SOURCE_COLUMN: usize = 60;
 
+/// The flags that a node without an id may have. None of them lets other machines reach its data.
+const TRIAL_FLAGS: &str = "listen-peer listen-client listen-admin listen-redis listen-etcd listen-sentinel \
+    advertise-client redis-mode browse log-level log-format slow";
+
 const EXAMPLE: &str =
     "a setting looks like this: data-dir = \"/var/lib/apexkv\", a list like this: peers = [\"n1:8001\", \"n2:8001\"]";
 
@@ -104,14 +108,18 @@ impl Settings {
     /// Returns the settings of a single node on this machine, if nothing says which node this is. Any sign of a
     /// deployment prevents that: a node that lacks its peers must not found a cluster of its own.
     pub(crate) fn or_trial(self) -> Result<Settings> {
-        let is_given =
-            |id: &str| self.matches.value_source(id).is_some_and(|source| source != ValueSource::DefaultValue);
-        if ["id", "peers", "data_dir", "config", "join", "tls_dir", "listen"].into_iter().any(is_given) {
+        let command = server_command();
+        let mut others = command.get_arguments().filter(|arg| !TRIAL_FLAGS.split(' ').any(|flag| flag == name(arg)));
+        // An empty variable counts, since it was probably meant to have a value.
+        let has_other = others.any(|arg| {
+            matches!(self.source(arg), SettingSource::Flag) || arg.get_env().and_then(std::env::var_os).is_some()
+        });
+        if has_other || !misspelt_variables().is_empty() {
             return Ok(self);
         }
         let mut arguments = self.arguments.clone();
         arguments.extend(["--id=localhost:8001", "--data-dir=data/single"].map(OsString::from));
-        if !is_given("browse") && !is_given("listen_admin") {
+        if !self.is_given("browse") && !self.is_given("listen-admin") {
             arguments.push("--browse".into());
         }
         Ok(Settings { is_trial: true, ..Settings::read(arguments)? })

@@ -8,6 +8,7 @@ use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
+use crate::forward::outbound::Outbound;
 use crate::keyspace::command::flags::{LONG, TAKES};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{ReplyFormat, ReplySummary};
@@ -34,6 +35,8 @@ const SETTLE_LOCAL: Duration = Duration::from_millis(100);
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
 const FORWARD_TIME_MIN: Duration = Duration::from_millis(50);
+/// After a read that this follower could not answer, so many batches go straight to the leader. More may follow.
+const BATCHES_TO_FORWARD: u8 = 8;
 
 const CONGESTED: &str =
     "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
@@ -135,6 +138,7 @@ pub(crate) struct ConnectedClient {
     has_dispatched: bool,
     history: BatchHistory,
     backoff: Duration,
+    batches_to_forward: u8,
     /// A request has failed because this node has withdrawn. The connection is closed once the requests that have
     /// arrived are answered: only that makes a Redis client look for another node.
     pub(crate) is_turned_away: bool,
@@ -153,6 +157,7 @@ impl ConnectedClient {
             has_dispatched: false,
             history: BatchHistory::default(),
             backoff: BACKOFF_MIN,
+            batches_to_forward: 0,
             is_turned_away: false,
         }
     }
@@ -321,8 +326,6 @@ impl ConnectedClient {
         // With less time, a write would end as UNKNOWN.
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
         let mut is_delayed = is_resend;
-        // Only the leader can wait for a batch that was given up.
-        let mut may_read_here = !self.history.has_gap;
         while !(is_delayed && self.is_abandoned(first)) {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
             let route = if is_forwardable { self.host.route() } else { Route::Local(0) };
@@ -349,18 +352,11 @@ impl ConnectedClient {
                     {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
                     }
-                    if may_read_here
-                        && follower_read::takes(requests)
-                        && let Some(read) = link.read_points.join()
-                    {
-                        let point = read.wait(|| self.pipeline.time_left(first.timeout_ms) > min_time);
-                        match point
-                            .map(|point| follower_read::answer(&mut self.pipeline, requests, &self.sender, point))
-                        {
-                            Some(count @ 1..) => return Ok(count),
-                            _ => may_read_here = false,
-                        }
-                        continue;
+                    match self.read_here(&link, requests, min_time) {
+                        // The route may have changed meanwhile.
+                        Some(0) => continue,
+                        Some(count) => return Ok(count),
+                        None => {}
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| {
                         protocol.encode(request, with_scripts, out)
@@ -402,6 +398,28 @@ impl ConnectedClient {
             protocol.without_leader(&first.action, self.node())
         };
         Ok(self.pipeline.answer(&requests[..1], fault))
+    }
+
+    /// Tries to answer reads on this follower, while more than `min_time` is left. Returns how many it has answered, or
+    /// `None` if it has not tried.
+    fn read_here(&mut self, link: &Outbound, requests: &[Request<'_>], min_time: Duration) -> Option<usize> {
+        if self.batches_to_forward > 0 {
+            self.batches_to_forward -= 1;
+            return None;
+        }
+        // Only the leader can wait for a batch that was given up.
+        if self.history.has_gap || !follower_read::takes(requests) {
+            return None;
+        }
+        let may_wait = || self.pipeline.time_left(requests[0].timeout_ms) > min_time;
+        let (count, needs_leader) = match link.read_points.join()?.wait(may_wait) {
+            Some(point) => follower_read::answer(&mut self.pipeline, requests, &self.sender, point),
+            None => (0, true),
+        };
+        if needs_leader {
+            self.batches_to_forward = BATCHES_TO_FORWARD;
+        }
+        Some(count)
     }
 
     fn back_off(&mut self, timeout_ms: u32) {

@@ -30,13 +30,13 @@ pub(crate) fn takes(requests: &[Request<'_>]) -> bool {
     requests.iter().all(|request| request.done().is_some() || (request.has(READ) && !needs_leader(request)))
 }
 
-/// Answers the first of `reads`, and returns their number. It is 0 if the first must be forwarded.
+/// Answers the first of `reads`. Returns their number, and whether the next must be forwarded.
 pub(crate) fn answer(
     pipeline: &mut Pipeline,
     reads: &[Request<'_>],
     principal: &Arc<Principal>,
     point: ReadPoint,
-) -> usize {
+) -> (usize, bool) {
     let node = &*pipeline.node;
     let values = &node.attached.get().expect("it has applied the read point").values;
     let sender = &Requester { principal, permissions: principal.permissions() };
@@ -52,6 +52,7 @@ pub(crate) fn answer(
         }
         count += 1;
     }
+    let needs_leader = count < reads.len() && replies.bytes.len() < BATCH_BYTES;
     if count > 0 {
         let now = Instant::now();
         let arrived = pipeline.since.unwrap_or(now);
@@ -61,7 +62,7 @@ pub(crate) fn answer(
         pipeline.push([ReplySlot::Ready(Box::new(replies))]);
         pipeline.note_progress(now);
     }
-    count
+    (count, needs_leader)
 }
 
 /// Appends the reply to a read. Returns false, with `replies` unchanged, if it must be forwarded.

@@ -201,7 +201,7 @@ impl BatchHeader {
         }
     }
 
-    /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
+    /// Parses the header and the client's identity. The leader derives the permissions from it.
     pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, ClientIdentity), Malformed> {
         let mut header = BatchHeader {
             client: fields.u64()?,

@@ -30,6 +30,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the link's reader yields to the threads of a round, before it starts the next.
 const YIELDS_MAX: usize = 16;
+const REFUSAL: &[u8] = &[];
 
 /// The reads that share a request.
 #[derive(Default)]
@@ -137,7 +138,7 @@ impl ReadPoints {
     }
 
     fn decode(&self, payload: &[u8]) -> Result<Option<ReadPoint>, Malformed> {
-        if payload.is_empty() {
+        if payload == REFUSAL {
             return Ok(None);
         }
         let mut fields = Fields::new(payload);
@@ -224,21 +225,23 @@ pub(super) fn serve(
     term: u64,
     outbox: &Arc<Outbox>,
 ) {
-    let outbox = Arc::clone(outbox);
     let requires_login = [u8::from(node.users.require_login())];
-    let answer = move |point: Option<ReadPoint>| {
-        let parts: &[&[u8]] = match point {
-            Some(point) => &[&point.index.to_le_bytes(), &point.overdue.to_le_bytes(), &requires_login],
-            None => &[],
-        };
-        outbox.send_at_once(FrameKind::ReadPoint, READS_LANE, parts);
+    let encode =
+        |point: ReadPoint| [&point.index.to_le_bytes()[..], &point.overdue.to_le_bytes(), &requires_login].concat();
+    let answer = |payload: &[u8]| {
+        outbox.send_at_once(FrameKind::ReadPoint, READS_LANE, &[payload]);
     };
-    let Some(attached) = node.attached.get() else { return answer(None) };
+    let Some(attached) = node.attached.get() else { return answer(REFUSAL) };
     match judge(follower, term, &position.latest(), &attached.raft.read_index, &attached.values.store) {
-        Verdict::Refused => answer(None),
-        Verdict::Confirmed(point) => answer(Some(point)),
+        Verdict::Refused => answer(REFUSAL),
+        Verdict::Confirmed(point) => answer(&encode(point)),
         Verdict::Unconfirmed(point) => {
-            let promise = Promise::with_callback(move |round: Result<_, _>| answer(round.is_ok().then_some(point)));
+            let outbox = Arc::clone(outbox);
+            let payload = encode(point);
+            // This may run on the Raft thread, which must not wait for the lock of a TLS session.
+            let promise = Promise::with_callback(move |round: Result<_, _>| {
+                outbox.send(FrameKind::ReadPoint, READS_LANE, &[if round.is_ok() { &payload } else { REFUSAL }]);
+            });
             nonblocking::confirm(node, attached, term, Instant::now() + CONFIRMATION_TIMEOUT, promise);
         }
     }

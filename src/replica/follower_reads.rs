@@ -2,6 +2,7 @@
 //!
 //! **A node answers from a state that includes the leader's applied index, taken after the read arrived, in a confirmed
 //! term.** That index is the *read point*. The commit index would be wrong: it can be ahead of the leader's own reads.
+//! For the same reason, no message of the leader lets a follower apply more than the leader has applied.
 //!
 //! 1. The follower asks for a read point, and names the term in which it follows. Reads that arrive while it waits
 //!    share the next request.

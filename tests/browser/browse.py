@@ -208,20 +208,21 @@ class Check:
             ["ZADD", "{app}:mail:prioritized", 1, 10],
             ["ZADD", "{app}:mail:delayed", noon * 4096, 7],
             ["HSET", "{app}:mail:7", "data", '{"to":"ada"}', "timestamp", noon],
-            ["SADD", "_kombu.binding.tasks", "tasks\x06\x16\x06\x16tasks"],
-            ["RPUSH", "tasks\x06\x163", "task"],
+            ["SADD", "jobs/_kombu.binding.tasks", "tasks\x06\x16\x06\x16tasks"],
+            ["RPUSH", "jobs/tasks\x06\x163", "task"],
             ["SADD", "rq:queues", "rq:queue:low"],
             ["ZADD", "rq:failed:low", 1, "id"],
             ["SADD", "queues", "default"],
+            ["SET", "stat:processed", 1],
             ["ZADD", "retry", 1, "job"],
         )
         browser.open(node.url + "/#queues?db=5")
         none = "\N{EN DASH}"
         rows = [
             ["{app}:mail", "BullMQ", "3", "0", "1", "0"],
-            ["tasks", "Celery", "1", none, none, none],
-            ["all its queues", "Celery", none, "0", none, none],
-            ["low", "RQ", "0", "0", "0", "1"],
+            ["jobs/tasks", "Celery", "1", none, none, none],
+            ["jobs/all its queues", "Celery", none, "0", none, none],
+            ["rq:low", "RQ", "0", "0", "0", "1"],
             ["default", "Sidekiq", "0", none, none, none],
             ["all its queues", "Sidekiq", none, none, "1", "0"],
         ]

@@ -107,5 +107,5 @@ fn a_new_consumer_may_join_the_stream_that_producers_have_filled() {
     let node = ShortNode::start();
     assert_eq!(node.repeat(&mut node.node.redis(), "XADD stream * job JOB"), Accumulating);
     assert_eq!(node.run_on_new_connection("XGROUP CREATE stream group 0"), Consuming);
-    assert_eq!(node.run_on_new_connection("XREADGROUP GROUP group me STREAMS stream 0"), Consuming);
+    assert_eq!(node.run_on_new_connection("XREADGROUP GROUP group me COUNT 1 STREAMS stream >"), Consuming);
 }

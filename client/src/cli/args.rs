@@ -64,11 +64,11 @@ pub(crate) enum Command {
     /// Print the value of a key of any type
     ///
     /// A string is printed byte for byte; a newline is added only on a terminal. A collection has a line for each item,
-    /// with TABs between its parts, escaped with backslashes. Only the leader answers for a collection.
+    /// with TABs between its parts, escaped with backslashes.
     Get {
         /// The key
         key: OsString,
-        /// Read from any node and accept data at most this old; works without a leader
+        /// Read a string from any node and accept data at most this old; works without a leader
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         max_age: Option<Duration>,
     },

@@ -128,7 +128,8 @@ pub(crate) fn get(
         Some(max_age) => client.get_recent(bytes(key), max_age).map(|found| found.map(|(_, value)| value)),
         None => client.get(bytes(key)),
     };
-    if matches!(&found, Err(Error::Refused { message, .. }) if message.starts_with("WRONGTYPE")) {
+    // Only the leader reads collections.
+    if max_age.is_none() && matches!(&found, Err(Error::Refused { message, .. }) if message.starts_with("WRONGTYPE")) {
         let collection = Collection::fetch(options, client, bytes(key))?;
         return collection.print(output, key_object(client, key));
     }

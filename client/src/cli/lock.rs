@@ -24,16 +24,14 @@ struct LockRequest<'a> {
     options: LockOptions,
     ttl: Duration,
     wait: Option<Duration>,
+    or_skip: bool,
     command: &'a [OsString],
 }
 
 pub(crate) fn lock(client: &mut Client, output: &mut Output, arguments: &LockArguments) -> Result<Exit, CliError> {
     let LockArguments { name, ttl, wait, slots, or_skip, command } = arguments;
     let options = LockOptions::new(bytes(name)).slots(*slots as usize).value(this_process().as_bytes());
-    match run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command }) {
-        Err(CliError::NotAcquired(_)) if *or_skip => Ok(Exit::Success),
-        result => result,
-    }
+    run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, or_skip: *or_skip, command })
 }
 
 /// Returns the value of a lock's key. A change would end the lock, so it has the time of the request.
@@ -53,7 +51,7 @@ fn other_client(client: &mut Client, name: &[u8]) -> String {
 pub(crate) fn elect(client: &mut Client, output: &mut Output, arguments: &ElectArguments) -> Result<Exit, CliError> {
     let ElectArguments { name, value, ttl, wait, command } = arguments;
     let options = LockOptions::new(bytes(name)).value(bytes(value));
-    run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, command })
+    run(client, output, LockRequest { name: bytes(name), options, ttl: *ttl, wait: wait.0, or_skip: false, command })
 }
 
 pub(crate) fn leader(client: &mut Client, output: &mut Output, name: &OsStr) -> Result<Exit, CliError> {
@@ -79,10 +77,12 @@ fn holder(key: &[u8], token: u64) -> json::Object {
 }
 
 fn run(client: &mut Client, output: &mut Output, request: LockRequest<'_>) -> Result<Exit, CliError> {
-    let LockRequest { name, options, ttl, wait, command } = request;
+    let LockRequest { name, options, ttl, wait, or_skip, command } = request;
     let interruptible = Interruptible::new();
-    let lock = acquire(client, options, ttl, wait, &interruptible.cancel)
-        .map_err(|error| acquire_error(client, error, name, wait))?;
+    let lock = match acquire(client, options, ttl, wait, &interruptible.cancel) {
+        Err(Error::NotAcquired { .. }) if or_skip => return Ok(Exit::Success),
+        acquired => acquired.map_err(|error| acquire_error(client, error, name, wait))?,
+    };
     let name = String::from_utf8_lossy(name);
     let lost = |reason: String| CliError::LockLost(format!("lost {name}: {reason}"));
     let exit = if command.is_empty() {

@@ -20,7 +20,7 @@ fn row(reader: &Reader<'_>, stream: &[u8], group: &Reply<'_>) -> Value {
     {
         let count = BROWSE_SHOWN_KEYS_MAX.to_string();
         let oldest = reader.command(&[b"XPENDING", stream, name, b"-", b"+", count.as_bytes()]);
-        row["oldest"] = oldest.as_ref().map_or(json!([]), to_json);
+        row["oldest"] = oldest.as_ref().map_or(Value::Null, to_json);
     }
     row
 }

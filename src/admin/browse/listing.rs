@@ -2,7 +2,7 @@
 //! so a page costs the same however many keys there are.
 
 use crate::admin::browse::jobs;
-use crate::admin::browse::names::resolve;
+use crate::admin::browse::names::{is_separator, resolve};
 use crate::admin::browse::reader::{Reader, ViewResult};
 use crate::admin::browse::scope::{Found, Scope};
 use crate::admin::browse::text::escape;
@@ -21,10 +21,6 @@ pub(super) fn queues(reader: &Reader<'_>) -> ViewResult {
     let mut view = page(reader, Some(Subset::Queues), UNFOLDED_QUEUES_MAX)?;
     view["jobs"] = jobs::view(reader)?;
     Ok(view)
-}
-
-fn is_separator(byte: &u8) -> bool {
-    matches!(byte, b':' | b'/')
 }
 
 /// The keys that start with a prefix.

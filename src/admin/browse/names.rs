@@ -8,6 +8,11 @@ use crate::service::limits::{BROWSE_NAME_BYTES_MAX, BROWSE_NEIGHBOURS_MAX};
 use apexkv_client::text::hex;
 use sha2::{Digest, Sha256};
 
+/// Whether a byte ends the name of a folder.
+pub(super) fn is_separator(byte: &u8) -> bool {
+    matches!(byte, b':' | b'/')
+}
+
 /// Returns `LENGTH.DIGEST`.
 fn fingerprint(name: &[u8]) -> String {
     format!("{}.{}", name.len(), hex(&Sha256::digest(name)[..12]))

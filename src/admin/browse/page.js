@@ -198,10 +198,11 @@ function jobsCard({ rows, has_more }) {
   const cell = (state, at) => !state?.count ? h('span.faint', state ? '0' : '–')
     : h(JOB_STATES[at] == 'Failed' ? 'a.problem' : 'a', { href: toKey(state.key) }, grouped(state.count));
   const columns = [['Queue'], ['Library', 'short.roomy.faint'], ...JOB_STATES.map(state => [state, 'number.jobs'])];
-  const shared = rows.filter(row => row.name == null).map(row => SHARED[row.library]).join(' ');
-  return rows.length > 0 && h('div', { id: 'jobs', 'data-id': 'jobs' },
-    h('div.card', h('div.bar', h('span', h('b', 'Job queues'), has_more && h('span.faint', ` · the first ${rows.length}; type a prefix of their keys to see others`))),
-      table(columns, rows.map(row => ['tr', row.library + row.name, row.name == null ? h('i.faint', 'all its queues') : keyName(row.name), row.library, ...row.states.map(cell)]))),
+  const shared = [...new Set(rows.map(row => SHARED[row.library]))].filter(Boolean).join(' ');
+  if (!rows.length) return has_more && h('div', { id: 'jobs', 'data-id': 'jobs' }, note('There are too many keys to find all job queues. Type a prefix of theirs.'));
+  return h('div', { id: 'jobs', 'data-id': 'jobs' },
+    h('div.card', h('div.bar', h('span', h('b', 'Job queues'), has_more && h('span.faint', ' · there may be more; type a prefix of their keys'))),
+      table(columns, rows.map(row => ['tr', row.library + row.name, [row.prefix && h('span.faint', keyName(row.prefix)), row.name == null ? h('i.faint', 'all its queues') : keyName(row.name)], row.library, ...row.states.map(cell)]))),
     shared && note(shared));
 }
 
@@ -282,7 +283,7 @@ function stringValue({ text: escaped }, at, isWhole) {
 function groupsValue(groups) {
   if (groups === null) return h('div.bar.faint', { 'data-id': 'groups' }, 'The groups are too many, or change too fast, to be shown. Use XINFO GROUPS.');
   if (!groups?.total) return null;
-  const pending = groups.rows.flatMap(group => group.oldest.map(([id, consumer, idle, deliveries]) =>
+  const pending = groups.rows.flatMap(group => !group.oldest ? [['tr', group.name, 'changing too fast', data(group.name)]] : group.oldest.map(([id, consumer, idle, deliveries]) =>
     ['tr', group.name + id, data(id), [data(group.name), ' · ', data(consumer)], duration(idle), grouped(deliveries)]));
   return h('div', { id: 'groups', 'data-id': 'groups' },
     table([[groups.total > groups.rows.length ? `The first of ${grouped(groups.total)} groups` : 'Group'], ['Consumers', 'number.jobs'], ['Pending', 'number.jobs'], ['Lag', 'number.jobs']],
@@ -292,7 +293,7 @@ function groupsValue(groups) {
 
 function itemsValue(type, { items, job_prefix: prefix }, at) {
   // RQ appends the id of an execution to that of an active job.
-  const job = id => h('a', { href: toKey(prefix + (route.key.startsWith('rq:wip:') ? id.split(':')[0] : id)) }, data(id));
+  const job = id => h('a', { href: toKey(prefix + (route.key.startsWith(prefix.replace(/job:$/, '') + 'wip:') ? id.split(':')[0] : id)) }, data(id));
   const show = (value, isId) => prefix && isId ? job(value) : readable(value);
   // The score of a delayed job of BullMQ has a counter in its last 12 bits.
   const due = label => type != 'hash' && moment(parseFloat(label) / (prefix && route.key == prefix + 'delayed' ? 4096 : 1));

@@ -48,7 +48,7 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
     if head.kind().is_head() {
         let items = elements.into_iter().map(|element| item(reader, head.kind().value_type, element));
         view["value"] = json!({ "step": BROWSE_ITEMS_MAX, "items": items.collect::<ViewResult<Vec<_>>>()? });
-        view["value"]["job_prefix"] = json!(jobs::job_prefix(reader, &name).map(escape));
+        view["value"]["job_prefix"] = json!(jobs::job_prefix(reader, &name).as_deref().map(escape));
     } else {
         let length = u64::from(head.value_bytes);
         let start = at.min(length) as u32;

@@ -155,7 +155,16 @@ fn only_a_node_without_any_sign_of_a_deployment_runs_as_a_trial() {
     assert!(trial.is_trial && trial.is_browsable());
     assert_eq!(trial.own().expect("a whole configuration").data_dir, Path::new("data/single"));
     assert!(!read("--listen-admin=0.0.0.0:10001").is_browsable());
-    for flag in ["--peers=", "--data-dir=d", "--config=/dev/null", "--join", "--tls-dir=tls", "--listen=::"] {
+    for flag in [
+        "--peers=",
+        "--data-dir=d",
+        "--config=/dev/null",
+        "--join",
+        "--tls-dir=tls",
+        "--listen=::",
+        "--insecure",
+        "--check-config",
+    ] {
         assert_eq!(read(flag).flags().id, None, "{flag}");
     }
 }

@@ -202,7 +202,8 @@ fn a_write_does_not_keep_waiting_for_a_leader_once_its_client_has_hung_up() {
     let [survivor, other] = others(leader);
     cluster.nodes[other].kill();
     cluster.nodes[leader].kill();
-    cluster.nodes[survivor].wait_status("has no leader", |status| status.text("leader").is_empty());
+    // The status drops a dead leader before the route does.
+    cluster.nodes[survivor].wait_status("campaigns", |status| status.text("role") == "candidate");
     let socket = open_socket(&cluster.nodes[survivor].client_address).expect("the node listens");
     let mut redis = Redis::over(socket.try_clone().expect("a descriptor"));
     redis.send(&["INCR n"]).expect("the connection is open");

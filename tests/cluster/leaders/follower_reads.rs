@@ -46,9 +46,9 @@ fn a_pipeline_keeps_its_order_when_the_leader_answers_a_part() {
     let large = "v".repeat(200_000);
     assert_eq!(redis.run(&format!("MSET small 1 large {large}")), Reply::ok());
     until_answered_by(follower, || {
-        let replies = redis.pipeline(&["GET small", "ECHO between", "GET large", "GET small"]);
+        let replies = follower.redis().pipeline(&["GET small", "ECHO between", "GET large", "GET small"]);
         assert!(replies == ["1", "between", &large, "1"].map(Reply::text));
-        let replies = redis.pipeline(&["GET absent", "LLEN small", "STRLEN small"]);
+        let replies = follower.redis().pipeline(&["GET absent", "LLEN small", "STRLEN small"]);
         assert!(matches!(&replies[..], [Reply::Nil, error, Reply::Number(1)] if error.is_error("WRONGTYPE")));
     });
     let replies = redis.pipeline(&["GET small", "SET small 2", "GET small"]);

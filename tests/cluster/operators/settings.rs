@@ -389,3 +389,15 @@ fn the_redis_role_is_documented_and_master_is_refused_with_sentinel() {
         "{said}"
     );
 }
+
+#[test]
+fn a_node_whose_variables_name_no_id_does_not_start_as_a_trial() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    for (name, value) in [("APEXKV_ID", ""), ("APEXKV_PEER", "a:8001"), ("APEXKV_JOIN", "\"learner\"\r")] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
+        // With these flags, a trial would fail for another reason.
+        command.args(["--listen-peer=localhost:1", "--listen-client=localhost:1"]);
+        let output = command.env_clear().env(name, value).current_dir(&scratch).output().expect("it can be started");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("needs an id"), "{name}: {output:?}");
+    }
+}
