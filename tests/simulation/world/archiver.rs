@@ -120,13 +120,13 @@ impl World {
         }
         self.publish_archived(node);
         self.continue_base();
-        let is_partial = self.is_partial(node);
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.is_readable(node)) else { return };
         let replica = &process.replica;
         let archiver = &mut self.archiver;
         // ReadIndex would fail at a leader that is behind the archiver.
         let is_current = archiver.position.is_none_or(|position| position.index <= process.store.applied());
-        if replica.serving() == 0 || !is_current || is_partial || !archiver.random.per_mille(100) {
+        if replica.serving() == 0 || !is_current || replica.applier.is_within_entry() || !archiver.random.per_mille(100)
+        {
             return;
         }
         if archiver.running.is_none() && (archiver.base.is_none() || archiver.random.per_mille(20)) {
