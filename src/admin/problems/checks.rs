@@ -110,9 +110,12 @@ pub(super) fn disk(node: &Observed<'_>) -> Diagnosis {
     }
     let free = node.metrics.disk_free_bytes.get();
     if node.member.is_some_and(|member| free < member.headroom_bytes) {
-        let text = "Its disk is full but for --headroom-bytes, which are kept for deletes and for the workers of \
-                    queues. Delete keys or enlarge the disk; other writes then resume automatically.";
-        return Some((Critical, text.to_owned()));
+        let text = format!(
+            "Its disk is full. The last {} are kept for deletes and for the workers of queues (--headroom-bytes). \
+             Delete keys or enlarge the disk; refused writes then resume automatically.",
+            HumanBytes(free)
+        );
+        return Some((Critical, text));
     }
     let used = if free < AMPLE_FREE_BYTES { size.saturating_sub(free) } else { node.position.disk_bytes };
     high_percent(used, used.saturating_add(free))?;
