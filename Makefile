@@ -87,7 +87,7 @@ help-all:
 	@echo '  bench              the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
 	@echo '                     with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo '  bench-compare      ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
-	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: twenty minutes'
+	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: half a minute a row'
 	@echo '  bench-etcd         the etcd API against etcd: Put, Range, lists, and failover under kube-apiserver: four minutes'
 	@echo '  bench-coordination watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo '  bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'

@@ -221,6 +221,8 @@ def start_store(options: argparse.Namespace, scratch: Scratch, setup: Setup) -> 
         require_programs({str(server): "--old names the folder of a build"})
         store = ApexKV(scratch, options.new, setup.nodes, server=server, environment=environment)
     store.wait_ready()
+    # A new node prepares its next segments.
+    store.settle()
     return store
 
 
@@ -243,7 +245,7 @@ def compare(options: argparse.Namespace, rows: list[Row]) -> None:
 
 
 def main() -> None:
-    parser = new_parser(__doc__, rounds=6, seconds=0.25)
+    parser = new_parser(__doc__, rounds=16, seconds=0.1)
     starts = "times that all rounds run, each on new clusters: two of one build can differ by several percent"
     parser.add_argument("--starts", type=count, default=3, help=f"{starts} (default: %(default)s)")
     parser.add_argument("--old", type=folder, required=True, metavar="DIR", help="folder of the apexkv to compare with")
