@@ -94,3 +94,6 @@ impl<R: Default> ReadRounds<R> {
         self.asked.take()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -178,6 +178,11 @@ def check_templates() -> None:
         expect_refusal(values, [*template, "--set", values], reason)
 
 
+def archived(release: Release) -> str:
+    """The archiver's pod is ready before its first base is complete."""
+    return release.scratch.wait_for("a base", lambda: release.pods("archiver-.*")[0].exec("apexkv", "export", "/archive"))
+
+
 def check_features(release: Release) -> None:
     before = release.uids()
     release.add_login("archiver", "--backup")
@@ -186,7 +191,7 @@ def check_features(release: Release) -> None:
     expect("an upgrade leaves unchanged pods alone", release.uids(), before)
     release.run(release.upgrade(f"{EVERYTHING},settings.browse=true,settings.client-cert-auth=false,settings.max-txn-ops=256"))
     expect("an upgrade replaces changed pods in turn", release.uids() & before, set())
-    expect("the archive has the data", "blue" in release.pods("archiver-.*")[0].exec("apexkv", "export", "/archive"), True)
+    expect("the archive has the data", "blue" in archived(release), True)
 
     scrape = get("podmonitor", release.name)["spec"]["podMetricsEndpoints"][0]
     Path("ca.pem").write_text(release.kubelet.secret(**scrape["tlsConfig"]["ca"]["secret"]))
@@ -209,8 +214,12 @@ def check_upgrade_with_dead_node(release: Release) -> None:
     release.kubelet.unschedulable.add(f"{release.name}-1")
     helm = release.scratch.start(release.upgrade("image.tag=next"))
     release.wait_for_stall()
+    expect("an upgrade waits for a dead node, even one that counts as ready", release.uids(), survivors | {dead.uid})
+    # Kubernetes notices within a minute.
+    dead.is_silent = False
     release.wait_ready(2)
-    expect("an upgrade waits for a dead node, even one that counts as ready", release.uids(), survivors)
+    release.wait_for_stall()
+    expect("it then evicts only that node's pod", release.uids(), survivors)
     release.client("set", "color", "green")
     release.kubelet.unschedulable.clear()
     release.finish(helm)
@@ -294,7 +303,7 @@ def check_trial(release: Release) -> None:
     release.add_login("archiver", "--backup")
     release.run(release.upgrade(f"{EVERYTHING},redis.mode=cluster"))
     expect("a single node without TLS survives an upgrade", release.client("get", "color"), "red")
-    expect("its archive has the data", '"red"' in release.pods("archiver-.*")[0].exec("apexkv", "export", "/archive"), True)
+    expect("its archive has the data", '"red"' in archived(release), True)
     release.uninstall()
 
 
