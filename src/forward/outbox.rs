@@ -192,7 +192,8 @@ impl Outbox {
     pub(super) fn send_at_once(&self, kind: FrameKind, lane: u64, parts: &[&[u8]]) -> bool {
         let mut state = self.state.lock();
         let is_idle = state.is_empty() && !state.is_writing;
-        let (OutboxState { stream: Some(stream), ready, .. }, true) = (&mut *state, is_idle) else {
+        let OutboxState { stream, ready, .. } = &mut *state;
+        let Some(stream) = stream.as_ref().filter(|_| is_idle) else {
             drop(state);
             return self.send(kind, lane, parts);
         };

@@ -48,9 +48,11 @@ pub(crate) fn judge<C>(
     store: &Store,
 ) -> Verdict {
     let serves = || term > 0 && position.term == term && queue.serving() == term;
-    let (Some(leader), Some(members), true) = (position.leader, &position.members, serves()) else {
+    if !serves() {
         return Verdict::Refused;
-    };
+    }
+    let Some(leader) = position.leader else { return Verdict::Refused };
+    let Some(members) = &position.members else { return Verdict::Refused };
     // In this order, a key that is no longer overdue has its removal within the index.
     let overdue = queue.overdue().map_or(0, |(_, time)| time);
     let point = ReadPoint { index: store.last_visible(), overdue };
