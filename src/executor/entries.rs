@@ -72,7 +72,9 @@ impl Footprint<'_> {
 
     /// Whether it writes a key whose lease is gone. It then fails until that key has expired.
     pub(super) fn awaits_expiry(&self, store: &Store) -> bool {
-        self.cells.iter().filter_map(|cell| cell.state.lease).any(|lease| store.lookup(&lease).is_none())
+        let is_gone = |lease: &[u8]| store.lookup(lease).is_none();
+        self.cells.iter().filter_map(|cell| cell.state.lease).any(|lease| is_gone(&lease))
+            || self.solo.is_some_and(|solo| solo.leases.iter().any(|lease| is_gone(lease)))
     }
 
     pub(super) fn writes(&self) -> bool {

@@ -828,13 +828,12 @@ fn validate(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource
 
 /// Returns the ranges whose changes must wait if a group conflicts.
 fn ranges_to_contest(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource) -> Option<ReadRanges> {
-    if let Some(solo) = footprint.solo.filter(|solo| !solo.ranges.is_empty()) {
-        return Some(ReadRanges::Counted(solo.ranges.clone()));
-    }
-    if listed.is_empty() || footprint.awaits_expiry(node.store()?) {
-        return None;
-    }
-    Some(ReadRanges::Listed(listed.clone()))
+    let ranges = match footprint.solo.filter(|solo| !solo.ranges.is_empty()) {
+        Some(solo) => ReadRanges::Counted(solo.ranges.clone()),
+        None if listed.is_empty() => return None,
+        None => ReadRanges::Listed(listed.clone()),
+    };
+    (!footprint.awaits_expiry(node.store()?)).then_some(ranges)
 }
 
 /// A group before it has its entry or confirmation.

@@ -215,6 +215,14 @@ impl Cells {
         self.all[cell].key = Key::default();
     }
 
+    /// Drops all but the first solo entries. Their keys stay claimed until the next batch.
+    pub(crate) fn truncate_solo_entries(&mut self, kept: usize) {
+        for (_, entry) in self.solo_entries.drain(kept..) {
+            self.bytes -= entry.record.len();
+            self.chains.retain(|_, (_, entry)| *entry < kept);
+        }
+    }
+
     /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.
     pub(crate) fn add(&mut self, key: &[u8], stored: Option<KeyEntry>, is_expired: bool) -> usize {
         let key = Key::from(key);

@@ -119,6 +119,8 @@ pub(crate) struct Overlay<'a, 'b> {
     earlier: Option<usize>,
     /// The cells that this run has used, with their states before it.
     touched: Vec<(usize, CellState)>,
+    /// The number of solo entries of the batch before this run.
+    earlier_solo_entries: usize,
     elements: ElementChanges,
     /// `None` until the run lists or counts keys.
     presence: Option<Presence>,
@@ -145,6 +147,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
     ) -> Overlay<'a, 'b> {
         cells.runs += 1;
         Overlay {
+            earlier_solo_entries: cells.solo_entries.len(),
             cells,
             base,
             earlier,
@@ -326,6 +329,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// Undoes all that the run has done outside its cells.
     fn undo_effects(&mut self) {
         self.elements.undo(self.cells);
+        self.cells.truncate_solo_entries(self.earlier_solo_entries);
         self.presence = None;
         self.logged_bytes = 0;
         self.effects = RunEffects::default();

@@ -3,7 +3,7 @@
 
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::txn::Stop;
-use crate::storage::files::record::{Change, Op, RecordLimits, encode_ops_if_valid};
+use crate::storage::files::record::{Change, Op, Operation, RecordLimits, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 
@@ -13,16 +13,21 @@ pub(crate) struct SoloEntry {
     pub(crate) record: Vec<u8>,
     /// The ranges whose keys it counts.
     pub(crate) ranges: Vec<KeyRange>,
+    /// The keys of the leases that must exist.
+    pub(crate) leases: Vec<Box<[u8]>>,
 }
 
 impl SoloEntry {
     /// Encodes the operations. Fails if they exceed the limits of an entry.
     pub(super) fn new(ops: &[Op<'_>], level: u32) -> Result<SoloEntry, Stop> {
         let mut size = WriteSize::default();
-        let mut entry = SoloEntry { record: Vec::new(), ranges: Vec::new() };
+        let mut entry = SoloEntry { record: Vec::new(), ranges: Vec::new(), leases: Vec::new() };
         for op in ops {
             let stores = matches!(op.untyped().change(), Some(Change::Stored { .. }));
             size.add(1, op.bytes(), stores.then(|| op.bytes()));
+            if let Op::Plain(Operation::Present { key }) = *op {
+                entry.leases.push(key.into());
+            }
             if let Op::RangeCount { start, end, .. } = *op {
                 entry.ranges.push(KeyRange::Span { start: start.into(), end: (!end.is_empty()).then(|| end.into()) });
             }

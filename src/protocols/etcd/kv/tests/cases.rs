@@ -509,6 +509,37 @@ fn a_compare_of_many_keys_names_only_some_and_any_change_of_them_voids_its_entry
     assert!(node.values.store.lookup(b"a").is_some());
 }
 
+#[test]
+fn a_compare_of_many_keys_waits_for_a_put_in_flight_that_it_does_not_name() {
+    let mut node = Node::new();
+    let count = decide::COMPARED_KEYS_MAX + 100;
+    node.fill(count, b"");
+    let _put = node.start(&put(&format!("k{:05}", count - 1)));
+    node.batch();
+    let have_no_lease = Compare { target: CompareTarget::Lease as i32, ..is_absent("k", "l").remove(0) };
+    let _txn = node.start(&txn(vec![have_no_lease], vec![put("a")], Vec::new()));
+    node.batch();
+    assert_eq!(node.in_flight.len(), 1);
+    node.settle();
+    assert!(node.values.store.lookup(b"a").is_some());
+}
+
+#[test]
+fn a_put_that_inherits_an_ended_lease_does_not_hold_up_the_expiry_that_it_waits_for() {
+    let mut node = Node::new();
+    node.fill(decide::COMPARED_KEYS_MAX + 100, b"");
+    node.call(&put_with("k", PutRequest { lease: 1, ..Default::default() })).expect("the lease exists");
+    node.direct(&[Operation::Delete { key: &lease_key(1) }]);
+    let inherit = || vec![put_with("k", PutRequest { ignore_lease: true, ..Default::default() })];
+    let have_no_lease = Compare { target: CompareTarget::Lease as i32, ..is_absent("k0", "l").remove(0) };
+    let _txn = node.start(&txn(vec![have_no_lease], inherit(), inherit()));
+    for _ in 0..6 {
+        node.batch();
+        assert!(node.commit().is_some_and(|outcome| !matches!(outcome, Outcome::Written { .. })));
+        assert!(node.scheduler.contested_ranges().is_empty());
+    }
+}
+
 /// Runs one batch of three puts of an existing key, and returns the outcomes of their entries and the key's version.
 fn chain_of_three(mut after_first: impl FnMut(&mut Node)) -> (Vec<bool>, i64) {
     let mut node = Node::new();
