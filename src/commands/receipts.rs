@@ -20,6 +20,7 @@ use crate::service::reply::Reply;
 use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Put};
+use crate::storage::files::record::MAX_VALUE;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::RECEIPTS;
 use crate::storage::files::value_type::ValueType;
@@ -124,8 +125,11 @@ pub(super) fn pop_with_receipt(
         && let [_, Reply::Bytes(item)] = &fields[..]
     {
         let popped_at = txn.has_feature(Feature::TimedReceipts)?.then(|| txn.now().deadline(0));
-        let receipt = Receipt { is_left, popped_at, expires_at, key, item };
-        txn.as_system().put(&receipt_key(id), receipt.encode(), 0)?;
+        let receipt = Receipt { is_left, popped_at, expires_at, key, item }.encode();
+        if receipt.len() > MAX_VALUE {
+            return Err(Stop::beyond_limit("the item is too long for pop-redelivery; take it with LPOP or RPOP"));
+        }
+        txn.as_system().put(&receipt_key(id), receipt, 0)?;
     }
     Ok(reply)
 }

@@ -17,7 +17,7 @@ use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
-use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Op, Operation};
+use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, MAX_VALUE, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::user::Need;
@@ -625,6 +625,10 @@ impl<'t> Txn<'t> {
     pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> Result<usize, Stop> {
         if !self.permissions.include(Need::Write(shard_name(channel).unwrap_or(channel))) {
             return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
+        }
+        // The arguments that a script passes have met no limit yet.
+        if payload.len() > MAX_VALUE {
+            return Err(Stop::beyond_limit("a message is longer than 64 MiB; split it"));
         }
         self.view.publish(ChannelMessage { channel, payload }, self.shared)
     }

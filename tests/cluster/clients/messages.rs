@@ -41,6 +41,18 @@ fn both_paths_keep_the_order_of_a_pipeline_and_a_switch_closes_all_subscribers()
 }
 
 #[test]
+fn a_script_cannot_publish_more_than_a_record_holds() {
+    let cluster = Cluster::for_redis(1, &["--command-memory", "1GiB"]);
+    let mut subscriber = subscribed(&cluster.nodes[0]);
+    let mut redis = cluster.nodes[0].redis();
+    let script = "redis.call('PUBLISH', 'news', 'first') redis.call('PUBLISH', 'news', ('a'):rep(2^16):rep(1025))";
+    let reply = redis.call(&["EVAL", script, "0"]).expect("the node lives");
+    assert!(matches!(&reply, Reply::Error(text) if text.contains("a message is longer")), "{reply:?}");
+    assert_eq!(redis.run("PUBLISH news next"), Reply::Number(1));
+    assert_eq!(subscriber.receive().expect("a message"), Reply::texts(&["message", "news", "next"]));
+}
+
+#[test]
 fn a_node_that_gets_no_entries_closes_its_subscribers() {
     let mut cluster = Cluster::new(2).with_flags(&["--request-timeout", "1s", "--redis-timeout", "1s"]);
     cluster.start_all();

@@ -175,3 +175,15 @@ fn etcd_strings_and_range_counts_match_the_golden_bytes_and_read_as_plain_operat
         "incomplete counters"
     );
 }
+
+#[test]
+fn an_operation_that_other_nodes_would_reject_is_not_appended() {
+    let mut record = Vec::new();
+    encode_operation(&mut record, &Operation::Set { key: b"k", value: b"v" });
+    let before = record.clone();
+    let long = vec![0; MAX_VALUE + 1];
+    for (channel, payload) in [(&long[..=MAX_KEY], &long[..1]), (&long[..1], &long[..])] {
+        assert!(!append_op(&mut record, 0, &Op::Message { channel, payload }));
+        assert_eq!(record, before);
+    }
+}
