@@ -9,7 +9,7 @@ use crate::storage::index::state::Located;
 use crate::watch::message::{Body, Failure, Value, WatchItem, WatchMessage, WatchRequest};
 use crate::watch::node::Watches;
 use crate::watch::registry::{Backlog, SlotId};
-use crate::watch::scan::{Found, FoundEvents, HistoryScan};
+use crate::watch::scan::{Found, FoundEvents, HistoryScan, reserve};
 use apexkv_client::user::Need;
 
 /// How long a new watch waits for the node to catch up with its client.
@@ -180,14 +180,13 @@ impl Cursor {
         let Phase::Events(current) = &mut self.phase else { unreachable!("events follow the state") };
         let request = &self.request;
         let backlog = *current.get_or_insert_with(|| watches.take_backlog(&request.range, self.slot));
-        let Ok(FoundEvents { events: found, bytes: bytes @ ..=EVENTS_BYTES_MAX, cut }) =
+        let Ok(FoundEvents { events: found, bytes: ..=EVENTS_BYTES_MAX, cut, memory }) =
             read_events(watches, request, backlog)
         else {
             watches.metrics.resyncs.increment();
             return self.begin_state(watches, 0);
         };
-        let memory = if found.is_empty() { None } else { reserve(watches, bytes) };
-        if memory.is_none() && !found.is_empty() {
+        if memory.is_none() {
             return Step::Retry;
         }
         if cut.is_none() {
@@ -246,12 +245,6 @@ impl Cursor {
     fn fail(&self, fault: Fault) -> Step {
         self.send(Body::Failed(Failure::Fault(fault)), None)
     }
-}
-
-/// Reserves the memory for items of `bytes`, and for their encoded copy.
-fn reserve(watches: &Watches, bytes: usize) -> Option<Reservation> {
-    let mut memory = watches.memory.reservation();
-    memory.grow_unless_exhausted(2 * bytes).then_some(memory)
 }
 
 /// Returns the memory that an item takes once its values are copied.

@@ -64,6 +64,8 @@ pub(crate) struct Watches {
     pub(crate) memory: Share,
     pub(crate) limits: WatchLimits,
     pub(crate) metrics: WatchMetrics,
+    /// Held while a scan has many events, and no memory reserved for them.
+    pub(super) large_scan: Mutex<()>,
     registered: Mutex<Registered>,
     /// Copies of the registry's length and position, for threads that must not wait for its lock.
     count: AtomicUsize,
@@ -88,6 +90,7 @@ impl Watches {
             memory,
             limits,
             metrics: WatchMetrics::default(),
+            large_scan: Mutex::default(),
             registered,
             count: AtomicUsize::new(0),
             position: AtomicU64::new(0),

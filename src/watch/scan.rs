@@ -1,10 +1,14 @@
 //! Finds the next events of a watch in the history, in whole revisions. The cursors of both watch protocols use it.
 
+use crate::service::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::state::Located;
 use crate::watch::node::Watches;
 use std::ops::ControlFlow;
+
+/// Only one scan at a time collects more events of a revision, because their memory is reserved only at its end.
+pub(super) const UNRESERVED_EVENTS_MAX: usize = 256;
 
 /// An event, or a key of a state, whose values are not copied yet.
 pub(crate) struct Found {
@@ -29,6 +33,8 @@ pub(crate) struct FoundEvents {
     pub(crate) bytes: usize,
     /// The last revision of a scan that has ended early.
     pub(crate) cut: Option<u64>,
+    /// For the events and their encoded copy. `None` if there is none at present: the scan must then be repeated later.
+    pub(crate) memory: Option<Reservation>,
 }
 
 /// Which changes are events, and when to stop. A scan always ends with the revision in which its events fill a message.
@@ -60,6 +66,8 @@ impl HistoryScan<'_> {
         // What was found before the current revision.
         let mut earlier_events = 0;
         let mut earlier_bytes = 0;
+        let mut turn = None;
+        let mut lacks_memory = false;
         watches.values.store.history().read(first, last, |change| {
             let key = change.key();
             let revision = change.revision();
@@ -85,6 +93,14 @@ impl HistoryScan<'_> {
             if !is_wanted {
                 return ControlFlow::Continue(());
             }
+            if turn.is_none() && found.events.len() - earlier_events == UNRESERVED_EVENTS_MAX {
+                // A thread that waited here would not answer its client's pings.
+                turn = watches.large_scan.try_lock();
+                lacks_memory = turn.is_none() || watches.memory.is_exhausted();
+                if lacks_memory {
+                    return ControlFlow::Break(());
+                }
+            }
             let previous = if self.with_previous { change.before() } else { None };
             let event = Found { key: key.into(), revision, value, previous };
             found.bytes += bytes_of(&event);
@@ -101,6 +117,18 @@ impl HistoryScan<'_> {
             }
             ControlFlow::Break(())
         })?;
+        if found.events.is_empty() {
+            found.memory = Some(watches.memory.reservation());
+        } else if !lacks_memory {
+            found.memory = reserve(watches, found.bytes);
+        }
+        drop(turn);
         Ok(found)
     }
+}
+
+/// Reserves the memory for items of `bytes`, and for their encoded copy.
+pub(super) fn reserve(watches: &Watches, bytes: usize) -> Option<Reservation> {
+    let mut memory = watches.memory.reservation();
+    memory.grow_unless_exhausted(2 * bytes).then_some(memory)
 }

@@ -12,6 +12,7 @@ use crate::watch::fixture::{CLUSTER, MEMORY, NOW, Node};
 use crate::watch::message::{Body, Failure, Value, WatchItem, WatchMessage, WatchRequest};
 use crate::watch::node::WatchLimits;
 use crate::watch::registry::Watcher;
+use crate::watch::scan::{HistoryScan, UNRESERVED_EVENTS_MAX};
 use crate::watch::stream::WatchStream;
 use crate::watch::waiters::{Ticket, Waiter};
 use parking_lot::Mutex;
@@ -437,6 +438,33 @@ fn exhausted_memory_evicts_the_client_that_is_blocked_longest_and_loses_no_event
     node.watches.supervise(NOW + 1_000);
     assert_eq!(are_blocked(), [true, false]);
     assert_eq!(drain(&mut stream, NOW + 1_000), [(revision, Body::Events(vec![put(b"a", revision, b"1")]))]);
+}
+
+#[test]
+fn a_large_revision_is_not_collected_while_memory_is_exhausted() {
+    let mut node = Node::new();
+    let request = prefix(b"a");
+    let keys: Vec<_> = (0..UNRESERVED_EVENTS_MAX + 100).map(|number| format!("a{number}")).collect();
+    let sets: Vec<_> = keys.iter().map(|key| Operation::Set { key: key.as_bytes(), value: b"" }).collect();
+    let revision = node.apply(&sets);
+    let scan = HistoryScan {
+        range: &request.range,
+        with_puts: true,
+        with_deletes: true,
+        with_previous: false,
+        changes_max: None,
+        bytes_max: usize::MAX,
+    };
+    let run = || scan.run(&node.watches, revision, revision, |_| MEMORY / 100).expect("it is in the history");
+    let first = run();
+    assert!(first.memory.is_some() && first.events.len() == keys.len());
+    let second = run();
+    assert!(second.memory.is_none() && second.events.len() == UNRESERVED_EVENTS_MAX);
+    drop(first);
+    let other_scan = node.watches.large_scan.lock();
+    assert!(run().memory.is_none());
+    drop(other_scan);
+    assert_eq!(run().events.len(), keys.len());
 }
 
 #[test]

@@ -79,17 +79,14 @@ impl Cursor {
         // A mark that arrived since an earlier step took its backlog has had its turn already.
         let may_be_marked = self.backlog.is_some();
         let backlog = *self.backlog.get_or_insert_with(|| watches.take_backlog(&self.range, self.slot));
-        let Ok(FoundEvents { events, bytes, cut }) = self.read(watches, backlog, limit) else {
+        let Ok(FoundEvents { events, bytes, cut, memory }) = self.read(watches, backlog, limit) else {
             return self.skip_compacted(watches, limit, 0);
         };
         let reached = cut.unwrap_or(backlog.position.min(limit));
         if bytes > watches.memory.limit() {
             return Advance::Compacted(reached + 1);
         }
-        let mut memory = watches.memory.reservation();
-        if bytes > 0 && !memory.grow_unless_exhausted(2 * bytes) {
-            return Advance::Retry;
-        }
+        let Some(memory) = memory else { return Advance::Retry };
         self.position = self.position.max(reached);
         if self.position >= backlog.position {
             self.backlog = None;
