@@ -10,10 +10,12 @@
 //!                                            24    8 term of that entry
 //!                                            32    8 leader time, ms; 0 if unknown
 //!                                            40    8 Unix time, ms
-//!                                            48    4 1 if caught up, otherwise 0
+//!                                            48    4 bit 0: caught up; other bits are ignored
 //!                                            52    4 bytes of the records
 //!                                            56    4 CRC of the records
-//!                                            60    4 CRC of the bytes before
+//!                                            60    4 state hash before its first entry
+//!                                            64    4 state hash after its last entry
+//!                                            68    4 CRC of the bytes before
 //! ```
 
 use byteorder::{ByteOrder, LE};
@@ -24,7 +26,7 @@ const MAGIC: &[u8; 8] = b"ApexKVch";
 const VERSION: u32 = 1;
 const FILE_HEADER_BYTES: usize = 32;
 const FRAME_MAGIC: &[u8; 4] = b"frme";
-const FRAME_HEADER_BYTES: usize = 64;
+const FRAME_HEADER_BYTES: usize = 72;
 /// No cluster reaches this term or index, and no clock this time. It keeps all arithmetic from overflowing.
 pub(super) const NUMBER_MAX: u64 = 1 << 48;
 
@@ -46,6 +48,10 @@ pub struct Frame {
     pub unix_ms: u64,
     /// Whether `last` was the cluster's newest entry at that moment.
     pub is_caught_up: bool,
+    /// The low half of the cluster's state hash after `previous`; 0 if it is unknown.
+    pub previous_hash: u32,
+    /// The same after `last`.
+    pub hash: u32,
 }
 
 fn seal(header: &mut [u8]) {
@@ -65,6 +71,13 @@ pub fn file_header(cluster: u128) -> Vec<u8> {
 }
 
 impl Frame {
+    /// Whether it begins with the state in which `earlier` ends. Terms and indexes cannot tell: they repeat if a
+    /// cluster is restored twice, or all its disks are rolled back.
+    pub fn continues(&self, earlier: &Frame) -> bool {
+        let is_unknown = self.previous_hash == 0 || earlier.hash == 0;
+        self.previous == earlier.last && (is_unknown || self.previous_hash == earlier.hash)
+    }
+
     /// Returns the bytes that precede these records in a file.
     pub fn header(&self, records: &[u8]) -> Vec<u8> {
         let length = u32::try_from(records.len()).expect("the records of an entry are far shorter than 4 GiB");
@@ -72,7 +85,7 @@ impl Frame {
         for number in [self.previous, self.last, self.term, self.leader_ms, self.unix_ms] {
             header.extend(number.to_le_bytes());
         }
-        for number in [self.is_caught_up.into(), length, crc32fast::hash(records), 0] {
+        for number in [self.is_caught_up.into(), length, crc32fast::hash(records), self.previous_hash, self.hash, 0] {
             header.extend(number.to_le_bytes());
         }
         seal(&mut header);
@@ -86,9 +99,10 @@ impl Frame {
         let numbers = [8, 16, 24, 32, 40].map(|at| LE::read_u64(&header[at..]));
         let [previous, last, term, leader_ms, unix_ms] = numbers;
         let level = LE::read_u32(&header[4..]);
-        let is_caught_up = LE::read_u32(&header[48..]) == 1;
+        let is_caught_up = LE::read_u32(&header[48..]) & 1 == 1;
+        let [previous_hash, hash] = [60, 64].map(|at| LE::read_u32(&header[at..]));
         let is_valid = numbers.iter().all(|number| *number <= NUMBER_MAX) && previous <= last && term > 0;
-        is_valid.then_some(Frame { previous, last, term, level, leader_ms, unix_ms, is_caught_up })
+        is_valid.then_some(Frame { previous, last, term, level, leader_ms, unix_ms, is_caught_up, previous_hash, hash })
     }
 }
 
@@ -102,6 +116,8 @@ pub struct Damage {
     pub reason: String,
     /// Whether an unfinished write would leave this: no frame follows.
     pub may_be_torn: bool,
+    /// Whether the rest may be intact, because a read has failed, or the format is newer.
+    pub may_be_intact: bool,
 }
 
 impl fmt::Display for Damage {
@@ -117,7 +133,7 @@ pub struct ChangeReader<R> {
     cluster: u128,
     /// The end of the last intact frame.
     offset: u64,
-    last: Option<u64>,
+    last: Option<Frame>,
     bytes: Vec<u8>,
 }
 
@@ -151,10 +167,10 @@ impl<R: Read> ChangeReader<R> {
         if crc32fast::hash(&self.bytes) != crc {
             return Err(self.corrupt("a frame does not match its CRC"));
         }
-        if self.last.is_some_and(|last| last != frame.previous) {
+        if self.last.is_some_and(|last| !frame.continues(&last)) {
             return Err(self.damage("a frame does not continue the one before it"));
         }
-        self.last = Some(frame.last);
+        self.last = Some(frame);
         self.offset += FRAME_HEADER_BYTES as u64 + length;
         Ok(Some((frame, &self.bytes)))
     }
@@ -168,7 +184,7 @@ impl<R: Read> ChangeReader<R> {
         }
         let version = LE::read_u32(&self.bytes[8..]);
         if version != VERSION {
-            return Err(self.damage(format!("it needs a newer release, and has the format version {version}")));
+            return Err(self.unreadable(format!("it needs a newer release, and has the format version {version}")));
         }
         let cluster = LE::read_u128(&self.bytes[12..]);
         if cluster != self.cluster {
@@ -183,12 +199,16 @@ impl<R: Read> ChangeReader<R> {
         self.bytes.clear();
         match (&mut self.input).take(length).read_to_end(&mut self.bytes) {
             Ok(count) => Ok(count as u64 == length),
-            Err(error) => Err(self.damage(format!("it cannot be read ({error})"))),
+            Err(error) => Err(self.unreadable(format!("it cannot be read ({error})"))),
         }
     }
 
     fn damage(&self, reason: impl Into<String>) -> Damage {
-        Damage { offset: self.offset, reason: reason.into(), may_be_torn: false }
+        Damage { offset: self.offset, reason: reason.into(), may_be_torn: false, may_be_intact: false }
+    }
+
+    fn unreadable(&self, reason: String) -> Damage {
+        Damage { may_be_intact: true, ..self.damage(reason) }
     }
 
     fn truncated(&self) -> Damage {

@@ -32,7 +32,7 @@ pub enum Fetched {
 
 fn decode(status: Status, payload: &[u8]) -> Result<(Fetched, Option<OpenedBackup>), String> {
     match payload {
-        [CHANGES_OPEN, fields @ ..] if fields.len() == 61 => {
+        [CHANGES_OPEN, fields @ ..] if fields.len() >= 69 => {
             let opened = decode_opened(status, &fields[..48])?;
             let frame = Frame {
                 last: opened.header.index,
@@ -40,6 +40,8 @@ fn decode(status: Status, payload: &[u8]) -> Result<(Fetched, Option<OpenedBacku
                 leader_ms: LE::read_u64(&fields[48..]),
                 level: LE::read_u32(&fields[56..]),
                 is_caught_up: fields[60] == 1,
+                previous_hash: LE::read_u32(&fields[61..]),
+                hash: LE::read_u32(&fields[65..]),
                 ..Frame::default()
             };
             Ok((Fetched::Frame(frame), Some(opened)))
@@ -53,6 +55,7 @@ fn decode(status: Status, payload: &[u8]) -> Result<(Fetched, Option<OpenedBacku
 
 impl Client {
     /// Fetches the effects of the next few MiB of entries after the one that `after` names, into `records`.
+    /// Check with [`Frame::continues`] that they belong to the history that you have.
     pub fn changes_after(&mut self, after: &Header, records: &mut Vec<u8>) -> Result<Fetched, Error> {
         records.clear();
         let asked = SystemTime::now();

@@ -3,7 +3,8 @@ use super::*;
 const CLUSTER: u128 = 7;
 
 fn frame(previous: u64, last: u64) -> Frame {
-    Frame { previous, last, term: 2, level: 3, leader_ms: 40, unix_ms: 50, is_caught_up: true }
+    let [previous_hash, hash] = [previous, last].map(|index| 100 + index as u32);
+    Frame { previous, last, term: 2, level: 3, leader_ms: 40, unix_ms: 50, is_caught_up: true, previous_hash, hash }
 }
 
 fn file_of(frames: &[Frame]) -> Vec<u8> {
@@ -56,4 +57,12 @@ fn a_revision_is_restorable_if_changes_lead_to_it_from_a_base() {
     let series = Series { path: "any".into(), id: None, bases: vec![10, 15, 35, 41, 70], changes };
     assert_eq!(series.restorable(None), [10..=20, 35..=41, 70..=70]);
     assert_eq!(series.restorable([18..=21, 71..=80]), [10..=41, 70..=80]);
+}
+
+#[test]
+fn a_frame_of_another_history_does_not_continue_unless_a_hash_is_unknown() {
+    for (hash, previous_hash, continues) in [(7, 7, true), (7, 8, false), (0, 8, true), (7, 0, true)] {
+        let file = file_of(&[Frame { hash, ..frame(1, 4) }, Frame { previous_hash, ..frame(4, 9) }]);
+        assert_eq!(read(&file).1.is_none(), continues, "{hash} and {previous_hash}");
+    }
 }

@@ -8,8 +8,9 @@
 //! | `8` | removes this user's records; for an admin, those of all users | the names of the users, one per line |
 //!
 //! [`CHANGES_OPEN`] is followed by the 48 bytes of an opened backup, whose term and index are those of the last entry,
-//! and by the leader time u64, the feature level u32, and 1 if no later entry is applied (u8). If the index has
-//! advanced, the records are read like those of a backup. They are the effects of whole entries, in log order.
+//! and by the leader time u64, the feature level u32, 1 if no later entry is applied (u8), and the state hashes before
+//! and after the changes (u32 each). Further bytes must be ignored. If the index has advanced, the records are read
+//! like those of a backup. They are the effects of whole entries, in log order.
 
 /// First byte of a BACKUP's value: open the changes after an entry.
 pub const ARCHIVE_CHANGES: u8 = 6;

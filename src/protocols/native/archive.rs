@@ -79,9 +79,11 @@ fn open_changes(current: &mut Option<OpenBackup>, node: &NodeContext, after: Ent
     let has_entries = changes.last != after;
     let details =
         [&changes.leader_ms.to_le_bytes()[..], &changes.level.to_le_bytes(), &[changes.is_newest.into()]].concat();
+    let hashes = changes.hashes.map(u32::to_le_bytes);
     let mut reply = vec![CHANGES_OPEN];
     let open = OpenBackup::announce(node, BackupStream::of_changes(node, changes)?, &mut reply);
     *current = has_entries.then_some(open);
     reply.extend(details);
+    reply.extend(hashes.as_flattened());
     Ok(reply)
 }

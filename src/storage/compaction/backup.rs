@@ -30,6 +30,8 @@ pub struct StateAt {
     pub(crate) leader_ms: u64,
     /// Whether that entry was the last applied one.
     pub(crate) is_newest: bool,
+    /// For mere changes, the short state hashes before and after them.
+    pub(crate) hashes: [u32; 2],
     snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
     slices: Vec<LogSlice>,
@@ -85,7 +87,8 @@ impl Log {
         while last > first && level_at(last) != level_at(first) {
             last = self.membership_at(last).id.index - 1;
         }
-        Ok(self.entries_between(applier, after.index, last))
+        let hashes = [after.index, last].map(|index| applier.short_hash_after(index));
+        Ok(StateAt { hashes, ..self.entries_between(applier, after.index, last) })
     }
 
     /// Pins the entries in `(after, last]`.
@@ -102,6 +105,7 @@ impl Log {
             level: self.membership_at(last).membership.level,
             leader_ms: 0,
             is_newest: last == applier.applied(),
+            hashes: [0; 2],
             snapshot: None,
             slices,
             effects: if last > after { applier.effects(after + 1, last) } else { Vec::new() },

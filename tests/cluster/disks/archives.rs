@@ -253,6 +253,57 @@ fn a_cluster_that_was_restored_twice_is_not_appended_to_and_a_lost_directory_sta
 }
 
 #[test]
+fn a_second_history_is_not_appended_to_the_first_once_it_has_overtaken_that() {
+    let mut cluster = Cluster::for_redis(1, &[]);
+    expect(output_of(&mut client(&cluster, &["backup", "file"])), 0, "");
+    for (key, writes) in [("first", 1), ("second", 1_000)] {
+        wipe(&mut cluster);
+        expect(restore(&cluster, &cluster.nodes[0], &["file"]), 0, "");
+        cluster.start_all();
+        cluster.nodes[0].redis().pipeline(&vec![format!("SET {key} 1").as_str(); writes]);
+        let archiver = Archiver::start(&cluster, &[]);
+        // The first write may be in the base.
+        archiver.catch_up(&cluster);
+        let revision = archiver.catch_up(&cluster).0.to_string();
+        assert_eq!(key_lines(&apexkv(&cluster, &["export", "archive", "--until", &revision]).out), live_keys(&cluster));
+    }
+}
+
+#[test]
+fn a_second_history_is_not_added_to_a_later_base_of_the_first() {
+    let mut cluster = Cluster::for_redis(1, &[]);
+    expect(output_of(&mut client(&cluster, &["backup", "file"])), 0, "");
+    let start_again = |cluster: &mut Cluster| {
+        wipe(cluster);
+        expect(restore(cluster, &cluster.nodes[0], &["file"]), 0, "");
+        cluster.start_all();
+    };
+    start_again(&mut cluster);
+    cluster.nodes[0].redis().pipeline(&["SET first 1"; 1_000]);
+    Archiver::start(&cluster, &[]).wait_logged("is complete");
+    let series = cluster.scratch().join("archive").join(cluster.wait_leader().1.text("cluster_id"));
+    for file in fs::read_dir(series).expect("it has a base").flatten() {
+        if file.path().extension().is_none_or(|extension| extension != "backup") {
+            fs::remove_file(file.path()).expect("it is ours");
+        }
+    }
+    start_again(&mut cluster);
+    Archiver::start(&cluster, &[]).wait_logged("restored twice");
+}
+
+#[test]
+fn an_open_file_of_a_newer_release_is_left_as_it_is() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let series = cluster.scratch().join("archive").join(cluster.wait_leader().1.text("cluster_id"));
+    fs::create_dir_all(&series).expect("the scratch directory is writable");
+    let mut header = [&b"ApexKVch"[..], &99_u32.to_le_bytes(), &[0; 16]].concat();
+    header.extend(crc32fast::hash(&header).to_le_bytes());
+    fs::write(series.join("open.tmp"), &header).expect("the scratch directory is writable");
+    Archiver::start(&cluster, &[]).wait_logged("move it away");
+    assert_eq!(fs::read(series.join("open.tmp")).ok(), Some(header));
+}
+
+#[test]
 fn a_backup_user_may_only_back_up_and_a_reader_of_all_keys_may_not() {
     const SECRET: &str = "a secret of more than thirty-two bytes";
     let cluster = Cluster::for_redis(1, &[]);

@@ -9,12 +9,12 @@ const CLUSTER: u128 = 1;
 /// Sets the CRCs of all frames.
 fn fix_checksums(file: &mut [u8]) {
     let mut rest = file.get_mut(32..).unwrap_or_default();
-    while let Some((header, after)) = rest.split_first_chunk_mut::<64>() {
+    while let Some((header, after)) = rest.split_first_chunk_mut::<72>() {
         let length = u32::from_le_bytes([header[52], header[53], header[54], header[55]]) as usize;
         let (records, next) = after.split_at_mut(length.min(after.len()));
         header[56..60].copy_from_slice(&crc32fast::hash(records).to_le_bytes());
-        let crc = crc32fast::hash(&header[..60]);
-        header[60..].copy_from_slice(&crc.to_le_bytes());
+        let crc = crc32fast::hash(&header[..68]);
+        header[68..].copy_from_slice(&crc.to_le_bytes());
         rest = next;
     }
 }

@@ -151,6 +151,7 @@ impl World {
         frame.previous = position.index;
         frame.last = changes.last.index;
         frame.term = changes.last.term;
+        [frame.previous_hash, frame.hash] = changes.hashes;
         let mut reader = process.snapshots.read_state(changes);
         let mut records = Vec::new();
         while reader.read(archiver.random.spread((1, 1 << 20)) as usize, &mut records).expect("the disk works") > 0 {}

@@ -81,6 +81,10 @@ impl ChangeLog {
             file.sync_all().map_err(naming(&open_path))?;
             let intact = intact_frames(&file, cluster);
             if let Some(damage) = intact.damage.filter(|damage| !damage.may_be_torn) {
+                if damage.may_be_intact {
+                    let text = format!("{damage}; if that lasts, move it away to fetch its changes again");
+                    return Err(naming(&open_path)(io::Error::other(text)));
+                }
                 warn(&format!("{}: {damage}; fetching the rest again", open_path.display()));
             }
             // A copy of the directory may have an outdated one.

@@ -42,6 +42,8 @@ pub(super) struct Follower<'a> {
     records: Vec<u8>,
     /// The last frame that was written.
     last: Frame,
+    /// The newest revision that the directory could restore when it was opened.
+    newest_at_start: u64,
     /// When this process last had all changes.
     caught_up_at: Option<SystemTime>,
     written_bytes: u64,
@@ -79,6 +81,7 @@ impl<'a> Follower<'a> {
             arguments,
             display,
             cluster,
+            newest_at_start: log.restorable().last().map_or(0, |range| *range.end()),
             log,
             records: Vec::new(),
             last: last.unwrap_or_default(),
@@ -122,7 +125,7 @@ impl<'a> Follower<'a> {
             return Ok(if cluster_of(client)? == self.cluster { Turn::Idle } else { Turn::OtherCluster });
         };
         let frame = match client.changes_after(&position, &mut self.records)? {
-            Fetched::Frame(frame) => frame,
+            Fetched::Frame(frame) if self.is_same_history(&frame) => frame,
             Fetched::Gap => {
                 self.log.break_off().map_err(write_error)?;
                 self.display.warning(&format!(
@@ -137,9 +140,9 @@ impl<'a> Follower<'a> {
                 self.base = None;
                 let aside = self.log.set_aside().map_err(write_error)?;
                 self.display.warning(&format!(
-                    "the cluster has never had revision {}, so it was probably restored twice in the same way; its \
-                     earlier files are now in {}",
-                    position.index,
+                    "the cluster has never had the archive's revision {}, so it was probably rolled back, or restored \
+                     twice in the same way; its earlier files are now in {}",
+                    position.index.max(self.newest_at_start),
                     aside.display()
                 ));
                 return Ok(Turn::OtherCluster);
@@ -156,6 +159,14 @@ impl<'a> Follower<'a> {
         }
         self.caught_up_at = Some(SystemTime::UNIX_EPOCH + Duration::from_millis(frame.unix_ms));
         Ok(Turn::Idle)
+    }
+
+    fn is_same_history(&self, frame: &Frame) -> bool {
+        if frame.previous == self.last.last {
+            return frame.continues(&self.last);
+        }
+        // It follows a new base, which must not be older than the files that were there.
+        frame.previous >= self.newest_at_start
     }
 
     /// Ends and starts bases.
