@@ -1,5 +1,6 @@
 //! The result of a script to a reply, as Redis converts it.
 
+use crate::commands::lua::library::error_text;
 use crate::commands::lua::watchdog::{Watchdog, no_memory};
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_DEPTH_MAX;
@@ -106,8 +107,9 @@ impl ResultReader<'_> {
         let field_of = |table: &Table, name: &str| table.raw_get::<LuaValue>(name).unwrap_or(LuaValue::Nil);
         let field = |name: &str| field_of(table, name);
         if let LuaValue::String(text) = field("err") {
-            self.bytes += text.as_bytes().len();
-            return Fault::coded(one_line(&text.to_string_lossy())).into();
+            let text = error_text(&text);
+            self.bytes += text.len();
+            return Fault::coded(one_line(&text)).into();
         }
         if let LuaValue::String(text) = field("ok") {
             return match String::from_utf8(self.line(&text)) {

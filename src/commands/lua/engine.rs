@@ -299,14 +299,15 @@ fn without_prelude_position(text: &str) -> Option<&str> {
 fn explain(lua: &Lua, error: LuaValue) -> mlua::Result<LuaValue> {
     let text = match library::caught(lua, error)? {
         LuaValue::Table(table) => match lua.coerce_string(table.raw_get("err")?)? {
-            Some(text) => text.to_string_lossy(),
+            Some(text) => library::error_text(&text),
             None => "ERR the script has thrown a table without the field err".to_owned(),
         },
-        LuaValue::String(text) => format!("ERR {}", text.to_string_lossy()),
+        LuaValue::String(text) => format!("ERR {}", library::error_text(&text)),
         LuaValue::LightUserData(_) => "ERR userdata: (nil)".to_owned(),
         other => format!("ERR {}", other.to_string()?),
     };
-    let line = (0..).map_while(|level| script_line(lua, level)).flatten().next().unwrap_or(0);
+    // Each tail call is a level, so there may be millions.
+    let line = (0..1_000).map_while(|level| script_line(lua, level)).flatten().next().unwrap_or(0);
     let explained = lua.create_table()?;
     explained.raw_set(1, text.replace(['\r', '\n'], " "))?;
     explained.raw_set(2, line)?;

@@ -17,6 +17,7 @@ const THROWN: &str = "thrown value";
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 /// This many moves within a list are quick enough even if each rebuilds the table.
 const FEW_MOVES: usize = 4;
+const ERROR_BYTES_MAX: usize = 1 << 20;
 
 /// The error that stands for the value in the registry slot [`THROWN`].
 #[derive(Debug)]
@@ -96,7 +97,15 @@ pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>, resp3: &Rc<Cel
     })?;
     define_unary(library, "error_reply", error_reply)?;
     define_unary(library, "status_reply", status_reply)?;
-    define_unary(library, "caught", caught)
+    library.define("check_time", |frame| {
+        frame.check_time()?;
+        frame.results(())
+    })?;
+    library.define("caught", |frame| {
+        let error = frame.optional(1).cloned().unwrap_or_default();
+        frame.watchdog.note_caught(frame.lua, &error)?;
+        frame.results(caught(frame.lua, error)?)
+    })
 }
 
 /// Defines a function of one argument, which is nil if it is missing.
@@ -116,6 +125,7 @@ fn position_among_holes(frame: &Frame<'_>) -> Result<Option<usize>> {
     if length < position + FEW_MOVES {
         return Ok(None);
     }
+    frame.check_time()?;
     let mut before_hole = 0;
     list.for_each_value(|_: bool| {
         before_hole += 1;
@@ -198,6 +208,12 @@ pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
         Error::ExternalError(text) => reply_table(lua, "err", text.to_string().as_bytes()),
         other => lua.create_string(message(other)).map(Value::String),
     }
+}
+
+/// Returns the start of an error's text. Each invalid byte triples, which the script's memory does not cover.
+pub(super) fn error_text(text: &LuaString) -> String {
+    let bytes = text.as_bytes();
+    String::from_utf8_lossy(&bytes[..bytes.len().min(ERROR_BYTES_MAX)]).into_owned()
 }
 
 /// Returns the text of an error without the context that `mlua` adds.

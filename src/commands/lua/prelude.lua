@@ -148,6 +148,21 @@ function table.remove(list, ...)
   end
   return remove(list, ...)
 end
+-- One pass over a table or the heap is one instruction, and takes long if the heap has more than this many KiB.
+local LARGE_HEAP, check_time, gcinfo, concat, maxn = 8192, native.check_time, gcinfo, table.concat, table.maxn
+local function before_pass()
+  if gcinfo() > LARGE_HEAP then
+    check_time()
+  end
+end
+function table.concat(...)
+  before_pass()
+  return concat(...)
+end
+function table.maxn(...)
+  before_pass()
+  return maxn(...)
+end
 getmetatable('').__metatable = false
 
 -- A caught error as Redis would have raised it. Positions in this file mean nothing to a script.
@@ -223,6 +238,7 @@ function base.collectgarbage(option)
   if NO_EFFECT[option] ~= nil then
     return NO_EFFECT[option]
   end
+  before_pass()
   return (collectgarbage(option))
 end
 base.gcinfo = gcinfo

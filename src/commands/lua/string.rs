@@ -162,7 +162,10 @@ fn substitute(
     let mut args: MultiValue = captures(frame, matcher, whole, count)?;
     args.push_front(source.clone());
     match frame.helper("replacer")?.call(args)? {
-        (false, error) => Err(rethrow(frame.lua, error)),
+        (false, error) => {
+            frame.watchdog.note_caught(frame.lua, &error)?;
+            Err(rethrow(frame.lua, error))
+        }
         (true, Value::Nil | Value::Boolean(false)) => output.push(&subject[whole.clone()]),
         (true, value) => {
             let type_name = type_name(&value);

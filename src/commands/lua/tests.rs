@@ -141,6 +141,36 @@ fn every_part_of_a_result_counts_against_the_memory_limit() {
 }
 
 #[test]
+fn a_long_error_text_is_cut() {
+    for end in ["return {err = s}", "error(s, 0)", "error({err = s})"] {
+        let reply = run_for(AMPLE, &format!("local s = ('\\255'):rep(2^22) {end}"));
+        assert!(matches!(reply, Ok(Reply::Error(fault)) if fault.text.len() < 1 << 22), "{end}");
+    }
+}
+
+#[test]
+fn a_chain_of_tail_calls_ends_before_a_traceback_would_overflow() {
+    let chain = "local function f(n) if n == 0 then return 1 end return f(n - 1) end";
+    assert_returns(&format!("{chain} return f(2^20)"), 1);
+    assert_aborts(AMPLE, &format!("{chain} f(2^23)"), &ScriptStop::Time);
+}
+
+/// The large table keeps the collector idle, and the weak one shows whether it has run.
+#[test]
+fn caught_errors_with_long_tracebacks_are_collected() {
+    let name = "n".repeat(20_000);
+    for call in ["pcall(fail)", "pcall(string.gsub, 'a', 'a', fail)"] {
+        let text = format!(
+            "local large = {{}} for at = 1, 1e6 do large[at] = at end \
+             local function fail() local function {name}() bit.band() end {name}() end \
+             collectgarbage() local weak = setmetatable({{}}, {{__mode = 'v'}}) weak[1] = {{}} \
+             for _ = 1, 250 do {call} end return #weak"
+        );
+        assert_returns(&text, 0);
+    }
+}
+
+#[test]
 fn a_result_beyond_the_memory_limit_is_not_built() {
     let calls = [
         "s:rep(2^31)",

@@ -2,7 +2,7 @@
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use mlua::debug::Debug;
-use mlua::{Error, HookTriggers, Lua, LuaString, Result, VmState};
+use mlua::{Error, HookTriggers, Lua, LuaString, Result, Value, VmState};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,6 +13,10 @@ use std::time::Duration;
 const INSTRUCTIONS: u32 = 256;
 /// Between two full garbage collections, a script may allocate at least this part of its memory.
 const UNCOLLECTED_PART: usize = 16;
+/// Lua counts each tail call as a level of the stack, and `mlua` overflows if an error has 2^30 levels. So a script
+/// with this many counts as out of time. Finding that out takes a walk over the stack, so only some checks do it.
+const STACK_LEVELS_MAX: usize = if cfg!(test) { 1 << 22 } else { 1 << 29 };
+const CHECKS_PER_STACK_WALK: u64 = 4_096;
 /// Lua's out-of-memory error.
 pub(super) const NO_MEMORY: &str = "not enough memory";
 pub(super) const STOPPED: &str = "the script was stopped";
@@ -32,6 +36,9 @@ pub(super) struct Watchdog {
     peak_bytes: Cell<usize>,
     /// The bytes in all [`Buffer`]s. There are several if `string.gsub` calls back into the script.
     buffered: Cell<usize>,
+    /// The tracebacks of the errors that were caught since the last full garbage collection.
+    traceback_bytes: Cell<usize>,
+    checks: Cell<u64>,
 }
 
 impl Watchdog {
@@ -45,6 +52,8 @@ impl Watchdog {
             live_bytes: Cell::new(0),
             peak_bytes: Cell::new(0),
             buffered: Cell::new(0),
+            traceback_bytes: Cell::new(0),
+            checks: Cell::new(0),
         }
     }
 
@@ -120,9 +129,25 @@ impl Watchdog {
         Ok(())
     }
 
+    /// Notes a caught error. `mlua` keeps its traceback outside Lua's heap, where the collector does not count it.
+    pub(super) fn note_caught(&self, lua: &Lua, error: &Value) -> Result<()> {
+        let Some(Error::CallbackError { traceback, .. }) = error.as_error() else { return Ok(()) };
+        self.traceback_bytes.update(|bytes| bytes + traceback.len());
+        if self.traceback_bytes.get() > self.memory_limit.get() / UNCOLLECTED_PART {
+            self.traceback_bytes.set(0);
+            lua.gc_collect()?;
+        }
+        Ok(())
+    }
+
+    fn is_stack_endless(&self, lua: &Lua) -> bool {
+        self.checks.update(|checks| checks + 1);
+        self.checks.get().is_multiple_of(CHECKS_PER_STACK_WALK) && lua.inspect_stack(STACK_LEVELS_MAX, |_| ()).is_some()
+    }
+
     /// Stops the script if its time is up, or if it was asked to.
     pub(super) fn check(&self, lua: &Lua) -> Result<()> {
-        if !self.must_stop.borrow().load(Relaxed) && !self.budget.get().is_used_up() {
+        if !self.must_stop.borrow().load(Relaxed) && !self.budget.get().is_used_up() && !self.is_stack_endless(lua) {
             return Ok(());
         }
         self.stop(lua)?;
