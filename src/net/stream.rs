@@ -192,6 +192,7 @@ impl Stream {
             match send(&self.socket, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
                 Ok(taken) => return Ok((taken, taken == bytes.len())),
                 Err(Errno::INTR) => {}
+                Err(Errno::AGAIN) => return Ok((0, false)),
                 Err(error) => return Err(error.into()),
             }
         }

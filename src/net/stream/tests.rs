@@ -140,3 +140,14 @@ fn the_end_is_seen_if_it_comes_with_the_last_bytes() {
     (&far).read_to_end(&mut received).expect("the end, although the socket stays open");
     assert_eq!(received, b"last");
 }
+
+#[test]
+fn a_full_socket_takes_nothing_and_is_no_error() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let plain = Stream::from(TcpStream::connect(listener.local_addr().expect("bound")).expect("connect"));
+    let (encrypted, _far) = pair();
+    for stream in [plain, encrypted] {
+        let mut offers = std::iter::repeat_with(|| stream.offer(&[0; 1 << 16]).expect("the connection is open"));
+        assert_eq!(offers.find(|(taken, _)| *taken == 0), Some((0, false)));
+    }
+}

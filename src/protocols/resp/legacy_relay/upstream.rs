@@ -227,7 +227,6 @@ impl Upstream {
             match self.stream.offer(bytes) {
                 Ok((_, true)) => return true,
                 Ok((taken, false)) => bytes = &bytes[taken..],
-                Err(error) if is_transient(&error) => {}
                 Err(_) => return false,
             }
             // Ignore errors: the next write reports them.
