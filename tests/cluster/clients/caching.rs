@@ -68,7 +68,7 @@ fn each_mode_announces_exactly_its_keys() {
     ];
     for node in &cluster.nodes {
         for (options, own, foreign, expected) in cases {
-            let found = wait_for("a run without a flush", TIMEOUT, || {
+            let found = wait_for("a run that announces no flush and no own write", TIMEOUT, || {
                 let mut other = cluster.nodes[0].redis();
                 assert_eq!(other.run("FLUSHALL"), Reply::ok());
                 catch_up(node);
@@ -76,10 +76,24 @@ fn each_mode_announces_exactly_its_keys() {
                 client.run(own);
                 other.pipeline(&Vec::from_iter(foreign.split("; ")));
                 other.run("SET z last");
-                client.wait_for("z")
+                let found = client.wait_for("z")?;
+                // NOLOOP may announce an own write now and then.
+                let has_more = found != expected && expected.split(' ').all(|key| client.invalidated.contains(key));
+                (!(has_more && options.contains("NOLOOP"))).then_some(found)
             });
             assert_eq!(found, expected, "{options}: {own}");
         }
+    }
+}
+
+#[test]
+fn an_own_flush_is_announced_despite_noloop() {
+    let cluster = Cluster::for_redis(1, &[]);
+    for flush in ["FLUSHALL", "FLUSHDB"] {
+        let mut client = CachingClient::new(cluster.nodes[0].redis(), "NOLOOP");
+        client.run("SET key 1; GET key");
+        assert_eq!(client.run(flush), "+OK");
+        assert_eq!(client.wait_for("no key"), None);
     }
 }
 
@@ -160,6 +174,14 @@ fn a_user_learns_only_of_its_keys_and_flushes_when_it_changes() {
     let mut root = log_in("root", ROOT);
     let redirect = format!("CLIENT TRACKING ON REDIRECT {}", &root.wire("CLIENT ID")[1..]);
     assert!(log_in("reader", SECRET).run(&redirect).is_error("ERR The client ID"));
+    let mut demoted = log_in("root", ROOT);
+    demoted.wire("HELLO 3");
+    let mut source = log_in("root", ROOT);
+    let redirect = format!("CLIENT TRACKING ON BCAST REDIRECT {}", &demoted.wire("CLIENT ID")[1..]);
+    assert_eq!(demoted.call(&["AUTH", "reader", &String::from_utf8_lossy(SECRET)]).ok(), Some(Reply::ok()));
+    assert_eq!(source.run(&redirect), Reply::ok());
+    root.run("SET secret 0");
+    assert_eq!(demoted.next_wire(), FLUSH);
     let clients = ["", "BCAST"].map(|options| {
         wait_for("a run without a flush", TIMEOUT, || {
             let mut client = CachingClient::new(log_in("reader", SECRET), options);

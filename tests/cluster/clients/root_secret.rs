@@ -54,9 +54,11 @@ fn a_follower_without_the_root_secret_serves_no_subscriber_while_the_leader_has_
     }
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
+    let etcd_address = format!("127.0.0.1:{}", cluster.spare_port(0));
     let open = &mut cluster.nodes[(leader + 1) % 3];
     open.stop();
     open.flags.truncate(without);
+    open.flags.push(format!("--listen-etcd={etcd_address}"));
     open.root = None;
     open.start();
     open.wait_ready();
@@ -68,6 +70,10 @@ fn a_follower_without_the_root_secret_serves_no_subscriber_while_the_leader_has_
         assert!(reply.is_error("NOAUTH") && names_remedy, "{command}: {reply:?}");
     }
     assert!(redis.run("GET key").is_error("NOAUTH"));
+    for path in ["maintenance/snapshot", "maintenance/hashkv"] {
+        let reply = apexkv_chaos::etcd::Client::new(&etcd_address, TIMEOUT).call(path, &serde_json::json!({}));
+        assert!(format!("{reply:?}").contains("--root-secret-file"), "{path}: {reply:?}");
+    }
 
     let [mut publisher, mut subscriber] = [leader, (leader + 2) % 3].map(|number| cluster.nodes[number].redis());
     for redis in [&mut publisher, &mut subscriber] {

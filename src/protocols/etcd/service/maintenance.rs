@@ -14,6 +14,7 @@ use apexkv_client::user::Need;
 const BAD_TARGET: Status = Status::constant(Code::FailedPrecondition, "etcdserver: bad leader transferee");
 
 fn require_admin(job: &Job) -> Result<(), Status> {
+    job.services.require_known_logins()?;
     if job.principal.permissions().include(Need::Admin) { Ok(()) } else { Err(denial(&job.principal)) }
 }
 

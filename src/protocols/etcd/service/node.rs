@@ -5,6 +5,7 @@ use crate::dispatch::node::{Attached, NodeContext};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::service::token::Tokens;
+use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::notices::Throttle;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::limits::{ETCD_LEASE_THREADS_MAX, ETCD_UNAUTHENTICATED_PART};
@@ -66,6 +67,13 @@ impl Services {
     /// Sets the URL that MemberList shows for this node. It must be called before the forwarding links open.
     pub(crate) fn advertise(&self, url: String) {
         self.node().shared.etcd_urls.advertise(url);
+    }
+
+    /// For calls that no leader checks. Fails if this node would let anybody in, and the leader would not.
+    pub(super) fn require_known_logins(&self) -> Result<(), Status> {
+        const UNCHECKED: &str = "this node cannot check logins: give it the --root-secret-file that the leader has";
+        let is_unchecked = self.host.requires_login() == Some(true) && !self.node().users.require_login();
+        if is_unchecked { Err(Status::new(Code::PermissionDenied, UNCHECKED)) } else { Ok(()) }
     }
 
     /// Starts to answer calls. Until then they wait, as for a leader.

@@ -26,6 +26,7 @@ fn unavailable(fault: Fault) -> Status {
 }
 
 fn check_permission(sender: &Sender) -> Result<(), Status> {
+    sender.services.require_known_logins()?;
     if sender.principal.permissions().may_back_up() { Ok(()) } else { Err(denial(&sender.principal)) }
 }
 

@@ -131,6 +131,10 @@ impl Tracking {
             let reads = command.has(SCRIPT) || (command.has(READ) && !command.has(WRITE));
             if command.has(WRITE) && self.omits_own_writes {
                 self.hold();
+                // As in Redis: the client cannot tell which keys these remove.
+                if matches!(command.name, "flushall" | "flushdb") {
+                    self.cache.flush();
+                }
             }
             if !(reads && is_cached) {
                 continue;

@@ -5,6 +5,7 @@ use crate::protocols::resp::node::ClientRecord;
 use crate::replica::permissions::Permissions;
 use crate::service::reply::Reply;
 use crate::service::tracking::{CacheOwner, INVALIDATIONS_CHANNEL, KeyName};
+use apexkv_client::user::Need;
 use std::sync::{Arc, Weak};
 
 pub(super) struct InvalidationRecipient {
@@ -37,6 +38,11 @@ impl InvalidationRecipient {
     }
 }
 
+fn may_read(client: &ClientRecord, keys: &[KeyName]) -> bool {
+    let permissions = client.session.caller.permissions();
+    keys.iter().all(|key| permissions.include(Need::Read(key)))
+}
+
 /// Returns whether the client is still open.
 fn push(client: &ClientRecord, version: u64, parts: Vec<Reply<'_>>) -> bool {
     client.session.replies.push_urgent_message(encode::format(version).to_bytes(&Reply::Push(parts)))
@@ -61,6 +67,9 @@ impl CacheOwner for InvalidationRecipient {
     }
 
     fn invalidate(&self, keys: Option<&[KeyName]>) {
+        // The other connection may have another login by now. It then gets a flush, which names no key.
+        let keys =
+            keys.filter(|keys| self.redirect.is_none() || self.target().is_some_and(|other| may_read(&other, keys)));
         let keys =
             keys.map_or(Reply::Nil, |keys| Reply::Array(keys.iter().map(|key| Reply::Bytes(key[..].into())).collect()));
         let is_sent = self.target().is_some_and(|target| send(&target, keys));
