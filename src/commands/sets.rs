@@ -12,6 +12,7 @@ use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::value_type::ValueType;
 use std::collections::BTreeMap;
 
@@ -124,8 +125,8 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let len = set.len(txn)?;
     if members.len() > 1 && members.len() as u64 == len {
         set.collection.clear(txn)?;
-    } else if members.len() as u64 > len.div_ceil(2) {
-        // By rank, so that the others are copied if that is cheaper.
+    } else if members.len() as u64 > len.div_ceil(2) && txn.has_feature(Feature::LargeEntries)? {
+        // By rank, so that the others are copied if that is cheaper. At level 2, such a copy may not fit.
         let mut ranges = Vec::with_capacity(members.len());
         for member in members {
             let rank = set.collection.rank(txn, member.key())?;
