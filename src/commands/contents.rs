@@ -97,7 +97,14 @@ impl Contents {
                 _ => Some(ExportedItem::Plain(name.to_vec())),
             }),
         };
-        Ok(Some((item.ok_or_else(malformed)?, bytes)))
+        let item = item.ok_or_else(malformed)?;
+        // A long name is stored once, but each item repeats it.
+        let name_bytes = match &item {
+            ExportedItem::Stream(StreamItem::Pending { group, consumer, .. }) => group.len() + consumer.len(),
+            ExportedItem::Stream(StreamItem::Consumer { group, .. }) => group.len(),
+            _ => 0,
+        };
+        Ok(Some((item, bytes + name_bytes)))
     }
 
     #[expect(clippy::type_complexity, reason = "a key and its value")]

@@ -212,3 +212,14 @@ fn a_long_line_needs_little_more_memory_than_its_length_and_is_stored_whole_or_n
     let items = Reply::texts(&numbers.iter().map(String::as_str).collect::<Vec<_>>());
     assert_eq!(cluster.nodes[0].redis().pipeline(&["LRANGE k 0 -1", "PERSIST k"]), [items, Reply::Number(1)]);
 }
+
+#[test]
+fn the_lines_of_an_export_stay_short_although_pending_entries_repeat_a_long_name() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut redis = cluster.nodes[0].redis();
+    redis.pipeline(&["XADD stream * field value"; 100]);
+    redis.run("XGROUP CREATE stream group 0");
+    redis.run(&format!("XREADGROUP GROUP group {} STREAMS stream >", "n".repeat(64 << 10)));
+    let exported = expect(output_of(&mut client(&cluster, &["export"])), 0, "exported 1 key");
+    assert!(exported.len() > 6 << 20 && exported.lines().all(|line| line.len() < 2 << 20));
+}

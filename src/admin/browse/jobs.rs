@@ -138,7 +138,7 @@ impl Search<'_> {
         let lists = rest.clone().with_subset(Some(Subset::Queues));
         let defaults = BTreeSet::from([&b""[..], b"rq:", &typed]);
         self.bullmq(lists.with_prefix(b"bull:"));
-        for prefix in &defaults {
+        for prefix in defaults.iter().filter(|prefix| prefix.len() <= BROWSE_NAME_BYTES_MAX) {
             self.others(prefix)?;
         }
         self.bullmq(lists.with_prefix(b"{"));

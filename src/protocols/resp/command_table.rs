@@ -7,6 +7,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::{Command, KeySpec, flags, has_arity};
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::command_docs;
+use crate::protocols::resp::encode;
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
@@ -141,10 +142,7 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
         }
         ("DOCS", 2) => command_docs::all(),
         ("DOCS", _) => command_docs::named(args.from(2)),
-        ("GETKEYS", 3..) => {
-            let call: Vec<&[u8]> = args.from(2).collect();
-            keys(find(call[0]).ok_or("Invalid command specified")?, &Args::from_parts(&call))?
-        }
+        ("GETKEYS", 3..) => keys(find(&args[2]).ok_or("Invalid command specified")?, &args.skip(2))?,
         ("HELP", 2) => Reply::help(&HELP),
         _ => return Err(bad_subcommand(args)),
     })
@@ -180,10 +178,14 @@ fn keys(description: &Description, call: &Args<'_>) -> Result<Reply<'static>, Fa
     if !has_arity(call.len(), command.arity) {
         return Err("Invalid number of arguments specified for command".into());
     }
-    let mut keys = Vec::new();
-    description.for_each_key(call, &mut |key| keys.push(Reply::bytes(key)));
-    if keys.is_empty() && !command.has(flags::SCRIPT) {
+    let mut count = 0;
+    description.for_each_key(call, &mut |_| count += 1);
+    if count == 0 && !command.has(flags::SCRIPT) {
         return Err("Invalid arguments specified for command".into());
     }
-    Ok(Reply::Array(keys))
+    // Encoded, they take no more memory than the request.
+    let mut encoded = Vec::new();
+    encode::head(&mut encoded, b'*', count);
+    description.for_each_key(call, &mut |key| encode::bulk(&mut encoded, key));
+    Ok(Reply::Encoded(encoded))
 }

@@ -151,11 +151,11 @@ fn line(out: &mut Vec<u8>, kind: u8, text: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn head(out: &mut Vec<u8>, kind: u8, number: i64) {
+pub(super) fn head(out: &mut Vec<u8>, kind: u8, number: i64) {
     line(out, kind, itoa::Buffer::new().format(number).as_bytes());
 }
 
-fn bulk(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(super) fn bulk(out: &mut Vec<u8>, bytes: &[u8]) {
     head(out, b'$', bytes.len() as i64);
     out.extend_from_slice(bytes);
     out.extend_from_slice(b"\r\n");

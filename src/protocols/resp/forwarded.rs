@@ -141,6 +141,9 @@ fn multi<'a>(head: &Args<'_>, bytes: &mut &'a [u8], shared: &SharedState) -> Res
     // Consume all commands of the transaction, even after an invalid one.
     let count = head.text(1).parse().unwrap_or(0);
     let commands: Vec<_> = std::iter::from_fn(|| next_command(bytes, shared)).take(count).map(queued).collect();
+    if commands.len() < count {
+        return Err("the transaction exceeds a limit of the leader; split it".into());
+    }
     let mut watched = Vec::new();
     let mut rest = OptionReader::new(head, 2);
     while rest.remaining() >= 3 {

@@ -70,3 +70,12 @@ fn each_command_of_a_batch_keeps_its_database() {
         decode(&bytes, 2, &node).iter().filter_map(Request::call).map(|call| call.args.database).collect();
     assert_eq!(found, databases);
 }
+
+#[test]
+fn no_part_of_a_transaction_runs_unless_all_of_it_is_parsed() {
+    let node = SharedState::default();
+    let commands = vec![QueuedCommand::Call(call_at(&node, &["INCR", "key"])); 2];
+    let bytes = wire(Action::Multi(Arc::new(Multi { commands, ..Multi::default() })), false);
+    let requests = decode(&bytes[..bytes.len() - 1], 2, &node);
+    assert!(matches!(&requests[..], [Request { action: Action::Done(_), .. }]), "{requests:?}");
+}
