@@ -28,6 +28,7 @@ fn the_leader_has_all_slots_and_a_node_without_one_redirects() {
     let last = (0..3).find(|number| cluster.nodes[*number].is_running()).expect("one is left");
     let node = &cluster.nodes[last];
     wait_for("it names no leader", TIMEOUT, || owners(node).is_empty().then_some(()));
+    node.wait_status("campaigns", |status| status.text("role") == "candidate");
     assert!(node.redis().wire("CLUSTER INFO").contains("cluster_state:fail"));
     assert!(node.redis().run("DBSIZE").is_error("NOLEADER"));
     let others = cluster.nodes.iter().filter(|other| other.id != node.id);

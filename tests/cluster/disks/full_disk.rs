@@ -352,6 +352,7 @@ fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size
         cluster.start_all();
         write(&cluster, &[0, 1, 2], &mut ledger, "after", 2 * segment / VALUE as u64);
         ledger.verify(&mut cluster.client(TIMEOUT));
+        cluster.wait_caught_up(cluster.wait_leader().0);
         for node in &cluster.nodes {
             let lengths = node
                 .segments()

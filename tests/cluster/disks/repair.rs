@@ -78,6 +78,7 @@ fn a_corrupt_node_is_repaired_and_counts_towards_the_quorum_again() {
     [0, 2].into_iter().for_each(|other| cluster.nodes[other].start());
     cluster.nodes[1].wait_ready();
     wait_repaired(&cluster, 1);
+    cluster.nodes[1].wait_logged("has been repaired with");
     let said = cluster.nodes[1].all_output();
     assert!(
         said.contains("00000001.log") && said.contains("offset") && said.contains("has been repaired with 1 entries"),

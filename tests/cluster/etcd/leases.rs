@@ -118,14 +118,14 @@ fn a_renewed_lease_outlives_its_ttl_and_the_leader() {
     let [leader, follower, _] = etcd.roles();
     let mut client = etcd.gateway(follower);
     // The renewed lease would expire first.
-    for (key, id, ttl) in [("renewed", 1, 3), ("abandoned", 2, 4)] {
+    for (key, id, ttl) in [("renewed", 1, 7), ("abandoned", 2, 8)] {
         call(&mut client, "lease/grant", &json!({"TTL": ttl, "ID": id}));
         call(&mut client, "kv/put", &with(pair(key, "1"), "lease", id));
     }
     assert_eq!(call(&mut client, "lease/grant", &json!({"TTL": 0}))["TTL"], "2");
     etcd.cluster.nodes[leader].kill();
     wait_for("the expiry", TIMEOUT, || {
-        assert_eq!(call(&mut client, "lease/keepalive", &json!({"ID": 1}))["TTL"], "3");
+        assert_eq!(call(&mut client, "lease/keepalive", &json!({"ID": 1}))["TTL"], "7");
         call(&mut client, "kv/range", &named("abandoned"))["kvs"].is_null().then_some(())
     });
     assert_eq!(call(&mut client, "kv/range", &named("renewed"))["kvs"][0]["lease"], "1");

@@ -99,6 +99,9 @@ fn a_token_works_on_every_node_until_its_secret_is_replaced() {
         .put_user("ann", version, &User { secrets: vec![Hash::of(b"another secret")], ..user(&[("read-write", "")]) })
         .expect("root may");
     for (path, request) in &calls {
+        if request["serializable"] == true {
+            etcd.cluster.wait_caught_up(etcd.roles()[0]);
+        }
         assert_eq!(attempt(&mut open, path, request), refusal(16, "invalid auth token"), "{path}");
     }
     for node in &etcd.cluster.nodes {

@@ -224,11 +224,14 @@ impl Cluster {
         });
     }
 
-    /// Waits until every node has applied what node `of` has committed.
+    /// Waits until every node has applied and synced what node `of` has committed.
     pub(crate) fn wait_caught_up(&self, of: usize) {
         let commit = self.nodes[of].wait_status("answers", |_| true).number("commit_index");
         for node in &self.nodes {
-            node.wait_status(&format!("has applied {commit}"), |status| status.number("applied_index") >= commit);
+            // A node applies what the others have committed before its own disk has it.
+            let has_all =
+                |status: &NodeStatus| status.number("applied_index").min(status.number("durable_index")) >= commit;
+            node.wait_status(&format!("has applied and synced {commit}"), has_all);
         }
     }
 

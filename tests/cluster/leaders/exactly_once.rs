@@ -221,8 +221,8 @@ fn a_client_that_has_closed_its_side_may_pause_while_it_reads_a_forwarded_reply(
     redis.send(&["SETRANGE big 999999 x"]).expect("the connection is open");
     redis.receive().expect("a reply");
     redis.send(&[&format!("MGET{}", " big".repeat(40))]).expect("the connection is open");
-    socket.shutdown(std::net::Shutdown::Write).expect("the connection is open");
     socket.peek(&mut [0]).expect("the reply begins");
+    socket.shutdown(std::net::Shutdown::Write).expect("the connection is open");
     // The pause is the input: it exceeds what a client that has hung up waits for the leader.
     std::thread::sleep(std::time::Duration::from_millis(1_500));
     let bytes = std::io::copy(&mut socket, &mut std::io::sink()).expect("the node closes the connection");

@@ -112,7 +112,7 @@ fn assert_last_node_serves_stale_reads(choose: fn(usize) -> usize) {
 
 #[test]
 fn a_stream_of_plain_writes_cannot_starve_an_increment() {
-    let cluster = Cluster::started(3);
+    let cluster = Cluster::steady(3);
     let (leader, _) = cluster.wait_leader();
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {

@@ -139,8 +139,11 @@ fn swap_in_old_copy(cluster: &mut Cluster) -> (usize, PathBuf) {
     copy_directory(&cluster.nodes[copied].data, &copy);
     cluster.nodes[copied].start();
     cluster.nodes[copied].wait_logged("ready id=");
+    for peer in &cluster.nodes[copied].peers {
+        cluster.nodes[copied].wait_logged(&format!("linked to {peer}"));
+    }
     client.set(b"key", b"after the copy").expect("the cluster works");
-    cluster.wait_caught_up(cluster.wait_leader().0);
+    cluster.wait_acknowledged(cluster.wait_leader().0);
     cluster.nodes[copied].stop();
     client.set(b"key", b"after the original").expect("the cluster works");
     (copied, std::mem::replace(&mut cluster.nodes[copied].data, copy))

@@ -124,7 +124,7 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
 
 #[test]
 fn metrics_follow_the_format_and_count_what_clients_do() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_flags(&crate::harness::STEADY);
     for number in 0..3 {
         let etcd = format!("127.0.0.1:{}", cluster.spare_port(number));
         cluster.nodes[number].flags.extend(["--listen-etcd".to_owned(), etcd]);

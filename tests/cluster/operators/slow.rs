@@ -20,10 +20,11 @@ fn a_write_that_waits_for_the_disk_says_so() {
     client.set(b"app/quick", b"value").expect("the node works");
     node.stall_syncs(true);
     let write = std::thread::spawn(move || client.set(b"app/secret", b"value"));
-    wait_for("a sync with the write has hung for long", TIMEOUT, || {
+    // The log has at most one slow request a second.
+    wait_for("a sync with the write has hung for over a second", TIMEOUT, || {
         let metrics = node.http_get("/metrics").1;
         let pending = metrics.lines().find_map(|line| line.strip_prefix("apexkv_log_sync_pending_seconds "))?;
-        (pending.parse::<f64>().expect("a number") > 2.0 * SLOW.as_secs_f64()).then_some(())
+        (pending.parse::<f64>().expect("a number") > 5.0 * SLOW.as_secs_f64()).then_some(())
     });
     node.stall_syncs(false);
     write.join().expect("no panic").expect("the disk works again");
