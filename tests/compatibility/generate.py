@@ -25,6 +25,8 @@ IGNORED_TRAITS = {"Drop", "Freeze", "StructuralPartialEq", "TrivialClone", "Unsa
 AUTO_TRAITS = {"Send", "Sync"}
 # rustdoc gives the module that defines an item of another crate; programs must use the module that exports it.
 EXPORTED = [
+    (r"^core::alloc::\w+::", "std::alloc::"),
+    (r"^core::panic::\w+::", "std::panic::"),
     (r"^core::net::\w+::", "std::net::"),
     (r"^core::ops::\w+::", "std::ops::"),
     (r"^core::iter::traits::\w+::", "std::iter::"),

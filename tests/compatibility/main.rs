@@ -14,6 +14,9 @@ mod api_0_1_0;
 mod api_0_2_0;
 #[rustfmt::skip]
 #[allow(unused, clippy::all, reason = "generated, and only compiled")]
+mod api_0_3_0;
+#[rustfmt::skip]
+#[allow(unused, clippy::all, reason = "generated, and only compiled")]
 mod api_5e1ee27;
 
 use apexkv_client::testing::MemoryNode;

@@ -85,6 +85,35 @@ fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
     fixture::assert_released_frames("0.2.0/link_frames", &frames);
 }
 
+#[test]
+fn this_release_sends_the_chunks_and_headers_of_0_3_0() {
+    let mut frames = Vec::new();
+    for (kind, lane) in [
+        (FrameKind::Fence, 7),
+        (FrameKind::ReadRequest, READS_LANE),
+        (FrameKind::ReadPoint, READS_LANE),
+        (FrameKind::Ping, PROGRESS_LANE),
+    ] {
+        let mut bytes = Vec::new();
+        ChunkHeader { kind, lane, frame_bytes: 9 }.write(&[b"abc"], &mut bytes);
+        frames.push(bytes);
+    }
+    let numbered = BatchHeader {
+        client: 1,
+        term: 2,
+        timeout_ms: 3,
+        context: 4,
+        has_scripts: false,
+        follows_gap: false,
+        is_call: true,
+        first: Some(RequestId { source: 5, number: 6 }),
+    };
+    let mut bytes = Vec::new();
+    numbered.write(&ClientIdentity::Anonymous, &mut bytes);
+    frames.push(bytes);
+    fixture::assert_released_frames("0.3.0/link_frames", &frames);
+}
+
 /// The CRC is corrected after each change, so that the later checks are reached.
 #[test]
 fn changed_and_truncated_chunks_are_read_or_refused() {

@@ -11,7 +11,7 @@
 //! | `archives` | continuous backups, restores to a point in time, and undoing an accident |
 //! | `pipelines` | backups on standard input and output, and their verification |
 //! | `migration` | data directories and backups from commit 5e1ee27 |
-//! | `level_2` | data directories and a backup from 0.2.0 |
+//! | `releases` | data directories, backups and archives from 0.2.0 on |
 
 mod archives;
 mod backups;
@@ -20,9 +20,9 @@ mod divergence;
 #[path = "../../fixtures/mod.rs"]
 mod fixtures;
 mod full_disk;
-mod level_2;
 mod migration;
 mod pipelines;
+mod releases;
 mod repair;
 mod snapshots;
 mod unpacked;

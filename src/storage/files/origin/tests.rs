@@ -56,3 +56,18 @@ fn a_fence_is_bound_to_its_term_and_fits_a_full_disk() {
     assert!(!record::may_add_values(&record));
     assert_eq!(check(record), Ok(()));
 }
+
+#[test]
+fn this_release_writes_the_origins_of_0_3_0() {
+    let mut direct = set();
+    assert!(append_direct(&mut direct, 0, ID));
+    let mut origin = OriginReplies::new(ID);
+    origin.push(ID, 2, |out| {
+        out.extend_from_slice(b"ab");
+        7
+    });
+    origin.omit(RequestId { number: 12, ..ID });
+    let mut with_replies = set();
+    assert!(origin.append_to(&mut with_replies, 0));
+    crate::runtime::fixture::assert_released_frames("0.3.0/origins", &[direct, with_replies, fence_record(ID, 5)]);
+}

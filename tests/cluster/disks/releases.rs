@@ -1,0 +1,249 @@
+//! Data directories, backups and archives that releases wrote at their highest feature level, opened by real processes.
+//! Every later release must pass these tests.
+
+use super::fixtures;
+use super::unpacked::unpacked;
+use crate::harness::node::TIMEOUT;
+use crate::harness::raw::{OK, RawClient};
+use crate::harness::redis::{Redis, Reply};
+use crate::harness::tool::{run, tool};
+use crate::harness::{Cluster, STEADY, wait_for};
+use apexkv_chaos::etcd;
+use apexkv_client::protocol::coordination::{SESSION, SESSION_QUERY};
+use apexkv_client::protocol::{Extension, Status};
+use apexkv_client::{Client, Error, LeaseId};
+use apexkv_kit::resp::encode;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The leader pushes a popped item back after two of these timeouts.
+const TIMEOUTS: [&str; 2] = ["--request-timeout", "5s"];
+
+struct Release {
+    version: &'static str,
+    level: u64,
+}
+
+const LEVEL_2: Release = Release { version: "0.2.0", level: 2 };
+const LEVEL_3: Release = Release { version: "0.3.0", level: 3 };
+
+impl Release {
+    fn text(&self, name: &str) -> String {
+        std::fs::read_to_string(fixtures::path(self.version).join(name)).expect("the fixture is kept")
+    }
+
+    fn expected(&self) -> Value {
+        serde_json::from_str(&self.text("expected.json")).expect("the fixture is JSON")
+    }
+
+    fn unpack(&self, name: &str, folder: &Path) {
+        std::fs::create_dir_all(folder).expect("the scratch directory is writable");
+        for (file, content) in fixtures::directory(&format!("{}/{name}", self.version)) {
+            std::fs::write(folder.join(file), content).expect("the scratch directory is writable");
+        }
+    }
+}
+
+fn gateway(cluster: &Cluster, node: usize) -> etcd::Client {
+    etcd::Client::new(&format!("127.0.0.1:{}", cluster.spare_port(node)), TIMEOUT)
+}
+
+/// In `redis.jsonl`, a character stands for a byte.
+fn bytes(text: &Value) -> Vec<u8> {
+    text.as_str().expect("a string").chars().map(|character| u8::try_from(character).expect("a byte")).collect()
+}
+
+/// Sends the recorded commands, and expects Redis's replies byte for byte.
+fn assert_redis_replies(release: &Release, address: &str) {
+    let mut redis = Redis::connect(address).expect("the node listens");
+    let recorded = release.text("redis.jsonl");
+    assert!(recorded.lines().count() > 100);
+    for line in recorded.lines() {
+        let (words, expected): (Vec<Value>, Value) = serde_json::from_str(line).expect("a command and its reply");
+        let args: Vec<Vec<u8>> = words.iter().map(bytes).collect();
+        redis.send_bytes(&encode(&args)).expect("the connection is open");
+        let reply = redis.receive_bytes().expect("a reply");
+        assert!(
+            reply == bytes(&expected),
+            "{} {}: {}",
+            words[0],
+            words.get(1).unwrap_or(&Value::Null),
+            reply.escape_ascii()
+        );
+    }
+}
+
+/// Checks a version, a session, an etcd key, and that both leases still own their keys.
+fn assert_coordination(cluster: &Cluster, leader: usize, place: &str, expected: &Value) {
+    let (mut client, key) = (cluster.client(TIMEOUT), |name: &str| format!("{place}{name}").into_bytes());
+    let (version, _) = client.get_versioned(&key("string")).expect("the cluster serves").expect("the key is there");
+    assert_eq!(version, expected["version"], "{place}");
+
+    let [session, sequence, version]: [u64; 3] =
+        serde_json::from_value(expected["session"].clone()).expect("three numbers");
+    let header = Extension { session, sequence, request_id: 1, ..Extension::default() };
+    let mut raw = RawClient::connect(&cluster.nodes[leader]);
+    let query = || {
+        Some(raw.call_with(header, SESSION, b"", &[&[SESSION_QUERY]]))
+            .filter(|response| response.0 != Status::Busy as u8)
+    };
+    assert_eq!(wait_for("the leader knows the session", TIMEOUT, query).numbers(OK), [version, 1, 41], "{place}");
+
+    let mut gateway = gateway(cluster, leader);
+    let range = gateway.call("kv/range", &json!({"key": etcd::encode(key("etcd"))})).expect("the cluster serves");
+    assert_eq!(range["kvs"], expected["etcd"], "{place}");
+
+    assert_eq!(client.get(&key("leased")), Ok(Some(b"value".to_vec())), "{place}");
+    let lease =
+        expected["lease"].as_str().and_then(|id| LeaseId::new(u64::from_str_radix(id, 16).ok()?)).expect("a lease");
+    client.revoke_lease(lease).expect("the cluster serves");
+    gateway.call("lease/revoke", &json!({"ID": expected["etcd"][0]["lease"]})).expect("the lease is there");
+    assert_eq!((client.get(&key("leased")), client.get(&key("etcd"))), (Ok(None), Ok(None)), "{place}");
+}
+
+/// Checks an encrypted token, a user who may only back up, and a setting.
+fn assert_level_3(cluster: &Cluster, leader: usize, expected: &Value) {
+    let mut shop = gateway(cluster, leader).with_header("Authorization", expected["token"].as_str().expect("a token"));
+    let mut range = |key: &str| shop.call("kv/range", &json!({"key": etcd::encode(key)}));
+    assert_eq!(range("merged:counter").expect("the token is valid")["kvs"][0]["value"], etcd::encode("41"));
+    assert!(range("hinted:counter").is_err());
+
+    let node = &cluster.nodes[leader];
+    let settings = node.settings(Client::builder()).endpoints([&node.client_address]).timeout(TIMEOUT);
+    let mut archiver = settings.login("archive", &bytes(&expected["secret"])).build().expect("valid settings");
+    archiver.backup().expect("the user may back up");
+    assert!(matches!(archiver.set(b"key", b""), Err(Error::Refused { status: Status::Denied, .. })));
+    assert_eq!(node.redis().run("CONFIG GET flush-requires-admin"), Reply::texts(&["flush-requires-admin", "yes"]));
+}
+
+/// Starts the nodes, and checks all that the fixture holds.
+fn assert_serves(release: &Release, mut cluster: Cluster) -> Cluster {
+    for number in 0..cluster.nodes.len() {
+        let flag = format!("--listen-etcd=127.0.0.1:{}", cluster.spare_port(number));
+        cluster.nodes[number].flags.extend([flag, "--auth-token-ttl=100y".to_owned()]);
+    }
+    cluster.start_all();
+    let (leader, status) = cluster.wait_leader();
+    assert_eq!(status.number("feature_level"), release.level);
+    cluster.wait_caught_up(leader);
+    assert_redis_replies(release, &cluster.nodes[leader].client_address);
+    let expected = release.expected();
+    if release.level >= 3 {
+        assert_level_3(&cluster, leader, &expected);
+    }
+    for place in ["merged:", "hinted:", "logged:"] {
+        assert_coordination(&cluster, leader, place, &expected["places"][place]);
+    }
+
+    let settings = cluster.nodes[leader]
+        .settings(Client::builder())
+        .endpoints([&cluster.nodes[leader].client_address])
+        .timeout(TIMEOUT);
+    let mut shop = settings.login("shop", &bytes(&expected["secret"])).build().expect("valid settings");
+    assert_eq!(shop.get(b"merged:counter"), Ok(Some(b"41".to_vec())));
+    assert!(matches!(shop.get(b"hinted:counter"), Err(Error::Refused { status: Status::Denied, .. })));
+
+    let mut redis = cluster.nodes[leader].redis();
+    assert_eq!(redis.run("CONFIG GET pop-redelivery"), Reply::texts(&["pop-redelivery", "yes"]));
+    cluster.nodes[leader].wait_status("read leases are on", |status| status.0["read_leases"]["promise_ms"] == 2000);
+    wait_for("the popped item is back", TIMEOUT, || (redis.run("LLEN popped") == Reply::Number(1)).then_some(()));
+    assert_eq!(
+        redis.call(&["EVAL", "return #redis.call('lindex', KEYS[1], 0)", "1", "popped"]).ok(),
+        Some(Reply::Number(5 << 20))
+    );
+    cluster
+}
+
+fn assert_directories_open(release: &Release) -> Cluster {
+    let name = format!("{}/node", release.version);
+    let files = fixtures::directory(&format!("{name}.1"));
+    for (ending, version) in [(".log", 1), (".log", 2), (".hint", 3), (".hint", 4), (".data", 1)] {
+        assert!(
+            files.iter().any(|(name, content)| name.ends_with(ending) && content[8] == version),
+            "{ending}, version {version}"
+        );
+    }
+    let cluster =
+        unpacked(&name, 3, |number| format!("127.0.0.1:{}", 8700 + number)).with_flags(&STEADY).with_flags(&TIMEOUTS);
+    for node in &cluster.nodes {
+        let checked = tool(&["check"], &node.data);
+        assert_eq!(checked.code, Some(0), "{}", checked.output());
+    }
+    let cluster = assert_serves(release, cluster);
+    assert!(cluster.nodes[2].count_logged("receiving a snapshot") > 0, "{}", cluster.nodes[2].output());
+    cluster
+}
+
+fn restore(cluster: &Cluster, source: &Path, flags: &[&str]) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
+    let restored = run(command.arg("restore").arg(source).args(flags).args(cluster.nodes[0].arguments()));
+    assert_eq!(restored.code, Some(0), "{}", restored.output());
+}
+
+fn assert_backup_is_restored(release: &Release) {
+    let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    release.unpack("backup", cluster.scratch());
+    restore(&cluster, &cluster.scratch().join("backup"), &[]);
+    assert_serves(release, cluster);
+}
+
+fn unpack_archive(release: &Release, cluster: &Cluster) -> PathBuf {
+    let archive = cluster.scratch().join("archive");
+    release.unpack("archive", &archive.join(release.expected()["series"].as_str().expect("a name")));
+    archive
+}
+
+/// The revision at which the etcd key of this place had the value `first`.
+fn first_revision(release: &Release, place: &str) -> i64 {
+    etcd::number(&release.expected()["places"][place]["etcd"][0]["create_revision"])
+}
+
+#[test]
+fn the_directories_of_0_2_0_open_whole() {
+    assert_directories_open(&LEVEL_2);
+}
+
+#[test]
+fn the_backup_of_0_2_0_is_restored_whole() {
+    assert_backup_is_restored(&LEVEL_2);
+}
+
+#[test]
+fn the_directories_of_0_3_0_open_whole_and_with_their_history() {
+    let cluster = assert_directories_open(&LEVEL_3);
+    let mut gateway = gateway(&cluster, cluster.wait_leader().0);
+    let mut first_value = |place: &str| {
+        let request = json!({"key": etcd::encode(format!("{place}etcd")), "revision": first_revision(&LEVEL_3, place)});
+        gateway.call("kv/range", &request).map(|range| etcd::decode(&range["kvs"][0]["value"]))
+    };
+    assert_eq!(first_value("logged:").expect("the revision is kept"), b"first");
+    assert!(first_value("hinted:").is_err_and(|error| error.to_string().contains("compacted")));
+}
+
+#[test]
+fn the_backup_of_0_3_0_is_restored_whole() {
+    assert_backup_is_restored(&LEVEL_3);
+}
+
+/// Keeps the keys that would have expired since the fixture was made.
+const PAUSED: [&str; 2] = ["--now", "--pause-ttls"];
+
+#[test]
+fn the_archive_of_0_3_0_is_restored_whole() {
+    let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    restore(&cluster, &unpack_archive(&LEVEL_3, &cluster), &PAUSED);
+    assert_serves(&LEVEL_3, cluster);
+}
+
+#[test]
+fn the_archive_of_0_3_0_is_restored_to_a_revision() {
+    let mut cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    let until = format!("--until={}", first_revision(&LEVEL_3, "logged:"));
+    restore(&cluster, &unpack_archive(&LEVEL_3, &cluster), &[&PAUSED[..], &[&until]].concat());
+    cluster.start_all();
+    let mut client = cluster.client(TIMEOUT);
+    assert_eq!(client.get(b"merged:etcd"), Ok(Some(b"third".to_vec())));
+    assert_eq!(client.get(b"logged:etcd"), Ok(Some(b"first".to_vec())));
+    assert_eq!(client.get(b"the last change"), Ok(None));
+}
