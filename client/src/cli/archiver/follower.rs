@@ -162,6 +162,9 @@ impl<'a> Follower<'a> {
     }
 
     fn is_same_history(&self, frame: &Frame) -> bool {
+        if frame.is_caught_up && frame.last < self.newest_at_start {
+            return false;
+        }
         if frame.previous == self.last.last {
             return frame.continues(&self.last);
         }
