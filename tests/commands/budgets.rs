@@ -34,16 +34,6 @@ fn level_3_takes_more_changes_than_level_2() {
 }
 
 #[test]
-fn level_2_pops_most_of_a_set_whose_rest_would_not_fit_into_an_entry() {
-    let node = MemoryNode::start();
-    let mut redis = node.redis();
-    for part in 0..9 {
-        redis.run(&format!("SADD set {}", each(&format!("{part}:#{}", "m".repeat(4_000)), 0..1_000)));
-    }
-    assert!(matches!(redis.run("SPOP set 4600"), Reply::List(members) if members.len() == 4_600));
-}
-
-#[test]
 fn a_read_of_many_keys_moves_to_the_executor() {
     let node = MemoryNode::start();
     let mut redis = node.redis();

@@ -7,7 +7,7 @@ use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::tool::{run, tool};
-use crate::harness::{Cluster, STEADY, wait_for};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_chaos::etcd;
 use apexkv_client::protocol::coordination::{SESSION, SESSION_QUERY};
 use apexkv_client::protocol::{Extension, Status};
@@ -207,6 +207,20 @@ fn the_directories_of_0_2_0_open_whole() {
 #[test]
 fn the_backup_of_0_2_0_is_restored_whole() {
     assert_backup_is_restored(&LEVEL_2);
+}
+
+#[test]
+fn level_2_still_pops_most_of_a_set_whose_rest_would_not_fit_into_an_entry() {
+    let mut cluster = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS);
+    LEVEL_2.unpack("backup", cluster.scratch());
+    restore(&cluster, &cluster.scratch().join("backup"), &[]);
+    cluster.start_all();
+    let mut redis = cluster.nodes[0].redis();
+    let members: Vec<_> = (0..9_000).map(|number| format!("{number:04000}")).collect();
+    for part in members.chunks(1_000) {
+        assert_eq!(redis.run(&format!("SADD set {}", part.join(" "))), Reply::Number(1_000));
+    }
+    assert!(matches!(redis.run("SPOP set 4600"), Reply::List(members) if members.len() == 4_600));
 }
 
 #[test]
