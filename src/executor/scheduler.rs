@@ -260,8 +260,8 @@ impl<J: Job> Scheduler<J> {
         &self.contested_ranges
     }
 
-    /// Whether a long run has conflicted, so that no key should expire.
-    pub(super) fn repeats_long_run(&self) -> bool {
+    /// Whether a long run has conflicted, or a counted range many times, so that no key should expire.
+    pub(crate) fn postpones_all_expiry(&self) -> bool {
         !self.long_contests.is_empty()
     }
 
@@ -709,6 +709,8 @@ impl<J: Job> Scheduler<J> {
             let conflicts_to_contest = if has_listed || is_long { 1 } else { 2 };
             let contests_all = (has_listed && queue.conflicts > LISTING_CONFLICTS_MAX)
                 || (is_long && queue.conflicts > LONG_CONFLICTS_MAX);
+            // Writes to its range have waited, so keys must be expiring there.
+            let is_starved_by_expiry = group.ranges.is_some() && !has_listed && queue.conflicts > LISTING_CONFLICTS_MAX;
             let is_contested = queue.conflicts >= conflicts_to_contest
                 && !queue.waiting.is_empty()
                 && group.repetition != Repetition::Futile;
@@ -737,7 +739,7 @@ impl<J: Job> Scheduler<J> {
             if let Some(ranges) = ranges {
                 self.contested_ranges.insert(client, ranges);
             }
-            if is_long {
+            if is_long || is_starved_by_expiry {
                 self.long_contests.insert(client);
                 self.needs_barrier = true;
             }

@@ -155,8 +155,8 @@ impl Executor {
     /// Holds back the direct writes and the expiry that would make commands conflict again, and releases the others.
     fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>, postpones_all: &mut bool) {
         let has_changed = self.contested.publish(self.kind, scheduler.contested(), scheduler.contested_ranges());
-        if has_changed || *postpones_all != scheduler.repeats_long_run() {
-            *postpones_all = scheduler.repeats_long_run();
+        if has_changed || *postpones_all != scheduler.postpones_all_expiry() {
+            *postpones_all = scheduler.postpones_all_expiry();
             let postponed =
                 if *postpones_all { Prefixes::all_databases() } else { postponed_expiry(scheduler.contested_ranges()) };
             self.contested.postpone_expiry(self.kind, postponed, &self.values.store);

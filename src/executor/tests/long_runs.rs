@@ -102,11 +102,11 @@ fn a_long_run_contests_its_keys_after_one_conflict_and_all_keys_after_two() {
         leader.log.set(b"slot:a");
         leader.commit();
         assert!(leader.scheduler.contested().contains(&b"slot:a"[..]));
-        assert!(leader.scheduler.repeats_long_run() && leader.scheduler.take_needs_barrier());
+        assert!(leader.scheduler.postpones_all_expiry() && leader.scheduler.take_needs_barrier());
         assert_eq!(leader.contests(b"other"), contests_all);
     }
     assert_eq!(leader.results(), [Some(1)]);
-    assert!(!leader.scheduler.repeats_long_run());
+    assert!(!leader.scheduler.postpones_all_expiry());
 }
 
 #[test]

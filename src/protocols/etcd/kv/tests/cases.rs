@@ -173,6 +173,22 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
 }
 
 #[test]
+fn a_range_delete_that_keeps_conflicting_postpones_expiry_until_it_has_succeeded() {
+    let mut node = Node::new();
+    node.fill(20, b"");
+    let _delete = node.start(&delete("k", "l"));
+    for number in 0..5 {
+        assert!(!node.scheduler.postpones_all_expiry());
+        node.batch();
+        node.direct(&[Operation::Delete { key: format!("k{number:05}").as_bytes() }]);
+        while node.commit().is_some() {}
+    }
+    assert!(node.scheduler.postpones_all_expiry());
+    node.settle();
+    assert!(!node.scheduler.postpones_all_expiry() && node.values.store.keys() == 0);
+}
+
+#[test]
 fn a_put_whose_lease_goes_before_its_entry_has_no_effect() {
     let mut node = Node::new();
     let request = put_with("a", PutRequest { lease: 1, ..Default::default() });
