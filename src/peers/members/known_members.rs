@@ -42,7 +42,8 @@ impl KnownMembers {
         let in_force = known(&position.members);
         let committed = known(&position.committed_members);
         // Up to its commit index, the local log has every valid membership. Any other one in that range was truncated.
-        let is_lost = reported.id.index <= position.commit;
+        // Until the Raft thread runs, the position has that index, but no memberships.
+        let is_lost = position.members.is_some() && reported.id.index <= position.commit;
         KnownMembers { reported: if is_lost { in_force.clone() } else { reported.clone() }, in_force, committed }
     }
 

@@ -97,3 +97,12 @@ fn a_membership_of_another_log_counts_until_the_own_log_proves_that_it_was_lost(
     assert_eq!(known(19), [1, 3, 4, 2]);
     assert_eq!(known(20), [1, 2, 3]);
 }
+
+#[test]
+fn a_starting_node_knows_the_disk_that_has_replaced_an_initial_member() {
+    let initial = MembershipEntry::founded(&bootstrap_record());
+    let seen = entry(2, 9, changed(&initial.membership, 3, 33));
+    let starting = Position { commit: 20, ..Position::default() };
+    let known_members = KnownMembers::of(&bootstrap_record(), &starting, &seen);
+    assert_eq!(known_members.named("c:1").map(|member| member.uuid), Some(33));
+}
