@@ -18,6 +18,8 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 /// Commands per round, summed over all clients.
 const ROUND_COMMANDS: usize = 300;
+/// A round also ends after this many unknown outcomes, because each multiplies the states of its check.
+const ROUND_UNKNOWNS: usize = 24;
 const PIPELINE_MAX: usize = 6;
 /// State limit of the search. A round usually needs a few states per command.
 const STATES_MAX: usize = 500_000;
@@ -121,6 +123,13 @@ impl RegisterRound {
         Arc::new(RegisterRound { number, histories: Mutex::new(vec![Vec::new(); nodes]) })
     }
 
+    fn is_full(&self) -> bool {
+        let histories = self.histories.lock();
+        let operations = || histories.iter().flatten();
+        let unknowns = operations().filter(|operation| operation.answered.is_none()).count();
+        operations().count() >= ROUND_COMMANDS || unknowns >= ROUND_UNKNOWNS
+    }
+
     /// Releases this reference to the round, and checks the round if it was the last.
     fn leave(self: Arc<RegisterRound>, findings: &Mutex<RedisFindings>) {
         let Some(RegisterRound { number, histories }) = Arc::into_inner(self) else { return };
@@ -159,9 +168,9 @@ impl Registers {
         client.repeat(|client, connection| {
             let round = Arc::clone(&self.current.lock());
             let result = self.step(client, connection, &round);
-            let recorded: usize = round.histories.lock().iter().map(Vec::len).sum();
+            let is_full = round.is_full();
             let mut current = self.current.lock();
-            if recorded >= ROUND_COMMANDS && current.number == round.number {
+            if is_full && current.number == round.number {
                 *current = RegisterRound::new(round.number + 1, client.session.settings.endpoints.len());
             }
             drop(current);
