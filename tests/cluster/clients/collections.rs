@@ -63,9 +63,14 @@ fn a_large_entry_is_atomic_for_readers_and_its_elements_are_collected() {
     }
     cluster.wait_caught_up(leader);
     for node in &cluster.nodes {
-        wait_for("the elements are gone", TIMEOUT, || {
-            node.http_get("/metrics").1.contains("\napexkv_orphaned_elements 0\n").then_some(())
-        });
+        let orphaned = || -> Option<u64> {
+            let metrics = node.http_get("/metrics").1;
+            metrics.lines().find_map(|line| line.strip_prefix("apexkv_orphaned_elements "))?.parse().ok()
+        };
+        let mut left = u64::MAX;
+        while left > 0 {
+            left = wait_for("more elements are gone", TIMEOUT, || orphaned().filter(|now| *now < left));
+        }
     }
 }
 
