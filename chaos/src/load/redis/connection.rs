@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 /// A node that has withdrawn closes a client within this time of refusing it.
 const CLOSE_DELAY: Duration = Duration::from_secs(5);
-/// Pause before another attempt to reach a node.
-const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+/// Pause before another attempt to reach a node. A hundred clients may be trying.
+const CONNECT_PAUSE: Duration = Duration::from_millis(200);
 /// Maximum pause between two pipelines, in microseconds.
 const PAUSE_MAX: u64 = 6_000;
 /// Maximum violations that one client reports, so that it does not drown out the others.
@@ -213,6 +213,8 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                     self.check_error(&error);
                     let is_excused = !is_closed_by_node(&error) || connection.may_be_closed();
                     closed_by = if is_excused { None } else { connection.run_id };
+                    // A starting node accepts and closes at once. Clients that spin would take all CPU time from it.
+                    std::thread::sleep(CONNECT_PAUSE);
                     break;
                 }
                 std::thread::sleep(Duration::from_micros(self.random.random_range(0..PAUSE_MAX)));
