@@ -102,10 +102,13 @@ fn excuse(disruption: &Disruption, samples: &[Vec<NodeSample>]) -> Option<Excuse
     let Range { start, end } = disruption.during;
     let own = &samples[disruption.node];
     let after = own.get(count_before(own, end + STOP_TIME));
-    if after.is_none_or(|sample| sample.uptime < sample.at - start) {
+    let before = last_before(own, start);
+    // Both must be of one process: after a start on an empty disk, a node does not know the level yet.
+    let seen_at = before.map_or(start, |sample| sample.at);
+    if after.is_none_or(|sample| sample.uptime < sample.at - seen_at) {
         return Some(Excuse::Stopped);
     }
-    if last_before(own, start).is_none_or(|sample| sample.level < LEVEL) {
+    if before.is_none_or(|sample| sample.level < LEVEL) {
         return Some(Excuse::LowLevel);
     }
     let was_behind = if disruption.kind == DisruptionKind::SubscriberClosed {

@@ -52,3 +52,11 @@ fn a_restart_or_an_old_level_excuses_an_early_unknown() {
     assert_eq!(judge(RedisUnknown, 1, changed(|sample| sample.uptime = Duration::ZERO)), Some(Excuse::Stopped));
     assert_eq!(judge(RedisUnknown, 1, changed(|sample| sample.level = 2)), Some(Excuse::LowLevel));
 }
+
+#[test]
+fn a_new_process_is_judged_only_from_its_first_sample_on() {
+    let mut restarted = changed(|sample| sample.uptime -= Duration::from_secs(8));
+    assert_eq!(judge(RedisUnknown, 1, restarted.clone()), None);
+    restarted.drain(80..95);
+    assert_eq!(judge(RedisUnknown, 1, restarted), Some(Excuse::Stopped));
+}
