@@ -99,7 +99,11 @@ pub(crate) fn check(disruptions: &[Disruption], samples: &[Vec<NodeSample>]) -> 
 }
 
 fn excuse(disruption: &Disruption, samples: &[Vec<NodeSample>]) -> Option<Excuse> {
-    let Range { start, end } = disruption.during;
+    let Range { mut start, end } = disruption.during;
+    if disruption.kind == DisruptionKind::SubscriberClosed {
+        // What the node was like long ago, when the client subscribed, excuses nothing.
+        start = start.max(end.saturating_sub(SUBSCRIBER_MEMORY));
+    }
     let own = &samples[disruption.node];
     let after = own.get(count_before(own, end + STOP_TIME));
     let before = last_before(own, start);

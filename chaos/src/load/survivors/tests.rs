@@ -60,3 +60,9 @@ fn a_new_process_is_judged_only_from_its_first_sample_on() {
     restarted.drain(80..95);
     assert_eq!(judge(RedisUnknown, 1, restarted), Some(Excuse::Stopped));
 }
+
+#[test]
+fn a_subscriber_is_judged_even_if_it_came_before_the_first_sample() {
+    let sampled_late = healthy().split_off(20);
+    assert_eq!(judge(SubscriberClosed, 9, sampled_late), None);
+}
