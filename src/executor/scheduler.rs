@@ -186,7 +186,7 @@ pub(crate) struct Scheduler<J: Job> {
     contested: BTreeSet<Box<[u8]>>,
     contested_ranges: ContestedRanges,
     rival: Rival,
-    /// The clients among `contests` that repeat a long run.
+    /// The clients among `contests` that repeat a long run, or whose counted range keeps conflicting.
     long_contests: BTreeSet<u64>,
     needs_barrier: bool,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
