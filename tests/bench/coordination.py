@@ -39,14 +39,14 @@ def wait_until_idle(etcd: Store) -> None:
 
 def measure(options: argparse.Namespace, store: Store, name: str, seconds: float, *flags: str) -> list[float]:
     """The numbers of one run, of which there is at least one."""
-    arguments = [*COMMON_FLAGS, f"--time={seconds}s", *flags, name]
+    leader = store.leader()
+    arguments = [*COMMON_FLAGS, f"--leader-pid={store.nodes[leader].child.pid}", f"--time={seconds}s", *flags, name]
     if isinstance(store, Etcd):
-        printed = output([options.etcd_load, "-endpoints", store.etcd_endpoints(), "-pids", store.pids(), *arguments], timeout=None)
+        printed = output([options.etcd_load, "-endpoints", store.etcd_endpoints(), *arguments], timeout=None)
         wait_until_idle(store)
         return [float(line) for line in printed.split()]
-    leader = store.leader()
     nodes = ["--leader", store.address(leader), "--follower", store.address(store.follower())]
-    return list(run_load(options, "coordination", *nodes, "--leader-pid", store.nodes[leader].child.pid, *arguments))
+    return list(run_load(options, "coordination", *nodes, *arguments))
 
 
 def percentile_ms(run: list[float], percent: int, since: str) -> float:

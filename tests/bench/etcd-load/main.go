@@ -24,7 +24,7 @@ import (
 
 var (
 	endpoints   = flag.String("endpoints", "", "client addresses of the nodes, separated by commas")
-	pids        = flag.String("pids", "", "memory: their process ids")
+	leaderPid   = flag.String("leader-pid", "", "memory: the process id of the leader")
 	duration    = flag.Duration("time", time.Second, "how long to measure")
 	pause       = flag.Duration("pause", 0, "latency: pause before each write")
 	valueBytes  = flag.Int("value-bytes", 0, "size of the values")
@@ -231,9 +231,9 @@ func main() {
 	log.SetPrefix("etcd-load: ")
 	flag.Parse()
 	time.AfterFunc(*duration+timeout, func() { log.Fatal("the measurement has timed out") })
-	nodes, processes := strings.Split(*endpoints, ","), strings.Split(*pids, ",")
-	if len(nodes) < 2 || flag.Arg(0) == "memory" && len(processes) != len(nodes) {
-		log.Fatal("give the -endpoints of at least two nodes, and for memory their -pids")
+	nodes := strings.Split(*endpoints, ",")
+	if len(nodes) < 2 || flag.Arg(0) == "memory" && *leaderPid == "" {
+		log.Fatal("give the -endpoints of at least two nodes, and for memory the -leader-pid")
 	}
 	leader, follower := findRoles(nodes)
 	switch flag.Arg(0) {
@@ -244,7 +244,7 @@ func main() {
 	case "lock":
 		lock(nodes[leader])
 	case "memory":
-		memory(nodes[leader], processes[leader])
+		memory(nodes[leader], *leaderPid)
 	case "fill":
 		fill(nodes[leader])
 	case "put":
