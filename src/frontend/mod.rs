@@ -223,7 +223,7 @@ impl Frontend {
         self.start_executor(raft, values, true)
     }
 
-    fn start_executor(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
+    pub(crate) fn start_executor(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
         let node = Arc::clone(self.node());
         let (answers, commands, inbox) = two_lanes();
         let (solo_answers, solo_jobs, solo_inbox) = two_lanes();

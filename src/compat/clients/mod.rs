@@ -36,6 +36,9 @@ pub mod users {
     pub use crate::service::users::Users;
 }
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fixture;
+
 use crate::compat::clients::limits::ClientLimits;
 use crate::error::Result;
 use crate::executor::inbox::{RaftInbox, ReplyTo};

@@ -2,7 +2,7 @@
 //! nodes are missing.
 //!
 //! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while cargo-fuzz
-//! and the library's unit tests (`../level_2.rs`) run it at level 2.
+//! and the library's unit tests (`../levels.rs`) run it at level 2 and at the highest.
 
 use super::client::NoCluster;
 use super::engine::SingleNodeStore;
@@ -15,11 +15,12 @@ use apexkv::net::accept::listen;
 use apexkv::replica::event::Event;
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::reads::ReadIndexQueue;
-use apexkv::runtime::mailbox::{Receiver, unbounded};
+use apexkv::runtime::mailbox::{Receiver, Sender, unbounded};
 use apexkv::server::Values;
 use apexkv_client::protocol::{AUTH_PUT, Command, ResponseHeader, encode_request};
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_kit::resp::{Value, array, reply_end};
+use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
 use std::mem::ManuallyDrop;
 use std::net::{SocketAddr, TcpStream};
@@ -43,10 +44,14 @@ const END: &[u8] = b"+RESET\r\n$3\r\nend\r\n";
 /// The start of the error for commands that do not fit into one entry.
 const TOO_LONG: &[u8] = b"-OVERLOAD the command and those that ran with it";
 
+/// The bits of an input's first byte that choose the server.
+const HAS_USERS: u8 = 4;
+pub(super) const STAYS_AT_LEVEL_2: u8 = 8;
+
 /// Set when any thread panics. A panic in a server thread would not fail the test by itself.
 static PANICKED: AtomicBool = AtomicBool::new(false);
-/// One server without users, and one with users.
-static SERVERS: Mutex<[Option<FuzzServer>; 2]> = Mutex::new([None, None]);
+/// One server for each combination of [`HAS_USERS`] and [`STAYS_AT_LEVEL_2`].
+static SERVERS: Mutex<BTreeMap<u8, FuzzServer>> = Mutex::new(BTreeMap::new());
 
 struct FuzzServer {
     /// Stops when it is dropped.
@@ -73,8 +78,18 @@ fn apply(engine: &Mutex<SingleNodeStore>, events: &Receiver<Event<ReplyTo>>) {
     }
 }
 
+pub(super) fn attach_at_level_1(
+    port: &mut ClientPort,
+    events: Sender<Event<ReplyTo>>,
+    read_index: Arc<ReadIndexQueue<ReplyTo>>,
+    values: Values,
+    _stays_at_2: bool,
+) -> apexkv::error::Result<()> {
+    port.attach(events.clone(), events, read_index, values)
+}
+
 impl FuzzServer {
-    fn start() -> FuzzServer {
+    fn start(kind: u8) -> FuzzServer {
         let listener = listen("127.0.0.1:0".parse().expect("an address")).expect("a free port");
         let address = listener.local_addr().expect("bound");
         let limits = ClientLimits {
@@ -86,33 +101,30 @@ impl FuzzServer {
         let (engine, read_index, (inbox, events)) =
             (SingleNodeStore::new(), Arc::new(ReadIndexQueue::new()), unbounded());
         let values = Values::new(engine.store(), Arc::clone(&limits.time), Arc::new(|error| panic!("{error}")));
-        super::raise_level(&read_index);
         read_index.set_serving(1);
         let config = ClientPortConfig { listeners: vec![listener], limits, tls: None, metrics: Arc::default() };
         let mut port = ClientPort::start(config, Arc::new(NoCluster)).expect("the port starts");
-        port.attach(inbox.clone(), inbox, read_index, values).expect("a thread");
+        super::attach(&mut port, inbox, read_index, values, kind & STAYS_AT_LEVEL_2 > 0).expect("a thread");
         let engine = Arc::new(Mutex::new(engine));
         let raft = Arc::clone(&engine);
         std::thread::spawn(move || apply(&raft, &events));
-        FuzzServer { _port: port, address, engine, inputs: 0 }
+        let server = FuzzServer { _port: port, address, engine, inputs: 0 };
+        if kind & HAS_USERS > 0 {
+            server.add_users();
+        }
+        server
     }
 
-    /// Starts a server with one user who logs in, and a `default` admin for all other clients.
-    fn with_users() -> FuzzServer {
-        let server = FuzzServer::start();
+    /// Adds one user who logs in, and a `default` admin for all other clients.
+    fn add_users(&self) {
         let all = Grant { prefix: Vec::new(), read: true, write: true };
         let user = User { secrets: vec![Hash::of(SECRET)], grants: vec![all], ..User::default() };
         for (name, user) in [("default", User { admin: true, ..User::default() }), (USER, user)] {
             let mut request = Vec::new();
             encode_request(&mut request, Command::Auth, name.as_bytes(), &[&[AUTH_PUT], &[0; 8], &user.encode()]);
-            server.binary(&[request]);
+            self.binary(&[request]);
         }
-        assert_eq!(
-            server.engine.lock().expect("no holder panics").store().users(),
-            2,
-            "two entries have made two users"
-        );
-        server
+        assert_eq!(self.engine.lock().expect("no holder panics").store().users(), 2, "two entries have made two users");
     }
 
     fn connect(&self) -> TcpStream {
@@ -225,19 +237,16 @@ pub(crate) fn commands(data: &[u8]) {
     run(data);
 }
 
-/// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. Bit 2
-/// says whether there are users. The remaining bytes choose commands and their arguments. Afterwards, a restart must
+/// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. The
+/// next two choose the server. The remaining bytes choose commands and their arguments. Afterwards, a restart must
 /// recover the same state.
 pub(super) fn run(data: &[u8]) {
     let Some((mode, bytes)) = data.split_first() else { return };
     PANICKED.store(false, SeqCst);
-    let users = mode & 4 > 0;
-    let kept = SERVERS.lock().expect("no holder panics")[usize::from(users)]
-        .take()
-        .filter(|server| server.inputs < INPUTS_MAX);
+    let kind = mode & (HAS_USERS | STAYS_AT_LEVEL_2);
+    let kept = SERVERS.lock().expect("no holder panics").remove(&kind).filter(|server| server.inputs < INPUTS_MAX);
     // Leak the server after a failure: dropping it would wait forever for a hung thread.
-    let mut server =
-        ManuallyDrop::new(kept.unwrap_or_else(if users { FuzzServer::with_users } else { FuzzServer::start }));
+    let mut server = ManuallyDrop::new(kept.unwrap_or_else(|| FuzzServer::start(kind)));
     server.inputs += 1;
     server.redis(&[vec![array(&[b"FLUSHALL"]), array(&[b"SCRIPT", b"FLUSH"])]]);
     let table = server.known_commands();
@@ -246,5 +255,5 @@ pub(super) fn run(data: &[u8]) {
         form => server.binary(&generator::binary(bytes, form == 3)),
     });
     server.engine.lock().expect("no holder panics").check_restart();
-    SERVERS.lock().expect("no holder panics")[usize::from(users)] = Some(ManuallyDrop::into_inner(server));
+    SERVERS.lock().expect("no holder panics").insert(kind, ManuallyDrop::into_inner(server));
 }

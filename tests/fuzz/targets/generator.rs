@@ -2,7 +2,10 @@
 
 use apexkv_client::Transaction;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, WATCH};
-use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_raw_request, encode_request};
+use apexkv_client::protocol::{
+    AUTH_LOGIN, Command, EXTENDED, EXTENDED_REQUEST_HEADER, Extension, REQUEST_HEADER, encode_extended_request,
+    encode_raw_request, encode_request,
+};
 use apexkv_kit::resp::{Value, array};
 use std::time::Duration;
 
@@ -17,6 +20,8 @@ const COMMANDS_MAX: usize = 64;
 const BYTES_MAX: usize = 1 << 20;
 /// The maximum connections of one input.
 const CONNECTIONS_MAX: usize = 5;
+/// The maximum logins of one input, because the third that fails closes the connection.
+const LOGINS_MAX: usize = 2;
 
 /// The two highest bits of a byte choose the list: keys; numbers, TTLs and cursors; options; texts. The other bits
 /// choose the item.
@@ -340,19 +345,39 @@ fn command(table: &[KnownCommand], bytes: &mut impl Iterator<Item = u8>) -> Opti
     }
 }
 
-/// Whether a command would end the exchange: QUIT and HTTP requests close the connection, and a RESP2 subscriber can do
-/// nothing else.
+/// Whether a command would end the exchange: QUIT and HTTP requests close the connection, a RESP2 subscriber can do
+/// nothing else, CLIENT KILL may close any connection, and CLIENT REPLY suppresses replies.
 fn ends(args: &[Vec<u8>], is_resp3: bool) -> bool {
     let is = |names: &[&str]| names.iter().any(|name| args[0].eq_ignore_ascii_case(name.as_bytes()));
     let browses = is(&["post", "host:"]) || args.last().is_some_and(|word| word.starts_with(b"HTTP/"));
-    browses || is(&["quit"]) || !is_resp3 && is(&["subscribe", "psubscribe"])
+    let mutes = is(&["client"]) && has_word(args, "reply") && (has_word(args, "off") || has_word(args, "skip"));
+    let kills = is(&["client"]) && has_word(args, "kill");
+    browses || mutes || kills || is(&["quit"]) || !is_resp3 && is(&["subscribe", "psubscribe"])
+}
+
+fn has_word(args: &[Vec<u8>], word: &str) -> bool {
+    args.iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+/// Returns a filter that drops all logins after the first [`LOGINS_MAX`].
+fn few_logins<T>(may_log_in: impl Fn(&T) -> bool) -> impl FnMut(&T) -> bool {
+    let mut logins = 0;
+    move |request| {
+        if !may_log_in(request) {
+            return true;
+        }
+        logins += 1;
+        logins <= LOGINS_MAX
+    }
 }
 
 /// Generates Redis requests, in RESP2 or RESP3, for one or more connections.
 pub(super) fn redis(table: &[KnownCommand], data: &[u8], is_resp3: bool) -> Vec<Vec<Vec<u8>>> {
     let (mut bytes, mut sum) = (data.iter().copied(), 0);
-    let commands =
-        std::iter::from_fn(|| command(table, &mut bytes)).filter(|words| !ends(words, is_resp3)).take(COMMANDS_MAX);
+    let commands = std::iter::from_fn(|| command(table, &mut bytes))
+        .filter(|words| !ends(words, is_resp3))
+        .filter(few_logins(|words: &Vec<Vec<u8>>| has_word(words, "auth")))
+        .take(COMMANDS_MAX);
     let fits = |args: &Vec<Vec<u8>>| {
         sum += args.iter().map(|arg| arg.len() + 8).sum::<usize>();
         sum <= BYTES_MAX
@@ -438,5 +463,11 @@ fn request(extended: bool, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<u
 /// Generates requests of the native protocol.
 pub(super) fn binary(data: &[u8], extended: bool) -> Vec<Vec<u8>> {
     let mut bytes = data.iter().copied();
-    std::iter::from_fn(|| request(extended, &mut bytes)).take(COMMANDS_MAX).collect()
+    let header_bytes = if extended { EXTENDED_REQUEST_HEADER } else { REQUEST_HEADER };
+    let is_login = |request: &Vec<u8>| {
+        let key_bytes = u32::from_le_bytes(request[1..5].try_into().expect("four bytes"));
+        let value = &request[header_bytes + key_bytes as usize..];
+        request[0] & !EXTENDED == Command::Auth as u8 && value.starts_with(&[AUTH_LOGIN])
+    };
+    std::iter::from_fn(|| request(extended, &mut bytes)).filter(few_logins(is_login)).take(COMMANDS_MAX).collect()
 }

@@ -62,8 +62,7 @@ pub(crate) const TARGETS: [Target; 11] = [
     ("core_messages", core::core_messages),
 ];
 
-/// Sets feature level 2 where that is possible; see [`commands`].
-fn raise_level<C>(_queue: &apexkv::replica::reads::ReadIndexQueue<C>) {
-    #[cfg(fuzzing)]
-    apexkv::fuzz_at_level_2(_queue);
-}
+#[cfg(fuzzing)]
+use apexkv::attach_for_fuzzing as attach;
+#[cfg(not(fuzzing))]
+use commands::attach_at_level_1 as attach;

@@ -16,6 +16,7 @@ use super::transport::fixture::frames::{PREFACE, take_frame};
 use super::transport::fixture::{MemoryConnection, is_released};
 use super::watch::fixture::CheckedStream;
 use crate::service::memory::ClientMemory;
+use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::fixture;
 use std::sync::Arc;
 use std::time::Duration;
@@ -124,8 +125,15 @@ fn gateway(input: &[u8]) {
 }
 
 /// Each request is a byte for its method, whose highest bit means JSON, its length in two bytes, and its bytes.
-fn messages(mut input: &[u8]) {
+fn messages(input: &[u8]) {
+    for level in 2..=LEVEL_MAX {
+        messages_at_level(input, level);
+    }
+}
+
+fn messages_at_level(mut input: &[u8], level: u32) {
     let mut node = Node::on(fixture::open_with(1 << 20));
+    node.level = level;
     let mut stream = CheckedStream::new(&node.values);
     for _ in 0..REQUESTS_MAX {
         let [choice, low, high, rest @ ..] = input else { return };

@@ -1,9 +1,9 @@
-//! The target `commands` at feature level 2, as cargo-fuzz runs it. Only code in the library can set the level, so this
-//! is one of its unit tests. Other tests share the process, so it does not measure memory.
+//! The target `commands` above feature level 1, as cargo-fuzz runs it. Only code in the library can set the level, so
+//! this is one of its unit tests. Other tests share the process, so it does not measure memory.
 #![allow(dead_code, reason = "the test binary `fuzz` uses the rest of these modules")]
 #![allow(clippy::duplicate_mod, reason = "the tests of the etcd port have their own copy of `random`")]
 
-use apexkv::replica::reads::ReadIndexQueue;
+use crate::compat::clients::fixture::attach;
 
 #[path = "targets/commands.rs"]
 mod commands;
@@ -34,13 +34,12 @@ mod memory {
     }
 }
 
-fn raise_level<C>(queue: &ReadIndexQueue<C>) {
-    queue.set_level(2);
-}
-
 #[test]
 fn each_command_is_answered_whatever_its_arguments_are() {
-    let inputs = random::inputs("commands");
-    inputs.iter().for_each(|(_, input)| commands::run(input));
+    for (_, mut input) in random::inputs("commands") {
+        commands::run(&input);
+        input[0] ^= commands::STAYS_AT_LEVEL_2;
+        commands::run(&input);
+    }
     random::check("commands", apexkv_kit::rounds(30, 1_000), &commands::run);
 }
