@@ -138,6 +138,19 @@ fn a_flush_is_found_and_undone_after_a_failover_and_a_crash_of_the_archiver() {
 }
 
 #[test]
+fn a_crash_right_after_the_first_base_leaves_no_gap() {
+    let cluster = Cluster::for_redis(1, &[]);
+    Archiver::start(&cluster, &[]).wait_logged("is complete");
+    let mut client = cluster.client(TIMEOUT);
+    let revision = client.set(b"day", b"monday").expect("the cluster serves").to_string();
+    let monday = live_keys(&cluster);
+    client.set(b"day", b"tuesday").expect("the cluster serves");
+    Archiver::start(&cluster, &[]).catch_up(&cluster);
+    expect(apexkv(&cluster, &["check", "archive"]), 0, "files     1 of bases");
+    assert_eq!(key_lines(&apexkv(&cluster, &["export", "archive", "--until", &revision]).out), monday);
+}
+
+#[test]
 fn restores_raise_the_revisions_and_let_ttls_age_and_the_archiver_follows_each_cluster() {
     let mut cluster = Cluster::for_redis(3, &[]);
     let archiver = Archiver::start(&cluster, &[]);

@@ -11,12 +11,15 @@ use apexkv_client::{Cancel, Client, Error};
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 pub(super) struct RunningBase {
     pub(super) progress: Arc<BaseProgress>,
+    /// The file is not completed while this exists.
+    hold: Option<Sender<()>>,
     thread: Option<JoinHandle<Result<u64, CliError>>>,
 }
 
@@ -29,7 +32,13 @@ pub(super) struct BaseProgress {
 }
 
 /// Returns the index of the base.
-fn write(mut client: Client, series: &Series, cluster: u128, progress: &BaseProgress) -> Result<u64, CliError> {
+fn write(
+    mut client: Client,
+    series: &Series,
+    cluster: u128,
+    progress: &BaseProgress,
+    released: &Receiver<()>,
+) -> Result<u64, CliError> {
     let began = Instant::now();
     let mut backup = client.backup()?;
     let header = backup.header();
@@ -45,6 +54,10 @@ fn write(mut client: Client, series: &Series, cluster: u128, progress: &BaseProg
         file.add(count, records).map_err(write_error)?;
         progress.written_bytes.store(file.record_bytes(), Relaxed);
     }
+    released.recv().expect_err("the sender is only dropped");
+    if progress.cancel.is_cancelled() {
+        return Err(Error::Cancelled.into());
+    }
     file.finish().map_err(write_error)?;
     if let Err(error) = client.record_backup(began.elapsed()) {
         warn(&format!("the cluster has not recorded the new base for monitoring: {error}"));
@@ -53,13 +66,26 @@ fn write(mut client: Client, series: &Series, cluster: u128, progress: &BaseProg
 }
 
 impl RunningBase {
-    pub(super) fn start(client: &Client, series: Series, cluster: u128) -> Result<RunningBase, CliError> {
+    /// A base that `is_held` is not completed before [`RunningBase::release`].
+    pub(super) fn start(
+        client: &Client,
+        series: Series,
+        cluster: u128,
+        is_held: bool,
+    ) -> Result<RunningBase, CliError> {
         let client = client.settings().build()?;
         let progress = Arc::<BaseProgress>::default();
         let shared = Arc::clone(&progress);
-        let spawned =
-            thread::Builder::new().name("base".to_owned()).spawn(move || write(client, &series, cluster, &shared));
-        Ok(RunningBase { progress, thread: Some(spawned.map_err(|error| CliError::LocalIo("start a thread", error))?) })
+        let (hold, released) = mpsc::channel();
+        let spawned = thread::Builder::new()
+            .name("base".to_owned())
+            .spawn(move || write(client, &series, cluster, &shared, &released));
+        let thread = spawned.map_err(|error| CliError::LocalIo("start a thread", error))?;
+        Ok(RunningBase { progress, hold: is_held.then_some(hold), thread: Some(thread) })
+    }
+
+    pub(super) fn release(&mut self) {
+        self.hold = None;
     }
 
     /// Returns the result, once.
@@ -72,6 +98,7 @@ impl RunningBase {
 impl Drop for RunningBase {
     fn drop(&mut self) {
         self.progress.cancel.cancel();
+        self.release();
         if let Some(thread) = self.thread.take() {
             // Ignore errors: the thread has only to remove its file.
             let _ = thread.join();

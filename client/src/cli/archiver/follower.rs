@@ -127,6 +127,7 @@ impl<'a> Follower<'a> {
         let frame = match client.changes_after(&position, &mut self.records)? {
             Fetched::Frame(frame) if self.is_same_history(&frame) => frame,
             Fetched::Gap => {
+                self.release_base();
                 self.log.break_off().map_err(write_error)?;
                 self.display.warning(&format!(
                     "the archive has a gap: the cluster no longer has the changes after revision {}, so a new base \
@@ -153,12 +154,21 @@ impl<'a> Follower<'a> {
             self.log.append(&frame, &self.records).map_err(write_error)?;
             self.written_bytes += self.records.len() as u64;
             self.last = frame;
+            self.release_base();
         }
         if !frame.is_caught_up {
             return Ok(Turn::Behind);
         }
         self.caught_up_at = Some(SystemTime::UNIX_EPOCH + Duration::from_millis(frame.unix_ms));
         Ok(Turn::Idle)
+    }
+
+    /// A base that begins a run of frames is held until the first is durable, or none can follow. Otherwise a crash
+    /// would leave a gap after it: a restart continues only after a frame, whose hash tells one history from another.
+    fn release_base(&mut self) {
+        if let Some(base) = &mut self.base {
+            base.release();
+        }
     }
 
     fn is_same_history(&self, frame: &Frame) -> bool {
@@ -198,7 +208,7 @@ impl<'a> Follower<'a> {
         }
         self.awaits_base = self.log.position.is_none();
         if (self.needs_base || self.awaits_base) && Instant::now() >= self.next_base {
-            match RunningBase::start(client, self.log.series.clone(), self.cluster) {
+            match RunningBase::start(client, self.log.series.clone(), self.cluster, self.awaits_base) {
                 Ok(base) => self.base = Some(base),
                 Err(error) => self.postpone_base(&error),
             }
