@@ -213,6 +213,11 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// the key to wait for if the command must run again later.
     pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
         self.elements.drop_headless(self.cells);
+        // A refusal for the feature level reads no key, but the level lags until a leader has applied all earlier
+        // entries. Only then does it have the time of its term.
+        if matches!(&result, Err(Stop::Error(fault)) if matches!(fault.kind, FaultKind::Failed)) {
+            self.anchor().is_timed = true;
+        }
         let has_reply = matches!(result, Ok(_) | Err(Stop::Error(_)));
         if has_reply && let Err(too_large) = self.check_size() {
             let runs_again = self.remove_expired_first();

@@ -171,6 +171,19 @@ fn every_node_reports_the_last_recorded_backup_also_after_a_restart() {
     }
 }
 
+#[test]
+fn a_node_that_has_not_caught_up_does_not_refuse_to_record_a_backup_for_its_feature_level() {
+    let mut cluster = Cluster::started(2);
+    cluster.client(TIMEOUT).record_backup(Duration::ZERO).expect("the cluster works");
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_status("its log", |status| status.number("last_index") > 0);
+    let error = cluster.client(Duration::from_millis(300)).record_backup(Duration::ZERO).expect_err("it has no quorum");
+    assert!(!error.to_string().contains("feature level"), "{error}");
+    cluster.nodes[1].start();
+    cluster.client(TIMEOUT).record_backup(Duration::ZERO).expect("the cluster works");
+}
+
 /// Runs `apexkv backup` on a stopped node and returns its result.
 fn back_up_stopped(node: &Node, file: &Path) -> Value {
     let made = tool(&["backup", "-o", "json", &node.data.display().to_string()], file);
