@@ -208,7 +208,8 @@ impl<'a> Follower<'a> {
         }
         self.awaits_base = self.log.position.is_none();
         if (self.needs_base || self.awaits_base) && Instant::now() >= self.next_base {
-            match RunningBase::start(client, self.log.series.clone(), self.cluster, self.awaits_base) {
+            let lacks_frame = self.log.position.is_none_or(|position| position.index != self.last.last);
+            match RunningBase::start(client, self.log.series.clone(), self.cluster, lacks_frame) {
                 Ok(base) => self.base = Some(base),
                 Err(error) => self.postpone_base(&error),
             }
