@@ -1,4 +1,4 @@
-//! The build script. It replaces the part of Lua that creates strings; `commands/lua/strings.c` says why.
+//! The build script. It replaces some files of Lua; the files in `commands/lua/c` say why.
 //!
 //! It also sets `cfg(debug_build)`, under which tests can inject faults through the environment.
 //! `cfg(debug_assertions)` would not do: the tests are built without them; see the profile in Cargo.toml.
@@ -8,53 +8,92 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-const STRINGS: &str = "src/commands/lua/strings.c";
-/// The distance between the bytes that Lua hashes, and the call that takes its place.
-const STEP: &str = "(l>>5)+1";
-const NEW_STEP: &str = "begin_string(L, str, l, &h)";
+const WRAPPERS: &str = "src/commands/lua/c";
+
+/// A change to one of Lua's files.
+struct Patch {
+    /// The name of Lua's file, without `.c`.
+    original: &'static str,
+    /// The file in [`WRAPPERS`] that includes the changed text.
+    wrapper: &'static str,
+    /// Pairs of preprocessed text, which must occur once, and its replacement.
+    edits: &'static [(&'static str, &'static str)],
+}
+
+const PATCHES: [Patch; 4] = [
+    Patch { original: "lstring", wrapper: "strings.c", edits: &[("(l>>5)+1", "begin_string(L, str, l, &h)")] },
+    Patch {
+        original: "ldo",
+        wrapper: "hooks.c",
+        edits: &[("L->ci->top = L->top + 20", "RAISE_FRAME_TOP(L->ci, L->top + 20)")],
+    },
+    Patch { original: "lmem", wrapper: "memory.c", edits: &[("(*g->frealloc)(g->ud,", "reallocate(L,")] },
+    Patch {
+        original: "lgc",
+        wrapper: "collector.c",
+        edits: &[
+            ("luaS_resize(L, g->strt.size/2)", "shrink_string_table(L)"),
+            ("if (g->tmudata) {", "if (g->tmudata && can_call_finalizer(L)) {"),
+            ("luaD_call(L, L->top - 2, 0)", "call_finalizer(L)"),
+        ],
+    },
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     if let Some(folder) = env::args_os().nth(1) {
-        // This is the child of `preprocessed_lstring`.
+        // This is the child of `preprocess_lua`.
         lua_src::Build::new().out_dir(folder).try_build(lua_src::Lua51)?;
         return Ok(());
     }
     println!("cargo::rerun-if-changed=src/build.rs");
-    println!("cargo::rerun-if-changed={STRINGS}");
+    println!("cargo::rerun-if-changed={WRAPPERS}");
     println!("cargo::rustc-check-cfg=cfg(debug_build)");
     if env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         println!("cargo::rustc-cfg=debug_build");
     }
-    replace_lua_strings()
+    patch_lua()
 }
 
-/// Links a changed `lstring.c` ahead of Lua's library, from which the linker then does not take the original. A
-/// `[patch]` would be lost when the crate is published.
-fn replace_lua_strings() -> Result<(), Box<dyn Error>> {
+/// Links the changed files ahead of Lua's library, from which the linker then does not take the originals. A `[patch]`
+/// would be lost when the crate is published.
+fn patch_lua() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set; build with cargo")?);
-    let original = preprocessed_lstring(&out.join("lua"))?;
-    if original.matches(STEP).count() != 1 {
-        return Err("the crate lua-src has an unknown lstring.c; build with --locked".into());
-    }
-    fs::write(out.join("lstring.i"), original.replace(STEP, NEW_STEP))?;
+    let lua = out.join("lua");
+    preprocess_lua(&lua)?;
     let mut build = cc::Build::new();
-    build.file(STRINGS).include(&out).warnings(false).link_lib_modifier("+whole-archive");
-    Ok(build.try_compile("apexkv_lua_strings")?)
+    for Patch { original, wrapper, edits } in PATCHES {
+        let mut text = preprocessed_file(&lua, original)?;
+        for (old, new) in edits {
+            if text.matches(old).count() != 1 {
+                return Err(format!("the crate lua-src has an unknown {original}.c; build with --locked").into());
+            }
+            text = text.replace(old, new);
+        }
+        fs::write(out.join(format!("{original}.i")), text)?;
+        build.file(Path::new(WRAPPERS).join(wrapper));
+    }
+    build.file(Path::new(WRAPPERS).join("mapping.c"));
+    build.include(&out).warnings(false).link_lib_modifier("+whole-archive");
+    Ok(build.try_compile("apexkv_lua")?)
 }
 
-/// Returns Lua's `lstring.c` with all its headers. The source crate only offers to compile its files, so a child
-/// process has it do that with `-E`, which leaves their text in the object files.
-fn preprocessed_lstring(folder: &Path) -> Result<String, Box<dyn Error>> {
+/// Writes Lua's files, each with all its headers, into `folder`. The source crate only offers to compile its files, so
+/// a child process has it do that with `-E`, which leaves their text in the object files.
+fn preprocess_lua(folder: &Path) -> Result<(), Box<dyn Error>> {
     let flags = format!("{} -E", env::var("CFLAGS").unwrap_or_default());
     let status = Command::new(env::current_exe()?).arg(folder).env("CFLAGS", flags).stdout(Stdio::null()).status()?;
     if !status.success() {
         return Err("the C compiler could not preprocess Lua; check CC and CFLAGS".into());
     }
+    Ok(())
+}
+
+fn preprocessed_file(folder: &Path, name: &str) -> Result<String, Box<dyn Error>> {
     for entry in fs::read_dir(folder.join("lib"))? {
         let path = entry?.path();
-        if path.to_string_lossy().ends_with("lstring.o") {
+        if path.to_string_lossy().ends_with(&format!("{name}.o")) {
             return Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned());
         }
     }
-    Err("the crate lua-src has not compiled lstring.c; build with --locked".into())
+    Err(format!("the crate lua-src has not compiled {name}.c; build with --locked").into())
 }

@@ -1,7 +1,7 @@
 //! EVAL, EVALSHA and SCRIPT, and what a script may call.
 
 use crate::commands::connection::time;
-use crate::commands::lua::{self, CallResult, Invocation, ScriptStop};
+use crate::commands::lua::{self, Invocation, ScriptHost, ScriptStop};
 use crate::commands::numbers::{database, integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, KeySpec, flags, has_arity, wrong_arity};
@@ -115,18 +115,11 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     txn.is_in_script = true;
     let shared = txn.shared;
     let budget = *txn.meter()?.budget();
-    let memory = txn.meter()?.memory_left();
     let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
-    let command = &mut |args: Args<'_>, script_bytes| {
-        txn.meter()?.hold(script_bytes)?;
-        let reply = match txn.briefly(|txn| call(txn, args, read_only, find)) {
-            Err(Stop::Error(fault)) => fault.into(),
-            other => other?,
-        };
-        txn.meter()?.release(script_bytes);
-        Ok(CallResult { reply, memory: txn.meter()?.memory_left() })
-    };
-    let result = lua::run(script, Invocation { keys, arguments, budget, memory, must_stop, command });
+    let mut host = TxnHost { txn, read_only, find, held_bytes: 0 };
+    let result = lua::run(script, Invocation { keys, arguments, budget, must_stop, host: &mut host });
+    let held_bytes = host.held_bytes;
+    txn.meter()?.release(held_bytes);
     shared.running_script.end().map_err(Stop::Abort)?;
     match result {
         Ok(Reply::Error(fault)) if RESERVED_CODES.iter().any(|code| fault.text.starts_with(code)) => {
@@ -141,6 +134,35 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
                 format!("script stopped after {ms} ms; nothing was written; raise --command-time, or work in steps");
             Err(Stop::Abort(text.into()))
         }
+    }
+}
+
+/// Runs a script's commands in a transaction, whose meter also counts the script's memory.
+struct TxnHost<'a, 't> {
+    txn: &'a mut Txn<'t>,
+    read_only: bool,
+    find: Find,
+    /// The bytes that the meter holds for the script.
+    held_bytes: usize,
+}
+
+impl ScriptHost for TxnHost<'_, '_> {
+    fn command(&mut self, args: Args<'_>) -> CommandResult<'static> {
+        match self.txn.briefly(|txn| call(txn, args, self.read_only, self.find)) {
+            Err(Stop::Error(fault)) => Ok(fault.into()),
+            other => other,
+        }
+    }
+
+    fn memory_limit(&mut self, used: usize) -> usize {
+        let meter = self.txn.meter().expect("a script runs in the executor");
+        if used <= self.held_bytes {
+            meter.release(self.held_bytes - used);
+            self.held_bytes = used;
+        } else if meter.hold(used - self.held_bytes).is_ok() {
+            self.held_bytes = used;
+        }
+        self.held_bytes.saturating_add(meter.memory_left())
     }
 }
 

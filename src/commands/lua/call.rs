@@ -1,10 +1,12 @@
-//! `redis.call` and `redis.pcall`. They are C functions that all scripts share, and find the current run through a
-//! thread-local pointer. `push.rs` says why they avoid `mlua`, and what that demands.
+//! `redis.call`, `redis.pcall` and the watchdog's hook. They are C functions that all scripts share, and find the
+//! current run through a thread-local pointer. `push.rs` says why they avoid `mlua`, and what that demands.
 
 #![allow(unsafe_code)]
 
+use crate::commands::lua::host::ScriptHost;
+use crate::commands::lua::memory::{self, NO_MEMORY};
 use crate::commands::lua::push::Stack;
-use crate::commands::lua::watchdog::{NO_MEMORY, STOPPED, Watchdog};
+use crate::commands::lua::watchdog::{STOPPED, Watchdog};
 use crate::commands::numbers::double_text;
 use crate::keyspace::args::{Args, Spans};
 use crate::keyspace::txn::Stop;
@@ -25,22 +27,12 @@ thread_local! {
     static CURRENT: Cell<*mut ()> = const { Cell::new(ptr::null_mut()) };
 }
 
-/// Implements `redis.call`, given its arguments and the bytes that the script uses.
-pub(super) type RunCommand<'a> = dyn FnMut(Args<'_>, usize) -> Result<CallResult, Stop> + 'a;
-
-/// What a script gets from a command.
-pub(crate) struct CallResult {
-    pub(crate) reply: Reply<'static>,
-    /// The bytes that the script may use from now on. It shares them with the changes of its commands.
-    pub(crate) memory: usize,
-}
-
 /// The commands of one run.
 pub(super) struct Commands<'a> {
     pub(super) lua: &'a Lua,
     pub(super) watchdog: &'a Watchdog,
     pub(super) resp3: &'a Cell<bool>,
-    pub(super) run: &'a mut RunCommand<'a>,
+    pub(super) host: &'a mut dyn ScriptHost,
     /// Why a command has ended the script.
     pub(super) halt: Option<Stop>,
     /// The reply that is being converted.
@@ -72,11 +64,33 @@ unsafe extern "C-unwind" fn call<const RAISES: bool>(state: *mut ffi::lua_State)
     }
 }
 
+/// Enforces the limits between two instructions. A hook of `mlua` would not do: it allocates, and stores its errors in
+/// the registers of the running function, where closures of the script can see them.
+unsafe extern "C-unwind" fn hook(state: *mut ffi::lua_State, _: *mut ffi::lua_Debug) {
+    // SAFETY: as in `call`. Lua gives a hook free slots, and `c/hooks.c` lets a hook collect garbage.
+    unsafe {
+        let commands = CURRENT.get().cast::<Commands<'_>>().as_mut().expect("the hook is set only while a script runs");
+        let must_end = commands.watchdog.check(commands.lua).is_err();
+        if must_end {
+            // If only some instructions failed, a script that catches errors could run forever.
+            ffi::lua_sethook(state, Some(hook), ffi::LUA_MASKCOUNT, 1);
+            Stack::new(state, commands.lua, commands.watchdog).raise(STOPPED);
+        }
+        commands.watchdog.renew_memory_limit(commands.lua, commands.host);
+    }
+}
+
 impl Commands<'_> {
-    /// Serves the calls of the script that `script` runs.
+    /// Serves the calls of the script that `script` runs, and holds that script to its limits.
     pub(super) fn serve<T>(&mut self, script: impl FnOnce() -> T) -> T {
+        self.watchdog.renew_memory_limit(self.lua, self.host);
+        let state = self.lua.exec_raw_lua(|raw| raw.state());
+        // SAFETY: the hook is removed before `CURRENT` is.
+        unsafe { ffi::lua_sethook(state, Some(hook), ffi::LUA_MASKCOUNT, self.watchdog.schedule.instructions) };
         CURRENT.set(ptr::from_mut(self).cast());
         let result = script();
+        // SAFETY: the interpreter outlives `self`.
+        unsafe { ffi::lua_sethook(state, None, 0, 0) };
         CURRENT.set(ptr::null_mut());
         result
     }
@@ -84,23 +98,25 @@ impl Commands<'_> {
     /// Runs a command, and stores its reply. It raises no Lua error, but returns the text of one.
     fn execute(&mut self, arguments: Arguments) -> Result<(), &'static str> {
         let Commands { lua, watchdog, .. } = *self;
-        if self.halt.is_some() || watchdog.check(lua).is_err() {
+        if watchdog.check(lua).is_err() {
             return Err(STOPPED);
         }
-        // All of them may be the same long string.
+        // The command shares its memory with the script.
+        watchdog.renew_memory_limit(lua, self.host);
+        // All arguments may be the same long string.
         let bytes = arguments.bytes();
-        if watchdog.check_room(bytes).is_err() || i32::try_from(bytes).is_err() {
+        if watchdog.check_room(bytes).is_err() || i32::try_from(bytes).is_err() || memory::admit(bytes).is_err() {
             return Err(NO_MEMORY);
         }
-        match arguments.copy(bytes).map(|args| (self.run)(args, watchdog.used_memory(lua))) {
+        match arguments.copy(bytes).map(|args| self.host.command(args)) {
             Err(text) => self.reply = Fault::coded(text).into(),
-            Ok(Ok(CallResult { reply, memory })) => {
-                watchdog.limit_memory(lua, memory).map_err(|_| NO_MEMORY)?;
+            Ok(Ok(reply)) => {
+                watchdog.renew_memory_limit(lua, self.host);
                 self.reply = reply;
             }
             Ok(Err(halt)) => {
                 self.halt = Some(halt);
-                watchdog.stop(lua).map_err(|_| NO_MEMORY)?;
+                watchdog.stop();
                 return Err(STOPPED);
             }
         }

@@ -1,7 +1,8 @@
 //! The result of a script to a reply, as Redis converts it.
 
 use crate::commands::lua::library::error_text;
-use crate::commands::lua::watchdog::{Watchdog, no_memory};
+use crate::commands::lua::memory::{self, collect_garbage, no_memory};
+use crate::commands::lua::watchdog::Watchdog;
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_DEPTH_MAX;
 use crate::service::reply::Reply;
@@ -23,16 +24,16 @@ pub(super) struct ResultReader<'a> {
 }
 
 impl ResultReader<'_> {
-    /// The reply is incomplete if the watchdog has fired.
+    /// The reply is incomplete if the watchdog has fired, or an allocation was refused.
     pub(super) fn read(lua: &Lua, watchdog: &Watchdog, value: &LuaValue, resp3: bool) -> mlua::Result<Reply<'static>> {
         if watchdog.used_memory(lua) > watchdog.memory_left(lua) / 4 {
-            lua.gc_collect()?;
+            collect_garbage(lua);
         }
         let bytes_max = watchdog.memory_left(lua);
         let mut reader = ResultReader { lua, watchdog, resp3, bytes: 0, bytes_max, is_too_deep: false };
         let reply = reader.value(value, 0);
         watchdog.note_usage(watchdog.used_memory(lua) + reader.bytes);
-        if reader.bytes > bytes_max {
+        if reader.bytes > reader.bytes_max {
             return Err(no_memory());
         }
         Ok(if reader.is_too_deep { Fault::from("the result of the script is too large").into() } else { reply })
@@ -40,14 +41,26 @@ impl ResultReader<'_> {
 
     /// Whether a limit is reached, which ends the reading at every level.
     fn is_full(&self) -> bool {
-        self.is_too_deep || self.bytes > self.bytes_max || self.watchdog.has_fired()
+        self.is_too_deep || self.bytes > self.bytes_max || self.watchdog.has_fired() || memory::has_refused()
+    }
+
+    /// Counts bytes that the reply is about to take. Returns whether they may be allocated.
+    fn admit(&mut self, bytes: usize) -> bool {
+        self.bytes += bytes;
+        !self.is_full() && memory::admit(bytes).is_ok()
+    }
+
+    fn append<T>(&mut self, list: &mut Vec<T>, item: T) {
+        match memory::reserve(list, 1) {
+            Ok(()) => list.push(item),
+            Err(_) => self.bytes_max = 0,
+        }
     }
 
     fn value(&mut self, value: &LuaValue, depth: usize) -> Reply<'static> {
-        self.bytes += VALUE_OVERHEAD;
         // A table may contain itself.
         self.is_too_deep |= depth > SCRIPT_DEPTH_MAX;
-        if self.is_full() {
+        if !self.admit(VALUE_OVERHEAD) {
             return Reply::Nil;
         }
         match value {
@@ -64,13 +77,15 @@ impl ResultReader<'_> {
     }
 
     fn text(&mut self, text: &mlua::LuaString) -> Reply<'static> {
-        self.bytes += text.as_bytes().len();
-        Reply::bytes(&*text.as_bytes())
+        let text = text.as_bytes();
+        if self.admit(text.len()) { Reply::bytes(&*text) } else { Reply::Nil }
     }
 
     /// Converts the text of a status or an error to a single line.
     fn line(&mut self, text: &mlua::LuaString) -> Vec<u8> {
-        self.bytes += text.as_bytes().len();
+        if !self.admit(text.as_bytes().len()) {
+            return Vec::new();
+        }
         let mut line = text.as_bytes().to_vec();
         if line.contains(&b'\r') || line.contains(&b'\n') {
             for byte in &mut line {
@@ -90,7 +105,8 @@ impl ResultReader<'_> {
             if self.is_full() {
                 break;
             }
-            entries.push(read(self, &key, &value));
+            let entry = read(self, &key, &value);
+            self.append(&mut entries, entry);
         }
         self.count_spare::<T>(entries.capacity() - entries.len());
         entries
@@ -108,12 +124,15 @@ impl ResultReader<'_> {
         let field = |name: &str| field_of(table, name);
         if let LuaValue::String(text) = field("err") {
             let text = error_text(&text);
-            self.bytes += text.len();
+            if !self.admit(text.len()) {
+                return Reply::Nil;
+            }
             return Fault::coded(one_line(&text)).into();
         }
         if let LuaValue::String(text) = field("ok") {
             return match String::from_utf8(self.line(&text)) {
                 Ok(text) => Reply::Simple(text.into()),
+                Err(binary) if memory::admit(binary.as_bytes().len()).is_err() => Reply::Nil,
                 Err(binary) => Reply::Encoded([b"+", binary.as_bytes(), b"\r\n"].concat()),
             };
         }
@@ -144,7 +163,8 @@ impl ResultReader<'_> {
             && value != LuaValue::Nil
             && !self.is_full()
         {
-            list.push(self.value(&value, depth + 1));
+            let item = self.value(&value, depth + 1);
+            self.append(&mut list, item);
         }
         self.count_spare::<Reply<'static>>(list.capacity() - list.len());
         Reply::Array(list)

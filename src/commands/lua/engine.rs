@@ -2,12 +2,14 @@
 //! other access to the process. All scripts share a read-only environment, built by `prelude.lua`. A script is stopped
 //! if it exceeds its time or memory limit.
 
-use crate::commands::lua::call::{self, Commands, RunCommand};
+use crate::commands::lua::call::{self, Commands};
 use crate::commands::lua::convert::ResultReader;
 use crate::commands::lua::frame::{Library, PRELUDE_NAME, SCRIPT_NAME, script_line};
+use crate::commands::lua::host::ScriptHost;
 use crate::commands::lua::library::{self, Lrand48, message};
+use crate::commands::lua::memory::{self, NO_MEMORY, collect_garbage};
 use crate::commands::lua::push::string_list;
-use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
+use crate::commands::lua::watchdog::{HookSchedule, Watchdog};
 use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::Stop;
@@ -47,11 +49,9 @@ pub(crate) struct Invocation<'a> {
     /// The table `ARGV`.
     pub(crate) arguments: &'a [&'a [u8]],
     pub(crate) budget: CpuBudget,
-    /// The bytes that the script may use, until its first command.
-    pub(crate) memory: usize,
     /// Another thread sets it to end the script.
     pub(crate) must_stop: &'a Arc<AtomicBool>,
-    pub(crate) command: &'a mut RunCommand<'a>,
+    pub(crate) host: &'a mut dyn ScriptHost,
 }
 
 /// Why a script has no result. The caller must discard all its effects.
@@ -78,12 +78,13 @@ pub(crate) fn check(script: &Script) -> Result<(), String> {
 
 fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
     ENGINE.with_borrow_mut(|engine| {
-        let engine = engine.get_or_insert_with(|| LuaEngine::new().expect("Lua starts with its prelude"));
+        let engine =
+            engine.get_or_insert_with(|| LuaEngine::new(HookSchedule::default()).expect("Lua starts with its prelude"));
         act(engine)
     })
 }
 
-struct LuaEngine {
+pub(super) struct LuaEngine {
     lua: Lua,
     /// The functions that `prelude.lua` returns.
     run: Function,
@@ -99,14 +100,17 @@ struct LuaEngine {
 }
 
 impl LuaEngine {
-    fn new() -> mlua::Result<LuaEngine> {
+    pub(super) fn new(schedule: HookSchedule) -> mlua::Result<LuaEngine> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry
         // keys keep the names alive.
         for name in [NAME, PRELUDE_NAME] {
             lua.set_named_registry_value(name, true)?;
         }
-        let watchdog = Rc::new(Watchdog::new());
+        // Lua creates this message after it has left a protected call, where a failed allocation would be fatal.
+        lua.set_named_registry_value("error in error handling", true)?;
+        library::forget_thrown(&lua)?;
+        let watchdog = Rc::new(Watchdog::new(schedule));
         let random = Rc::default();
         let resp3 = Rc::default();
         let json_settings = Rc::default();
@@ -150,7 +154,7 @@ impl LuaEngine {
             compiled.clear();
             self.lua.expire_registry_values();
             self.compiled_bytes.set(0);
-            self.collect_garbage();
+            collect_garbage(&self.lua);
         }
         // Pause the collector to measure the memory of the compiled script.
         self.lua.gc_stop();
@@ -165,16 +169,11 @@ impl LuaEngine {
         Ok(function)
     }
 
-    fn collect_garbage(&self) {
-        // Ignore errors: no finalizer of a script exists.
-        let _ = self.lua.gc_collect();
-    }
-
     fn release_memory(&self) {
         // Each collection only halves Lua's table of strings and its buffer for concatenation.
         loop {
             let before = self.lua.used_memory();
-            self.collect_garbage();
+            collect_garbage(&self.lua);
             if before.saturating_sub(self.lua.used_memory()) < KEPT_MAX {
                 break;
             }
@@ -194,7 +193,7 @@ impl LuaEngine {
         loaded.map_err(|error| not_compiled(&error))
     }
 
-    fn run(&self, script: &Script, call: Invocation<'_>) -> Result<Reply<'static>, ScriptStop> {
+    pub(super) fn run(&self, script: &Script, call: Invocation<'_>) -> Result<Reply<'static>, ScriptStop> {
         let function = match self.load(script) {
             Ok(function) => function,
             Err(text) => return Ok(Fault::coded(text).into()),
@@ -203,12 +202,13 @@ impl LuaEngine {
         self.json_settings.take();
         self.resp3.set(false);
         let LuaEngine { lua, watchdog, resp3, .. } = self;
-        let mut commands = Commands { lua, watchdog, resp3, run: call.command, halt: None, reply: Reply::Nil };
-        let started = self.watchdog.start(&self.lua, call.budget, call.must_stop, self.compiled_bytes.get());
-        let result =
-            started.and_then(|()| commands.serve(|| self.call(function, call.keys, call.arguments, call.memory)));
+        let mut commands = Commands { lua, watchdog, resp3, host: call.host, halt: None, reply: Reply::Nil };
+        self.watchdog.start(call.budget, call.must_stop, self.compiled_bytes.get());
+        memory::forget_allocations();
+        let result = commands.serve(|| self.call(function, call.keys, call.arguments));
         drop(commands.reply);
-        self.lua.remove_global_hook();
+        let was_refused_memory = memory::has_refused();
+        memory::forget_allocations();
         // The script may have had no memory left. Ignore errors: this interpreter has a limit already.
         let _ = self.lua.set_memory_limit(self.lua.used_memory() + IDLE_BYTES_MAX);
         self.clean_up.call::<()>(()).expect("it has memory, and no time limit");
@@ -216,9 +216,9 @@ impl LuaEngine {
         let _ = library::forget_thrown(&self.lua);
         // Lua's collector would wait until memory usage has doubled.
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
-            self.collect_garbage();
+            collect_garbage(&self.lua);
         }
-        if self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
+        if was_refused_memory || self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
             self.release_memory();
         }
         if let Some(halt) = commands.halt {
@@ -226,6 +226,9 @@ impl LuaEngine {
         }
         if self.watchdog.has_fired() {
             return Err(ScriptStop::Time);
+        }
+        if was_refused_memory {
+            return Err(ScriptStop::Memory);
         }
         match result {
             Ok((true, value)) => Ok(value),
@@ -237,14 +240,7 @@ impl LuaEngine {
     }
 
     /// Runs a loaded script. Returns whether it succeeded, and its result or error.
-    fn call(
-        &self,
-        function: Function,
-        keys: &[&[u8]],
-        arguments: &[&[u8]],
-        memory: usize,
-    ) -> mlua::Result<(bool, Reply<'static>)> {
-        self.watchdog.limit_memory(&self.lua, memory)?;
+    fn call(&self, function: Function, keys: &[&[u8]], arguments: &[&[u8]]) -> mlua::Result<(bool, Reply<'static>)> {
         let keys = string_list(&self.lua, &self.watchdog, keys)?;
         let arguments = string_list(&self.lua, &self.watchdog, arguments)?;
         let (done, value): (bool, LuaValue) = self.run.call((function, keys, arguments))?;

@@ -5,6 +5,7 @@
 //! script sees one.
 
 use crate::commands::lua::frame::{Frame, Library};
+use crate::commands::lua::memory;
 use crate::service::script_cache::sha1hex;
 use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::Cell;
@@ -103,7 +104,7 @@ pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>, resp3: &Rc<Cel
     })?;
     library.define("caught", |frame| {
         let error = frame.optional(1).cloned().unwrap_or_default();
-        frame.watchdog.note_caught(frame.lua, &error)?;
+        frame.watchdog.note_caught(frame.lua, &error);
         frame.results(caught(frame.lua, error)?)
     })
 }
@@ -146,6 +147,7 @@ fn error_reply(lua: &Lua, text: Value) -> Result<Value> {
     let is_text = |byte: &u8| !matches!(byte, b'\r' | b'\n');
     let start = message.iter().position(is_text).unwrap_or(0);
     let end = message.iter().rposition(is_text).map_or(0, |last| last + 1);
+    memory::admit(text.len())?;
     reply_table(lua, "err", &[code, b" ", &message[start..end]].concat())
 }
 

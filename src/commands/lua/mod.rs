@@ -1,6 +1,6 @@
-//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `call` runs their commands, `push` and `convert`
-//! translate values, and `prelude.lua` is their sandbox. The other modules are the library functions that are written
-//! in Rust, on top of `frame`.
+//! Lua scripts: `engine` runs them for a `host`, `watchdog` and `memory` enforce their limits, `call` runs their
+//! commands, `push` and `convert` translate values, and `prelude.lua` is their sandbox. `c/` has our changes to Lua
+//! itself. The other modules are the library functions that are written in Rust, on top of `frame`.
 
 mod bit;
 mod call;
@@ -9,15 +9,17 @@ mod cmsgpack;
 mod convert;
 mod engine;
 mod frame;
+mod host;
 mod library;
+mod memory;
 mod pattern;
 mod push;
 mod string;
 mod structs;
 mod watchdog;
 
-pub(crate) use call::CallResult;
 pub(crate) use engine::{Invocation, ScriptStop, check, run};
+pub(crate) use host::{FixedHost, ScriptHost};
 
 #[cfg(test)]
 mod tests;

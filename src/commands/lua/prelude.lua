@@ -171,7 +171,7 @@ local function raised(failure)
   if type(failure) == 'userdata' then
     failure = caught(failure)
   end
-  -- When memory is exhausted, the time limit check fails with this error. A script that caught it would never stop.
+  -- No script may catch the memory error.
   if failure == 'not enough memory' then
     error(failure, 0)
   end

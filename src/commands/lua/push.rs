@@ -7,7 +7,8 @@
 #![allow(unsafe_code)]
 
 use crate::commands::errors::error_line;
-use crate::commands::lua::watchdog::{NO_MEMORY, STOPPED, Watchdog};
+use crate::commands::lua::memory::NO_MEMORY;
+use crate::commands::lua::watchdog::{STOPPED, Watchdog};
 use crate::commands::numbers::double_text;
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, ffi};
@@ -37,8 +38,8 @@ pub(super) struct Stack<'a> {
 
 impl<'a> Stack<'a> {
     /// # Safety
-    /// `state` must be that of a running C function of `lua`, with a free slot. No function between that one and a use
-    /// of the result may own a value that must be dropped.
+    /// `state` must be that of a running C function or hook of `lua`, with a free slot. No function between that one
+    /// and a use of the result may own a value that must be dropped.
     pub(super) unsafe fn new(state: *mut ffi::lua_State, lua: &'a Lua, watchdog: &'a Watchdog) -> Stack<'a> {
         Stack { state, lua, watchdog }
     }

@@ -2,6 +2,7 @@
 
 use crate::commands::lua::frame::{Frame, Library, Results, type_name, until_nul};
 use crate::commands::lua::library::rethrow;
+use crate::commands::lua::memory;
 use crate::commands::lua::pattern::{Capture, Matcher};
 use crate::commands::lua::watchdog::Buffer;
 use mlua::{MultiValue, Result, Value};
@@ -19,7 +20,9 @@ pub(super) fn define(library: &Library<'_>) -> Result<()> {
 }
 
 fn transform(frame: &Frame<'_>, change: fn(&mut [u8])) -> Results {
-    let mut text = frame.string(1)?.as_bytes().to_vec();
+    let original = frame.string(1)?.as_bytes();
+    memory::admit(original.len())?;
+    let mut text = original.to_vec();
     change(&mut text);
     frame.results(frame.new_string(&text)?)
 }
@@ -29,6 +32,7 @@ fn rep(frame: &Frame<'_>) -> Results {
     let count = frame.number(2)? as usize;
     frame.watchdog.check_room(text.len().saturating_mul(count))?;
     let count = if text.is_empty() { 0 } else { count };
+    memory::admit(text.len() * count)?;
     frame.results(frame.new_string(&text.repeat(count))?)
 }
 
@@ -163,7 +167,7 @@ fn substitute(
     args.push_front(source.clone());
     match frame.helper("replacer")?.call(args)? {
         (false, error) => {
-            frame.watchdog.note_caught(frame.lua, &error)?;
+            frame.watchdog.note_caught(frame.lua, &error);
             Err(rethrow(frame.lua, error))
         }
         (true, Value::Nil | Value::Boolean(false)) => output.push(&subject[whole.clone()]),

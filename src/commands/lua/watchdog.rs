@@ -1,29 +1,47 @@
 //! Holds a running script to its time and its memory, and ends it when another thread asks for that.
 
+use crate::commands::lua::host::ScriptHost;
+use crate::commands::lua::memory::{self, collect_garbage, no_memory};
 use crate::keyspace::cpu_budget::CpuBudget;
-use mlua::debug::Debug;
-use mlua::{Error, HookTriggers, Lua, LuaString, Result, Value, VmState};
+use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-/// The limits are checked after this many instructions, and sooner if they work on long strings; see `strings.c`.
-const INSTRUCTIONS: u32 = 256;
+/// The limits are checked after this many instructions, and sooner if they work on long strings; see `c/strings.c`.
+const INSTRUCTIONS: i32 = 256;
 /// Between two full garbage collections, a script may allocate at least this part of its memory.
 const UNCOLLECTED_PART: usize = 16;
 /// Lua counts each tail call as a level of the stack, and `mlua` overflows if an error has 2^30 levels. So a script
 /// with this many counts as out of time. Finding that out takes a walk over the stack, so only some checks do it.
 const STACK_LEVELS_MAX: usize = if cfg!(test) { 1 << 22 } else { 1 << 29 };
 const CHECKS_PER_STACK_WALK: u64 = 4_096;
-/// Lua's out-of-memory error.
-pub(super) const NO_MEMORY: &str = "not enough memory";
 pub(super) const STOPPED: &str = "the script was stopped";
+
+/// When the hook runs. Only tests depart from the default.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct HookSchedule {
+    /// The instructions between two calls of the hook.
+    pub(super) instructions: i32,
+    /// So many calls at the start of each script collect garbage, even if no collection is due.
+    pub(super) forced_collections: u32,
+}
+
+impl Default for HookSchedule {
+    fn default() -> HookSchedule {
+        if cfg!(debug_build) && std::env::var_os("APEXKV_TEST_LUA_STRESS").is_some() {
+            return HookSchedule { instructions: 7, forced_collections: 100 };
+        }
+        HookSchedule { instructions: INSTRUCTIONS, forced_collections: 0 }
+    }
+}
 
 /// Stops a script that exceeds its limits.
 #[derive(Debug)]
 pub(super) struct Watchdog {
+    pub(super) schedule: HookSchedule,
+    forced_collections_left: Cell<u32>,
     budget: Cell<CpuBudget>,
     must_stop: RefCell<Arc<AtomicBool>>,
     has_fired: Cell<bool>,
@@ -42,8 +60,10 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(super) fn new() -> Watchdog {
+    pub(super) fn new(schedule: HookSchedule) -> Watchdog {
         Watchdog {
+            schedule,
+            forced_collections_left: Cell::new(0),
             budget: Cell::new(CpuBudget::new(Duration::ZERO)),
             must_stop: RefCell::default(),
             has_fired: Cell::new(false),
@@ -57,34 +77,31 @@ impl Watchdog {
         }
     }
 
-    pub(super) fn start(
-        self: &Rc<Self>,
-        lua: &Lua,
-        budget: CpuBudget,
-        must_stop: &Arc<AtomicBool>,
-        compiled_bytes: usize,
-    ) -> Result<()> {
+    pub(super) fn start(&self, budget: CpuBudget, must_stop: &Arc<AtomicBool>, compiled_bytes: usize) {
         self.budget.set(budget);
         self.must_stop.replace(Arc::clone(must_stop));
         self.has_fired.set(false);
         self.compiled_bytes.set(compiled_bytes);
         self.live_bytes.set(0);
         self.peak_bytes.set(0);
-        let watchdog = Rc::clone(self);
-        let hook = move |lua: &Lua, _: &Debug| {
-            watchdog.check(lua)?;
-            watchdog.collect_garbage_if_due(lua)?;
-            Ok(VmState::Continue)
-        };
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(INSTRUCTIONS), hook)
+        self.forced_collections_left.set(self.schedule.forced_collections);
     }
 
-    /// Sets the memory that the script may use from now on.
-    pub(super) fn limit_memory(&self, lua: &Lua, bytes: usize) -> Result<()> {
-        self.memory_limit.set(bytes);
+    /// Asks the host for the current memory limit, and collects garbage if that is due.
+    pub(super) fn renew_memory_limit(&self, lua: &Lua, host: &mut dyn ScriptHost) {
+        self.memory_limit.set(host.memory_limit(self.used_memory(lua)));
+        let heap = self.heap_bytes(lua);
+        self.note_usage(heap);
+        self.live_bytes.update(|live| live.min(heap));
+        if self.is_collection_due(heap) {
+            self.forced_collections_left.update(|left| left.saturating_sub(1));
+            collect_garbage(lua);
+            self.live_bytes.set(self.heap_bytes(lua));
+            self.memory_limit.set(host.memory_limit(self.used_memory(lua)));
+        }
         // A limit of 0 would be none.
-        lua.set_memory_limit(bytes.saturating_add(self.compiled_bytes.get()).max(1))?;
-        Ok(())
+        let limit = self.memory_limit.get().saturating_add(self.compiled_bytes.get()).max(1);
+        lua.set_memory_limit(limit).expect("the interpreter has the allocator of mlua");
     }
 
     fn heap_bytes(&self, lua: &Lua) -> usize {
@@ -113,31 +130,23 @@ impl Watchdog {
         if self.buffered.get().saturating_add(bytes) > free / 2 { Err(no_memory()) } else { Ok(()) }
     }
 
-    /// Collects each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation fails, and
-    /// its collector advances by the number of allocations, so the garbage of a few large strings would otherwise end
-    /// the script.
-    fn collect_garbage_if_due(&self, lua: &Lua) -> Result<()> {
-        let heap = self.heap_bytes(lua);
-        self.note_usage(heap);
+    /// A collection is due each time that half of the free memory is gone. Lua 5.1 does not collect when an allocation
+    /// fails, and its collector advances by the number of allocations, so the garbage of a few large strings would
+    /// otherwise end the script.
+    fn is_collection_due(&self, heap: usize) -> bool {
         let limit = self.memory_limit.get();
-        let mut live = self.live_bytes.get().min(heap);
-        if heap > live.midpoint(limit).max(live + limit / UNCOLLECTED_PART) {
-            lua.gc_collect()?;
-            live = self.heap_bytes(lua);
-        }
-        self.live_bytes.set(live);
-        Ok(())
+        let live = self.live_bytes.get();
+        heap > live.midpoint(limit).max(live + limit / UNCOLLECTED_PART) || self.forced_collections_left.get() > 0
     }
 
     /// Notes a caught error. `mlua` keeps its traceback outside Lua's heap, where the collector does not count it.
-    pub(super) fn note_caught(&self, lua: &Lua, error: &Value) -> Result<()> {
-        let Some(Error::CallbackError { traceback, .. }) = error.as_error() else { return Ok(()) };
+    pub(super) fn note_caught(&self, lua: &Lua, error: &Value) {
+        let Some(Error::CallbackError { traceback, .. }) = error.as_error() else { return };
         self.traceback_bytes.update(|bytes| bytes + traceback.len());
         if self.traceback_bytes.get() > self.memory_limit.get() / UNCOLLECTED_PART {
             self.traceback_bytes.set(0);
-            lua.gc_collect()?;
+            collect_garbage(lua);
         }
-        Ok(())
     }
 
     fn is_stack_endless(&self, lua: &Lua) -> bool {
@@ -145,21 +154,21 @@ impl Watchdog {
         self.checks.get().is_multiple_of(CHECKS_PER_STACK_WALK) && lua.inspect_stack(STACK_LEVELS_MAX, |_| ()).is_some()
     }
 
-    /// Stops the script if its time is up, or if it was asked to.
+    /// Fails if an allocation was refused, the script's time is up, or the script was asked to stop. After one failure,
+    /// all checks of the run fail.
     pub(super) fn check(&self, lua: &Lua) -> Result<()> {
-        if !self.must_stop.borrow().load(Relaxed) && !self.budget.get().is_used_up() && !self.is_stack_endless(lua) {
-            return Ok(());
+        if memory::has_refused() {
+            return Err(no_memory());
         }
-        self.stop(lua)?;
-        Err(Error::runtime(STOPPED))
+        if self.must_stop.borrow().load(Relaxed) || self.budget.get().is_used_up() || self.is_stack_endless(lua) {
+            self.stop();
+        }
+        if self.has_fired() { Err(Error::runtime(STOPPED)) } else { Ok(()) }
     }
 
-    /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors
-    /// could run forever.
-    pub(super) fn stop(&self, lua: &Lua) -> Result<()> {
+    /// Makes all further checks of the run fail.
+    pub(super) fn stop(&self) {
         self.has_fired.set(true);
-        // Another kind of hook needs space on the C stack, which a script may have used up.
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime(STOPPED)))
     }
 
     pub(super) fn has_fired(&self) -> bool {
@@ -181,6 +190,7 @@ pub(super) struct Buffer<'a> {
 impl Buffer<'_> {
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<()> {
         self.watchdog.check_room(bytes.len())?;
+        memory::reserve(&mut self.bytes, bytes.len())?;
         self.watchdog.buffered.update(|total| total + bytes.len());
         self.bytes.extend_from_slice(bytes);
         Ok(())
@@ -199,9 +209,4 @@ impl Drop for Buffer<'_> {
     fn drop(&mut self) {
         self.watchdog.buffered.update(|total| total - self.bytes.len());
     }
-}
-
-/// The error that ends a script for lack of memory. No script can catch it.
-pub(super) fn no_memory() -> Error {
-    Error::MemoryError(NO_MEMORY.to_owned())
 }

@@ -2,7 +2,7 @@
 //! takes too long or too much memory.
 
 use crate::commands::errors::error_line;
-use crate::commands::lua::{self, CallResult, Invocation, ScriptStop};
+use crate::commands::lua::{self, FixedHost, Invocation, ScriptStop};
 use crate::compat::evaluator::program::Halt;
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -38,18 +38,18 @@ pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
     let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
     let memory = Limits::default().command_memory;
-    let command = &mut |args: Args<'_>, _| {
+    let command = |args: Args<'_>| {
         let args: Vec<_> = args.from(0).map(<[u8]>::to_vec).collect();
         let value = (call.command)(&args).map_err(Halt::into_stop)?;
-        Ok(CallResult { reply: reply_of(value), memory })
+        Ok(reply_of(value))
     };
     let script = rehashed(script);
     if let Err(text) = lua::check(&script) {
         return Ok(value_of(Fault::coded(text).into()));
     }
     let budget = CpuBudget::new(call.limit);
-    let invocation =
-        Invocation { keys: &keys, arguments: &arguments, budget, memory, must_stop: &Arc::default(), command };
+    let host = &mut FixedHost { memory, command };
+    let invocation = Invocation { keys: &keys, arguments: &arguments, budget, must_stop: &Arc::default(), host };
     let cause = match lua::run(&script, invocation) {
         Ok(reply) => return Ok(value_of(reply)),
         Err(ScriptStop::Command(stop)) => return Err(Halt::of(stop)),

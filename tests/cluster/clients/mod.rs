@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `sizes` | large values, lowered limits, pipelines |
 //! | `limits` | running out of file descriptors |
+//! | `script_memory` | scripts whose allocations fail |
 //! | `hostile` | many kinds of hostile connections at the same time |
 //! | `outsiders` | a client in another language; processes that impersonate a member |
 //! | `tls` | certificates, and moving a running cluster to TLS |
@@ -52,6 +53,7 @@ mod replies;
 mod restarts;
 mod role;
 mod root_secret;
+mod script_memory;
 mod sessions;
 mod sizes;
 mod tls;

@@ -1,5 +1,8 @@
 //! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.2.txt`.
 
+mod generator;
+mod stress;
+
 use super::*;
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -17,9 +20,9 @@ const LONG: &str = "local s = ('a'):rep(2^23)";
 
 /// `redis.call` returns the number of its arguments.
 fn run_for(limit: Duration, text: &str) -> Result<Reply<'static>, ScriptStop> {
-    let command = &mut |args: Args<'_>, _| Ok(CallResult { reply: Reply::count(args.len()), memory: MEMORY });
+    let host = &mut FixedHost { memory: MEMORY, command: |args: Args<'_>| Ok(Reply::count(args.len())) };
     let budget = CpuBudget::new(limit);
-    let call = Invocation { keys: &[], arguments: &[], budget, memory: MEMORY, must_stop: &Arc::default(), command };
+    let call = Invocation { keys: &[], arguments: &[], budget, must_stop: &Arc::default(), host };
     run(&Script::new(text.as_bytes()), call)
 }
 
@@ -194,7 +197,6 @@ fn a_result_beyond_the_memory_limit_is_not_built() {
     }
 }
 
-/// Lua needs memory to call the watchdog.
 #[test]
 fn a_script_that_has_used_up_its_memory_cannot_go_on() {
     let text = "local t, k, pcall, sub = {}, 0, pcall, string.sub for i = 1, 20000 do t[i] = false end
@@ -257,6 +259,13 @@ fn thousands_of_values_pass_and_more_are_refused() {
     assert_fails(r"cmsgpack.unpack(('\161a'):rep(1e6))", "too many return values");
     assert_fails("struct.unpack(('c'):rep(1e6), ('a'):rep(1e6))", "too many results");
     assert_returns("local t = {} for i = 1, 10000 do t[i] = ('a'):gmatch('.') end return #t", 10_000);
+}
+
+/// `mlua` reads arguments by negative indices. From -10,000 on, those name the registry and the real globals.
+#[test]
+fn no_number_of_arguments_reveals_the_registry() {
+    let grow = "local function grow(n, ...) if n == 0 then return ... end return grow(n - 1, 1, ...) end";
+    assert_fails(&format!("{grow} return bit.tobit(grow(2100, unpack({{}}, 1, 7900)))"), "too many arguments");
 }
 
 /// BullMQ passes 7,000 values at a time.

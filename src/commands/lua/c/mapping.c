@@ -1,0 +1,13 @@
+/* The trial mapping for `memory.c`, which includes preprocessed text and so can include no header. */
+
+#include <stddef.h>
+#include <sys/mman.h>
+
+_Bool apexkv_lua_can_map(size_t bytes) {
+    void *trial = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (trial == MAP_FAILED) {
+        return 0;
+    }
+    munmap(trial, bytes);
+    return 1;
+}

@@ -1,8 +1,0 @@
-//! The cargo-fuzz binary for the target `slots`; see `targets/mod.rs`.
-#![no_main]
-
-#[allow(dead_code, reason = "each binary uses only one target")]
-#[path = "../targets/mod.rs"]
-mod targets;
-
-libfuzzer_sys::fuzz_target!(|data: &[u8]| targets::storage::slots(data));
