@@ -15,13 +15,23 @@ if [ "$2" != redis-server ] || redis-server --version 2>/dev/null | grep -q 'v=7
 fi
 mkdir -p "$1"
 prefix=$(cd "$1" && pwd)/$2
+
+# Without micromamba, it installs py-rattler with pip into the folder $1.
+install_package() {
+    if command -v micromamba >/dev/null; then
+        micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$package"
+    else
+        python3 -m venv "$1" &&
+            "$1/bin/pip" install --quiet --disable-pip-version-check --requirement "$(dirname "$0")/requirements.txt" &&
+            "$1/bin/python" -I "$(dirname "$0")/conda_install.py" "$prefix" "$package"
+    fi
+}
+
 if [ ! -x "$prefix/bin/$2" ]; then
-    command -v micromamba >/dev/null || {
-        echo "locate.sh: there is no $2 of $package. Name it with $variable=PATH, or install micromamba, which then fetches it:" \
-            'https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html' >&2
+    echo "Installing $package into $prefix" >&2
+    install_package "$1/installer" >&2 || {
+        echo "locate.sh: cannot install $package. Name its $2 with $variable=PATH, or install micromamba, or Python 3.10 with venv" >&2
         exit 1
     }
-    echo "Installing $package into $prefix" >&2
-    micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "$package" >&2
 fi
 echo "$prefix/bin/$2"
