@@ -38,7 +38,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
         add_watches(&mut text, &member.watches);
-        let help = "How much later than configured an election may begin, because this node or its peers run late.";
+        let help = "How much later than configured an election may begin, because nodes run late or links are slow.";
         text.gauge("election_delay_seconds", help, member.shared.time.election_delay().as_secs_f64());
     }
     if let Some(etcd) = status.etcd.get() {

@@ -153,7 +153,7 @@ pub struct Flags {
     pub heartbeat_interval: Duration,
     /// Time without a leader before a node starts an election; randomized, up to twice this value
     ///
-    /// Must be at least twice --heartbeat-interval. Use a higher value if the network's round-trip time exceeds 20 ms.
+    /// Must be at least twice --heartbeat-interval. On slow links it is stretched to four round trips, 5s at most.
     /// While nodes run late, as on a busy machine, it is stretched to 1s at most.
     #[arg(
         long,

@@ -47,7 +47,9 @@ impl Node {
     fn yield_to(&mut self, other: NodeId, last: EntryId) {
         if self.pre_vote_timer.is_some() {
             self.pre_vote_timer = None;
-            self.schedule_pre_vote(YIELD_TICKS, 2 * YIELD_TICKS);
+            // The sender's request for the vote arrives a round trip from now.
+            let delay = YIELD_TICKS + self.round_trip(other);
+            self.schedule_pre_vote(delay, 2 * delay);
         }
         let own = (self.log_terms.last(), self.id);
         if let Role::Candidate(candidacy) = &self.role

@@ -72,7 +72,7 @@ pub const EVENTS: [(&str, &str); 62] = [
 const ADDED: &[(&str, &str)] = &[
     ("certificate_refused", "a client of the etcd port was denied, and its certificate names no user"),
     ("copy_on_write", "files are copy-on-write, so a full disk can make this node exit"),
-    ("election_timeout", "the election timeout is stretched because nodes run late, or is back to normal"),
+    ("election_timeout", "the election timeout is stretched for late nodes or slow links, or is back to normal"),
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),
     ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis or etcd clients"),
     ("forward_restored", "the forwarding link is open again"),

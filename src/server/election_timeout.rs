@@ -1,4 +1,4 @@
-//! Tells the request path and the operator when a busy machine has stretched the election timeout.
+//! Tells the request path and the operator when a busy machine or a slow link has stretched the election timeout.
 
 use crate::replica::Replica;
 use crate::service::clock::PublishedTime;
@@ -21,6 +21,14 @@ impl TimeoutReporter {
         time.publish_stretch(timeout_ms - configured_ms);
         if !self.is_logged && timeout_ms >= 2 * configured_ms {
             self.is_logged = true;
+            if u64::from(replica.node().stretch_for_links()) >= configured_ms {
+                log::info!(
+                    target: "election_timeout",
+                    "a round trip to a majority takes {} ms, so the election timeout is stretched to {timeout_ms} ms",
+                    replica.node().quorum_round_trip()
+                );
+                return;
+            }
             log::info!(
                 target: "election_timeout",
                 "this node or its peers run late, so the election timeout is stretched to {timeout_ms} ms; if that \

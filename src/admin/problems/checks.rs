@@ -157,6 +157,13 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 }
 
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
+    // A node with a full disk learns of no commits even under a good leader.
+    let awaits_commit = node.position.commit == node.trends.commit && node.position.no_room.is_none();
+    if awaits_commit && node.trends.fruitless_terms.is_lasting() {
+        let text = "Elections keep repeating, and no leader lasts long enough to commit. Check the links and disks \
+                    with `apexkv doctor`; if they are slow, raise --election-timeout on all nodes.";
+        return Some((Critical, text.to_owned()));
+    }
     if node.position.leader.is_some() || node.trends.election_seconds < ELECTION_SECONDS || majority(node).is_some() {
         return None;
     }

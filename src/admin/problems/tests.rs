@@ -136,3 +136,15 @@ fn a_forwarding_link_that_is_down_for_an_instant_is_no_problem() {
         assert_eq!(Problems::of(&observed).urgency("forwarding"), expected);
     }
 }
+
+#[test]
+fn terms_without_a_commit_are_a_problem_although_each_has_a_leader() {
+    let status = node();
+    let pass = |(term, commit)| {
+        status.position.publish(Arc::new(Position { term, commit, leader: Some(NodeId(2)), ..Position::default() }));
+        status.advance_trends(&Problems::default());
+        status.problems().urgency("leader")
+    };
+    assert_eq!([(1, 1), (2, 2), (3, 3), (4, 4)].map(pass), [None; 4]);
+    assert_eq!([(5, 4), (6, 4), (7, 4), (7, 5)].map(pass), [None, None, Some(Critical), None]);
+}

@@ -12,6 +12,9 @@ pub(crate) struct Trends {
     pub(super) leaderless_seconds: u64,
     /// The same, but not counting the time before a lost majority returned.
     pub(super) election_seconds: u64,
+    /// The terms that have begun since the commit index last advanced.
+    pub(super) fruitless_terms: RecentRises,
+    pub(super) commit: u64,
     /// For how long it has known a leader, but has had no forwarding link to it.
     pub(super) unlinked_seconds: u64,
     /// BUSY, UNKNOWN and their like in the etcd API, for whatever reason.
@@ -27,6 +30,8 @@ pub(crate) struct Trends {
 /// What a sample needs besides the metrics.
 #[derive(Default)]
 pub(in crate::admin) struct LastSecond {
+    pub(in crate::admin) term: u64,
+    pub(in crate::admin) commit: u64,
     pub(in crate::admin) is_leaderless: bool,
     pub(in crate::admin) lacks_majority: bool,
     pub(in crate::admin) is_unlinked: bool,
@@ -41,6 +46,11 @@ impl Trends {
         self.leaderless_seconds = if second.is_leaderless { self.leaderless_seconds + 1 } else { 0 };
         let could_elect = second.is_leaderless && !second.lacks_majority;
         self.election_seconds = if could_elect { self.election_seconds + 1 } else { 0 };
+        self.fruitless_terms.sample(second.term);
+        if second.commit != self.commit {
+            self.commit = second.commit;
+            self.fruitless_terms.seconds = 0;
+        }
         self.unlinked_seconds = if second.is_unlinked { self.unlinked_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());
         let refusals = [

@@ -1,4 +1,4 @@
-//! The newest stats from each peer, and the round-trip time to it. Not used by the Raft thread.
+//! The newest stats from each peer, and the round-trip time to it.
 
 use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
 use crate::raft::NodeId;
@@ -32,11 +32,13 @@ pub(crate) struct PeerStats {
     /// The epoch of [`NodeStats::sent`].
     started: Instant,
     received: Mutex<BTreeMap<NodeId, ReceivedStats>>,
+    /// The measurements that the Raft thread has not taken yet.
+    new_round_trips: Mutex<BTreeMap<NodeId, Duration>>,
 }
 
 impl Default for PeerStats {
     fn default() -> PeerStats {
-        PeerStats { started: Instant::now(), received: Mutex::default() }
+        PeerStats { started: Instant::now(), received: Mutex::default(), new_round_trips: Mutex::default() }
     }
 }
 
@@ -46,9 +48,20 @@ impl PeerStats {
         // The echo may refer to an earlier process of this node, which had a different epoch.
         let round_trip =
             stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
+        // Stats that queued up during a pause of this node all echo the same timestamp, and count as one measurement.
+        let echoed = |stats: &NodeStats| stats.echo.map(|(sent, _)| sent);
+        if let Some(round_trip) = round_trip
+            && self.of(peer).is_none_or(|before| echoed(&before.stats) != echoed(&stats))
+        {
+            self.new_round_trips.lock().insert(peer, round_trip);
+        }
         let received =
             ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip, extras: Arc::new(extras) };
         self.received.lock().insert(peer, received);
+    }
+
+    pub(crate) fn take_round_trips(&self) -> BTreeMap<NodeId, Duration> {
+        std::mem::take(&mut self.new_round_trips.lock())
     }
 
     pub(crate) fn of(&self, peer: NodeId) -> Option<ReceivedStats> {

@@ -1,5 +1,5 @@
 //! Node stats: what each node reports to the other members once a second, on the control link. They feed status output,
-//! metrics and health checks. Raft and log repair never read them.
+//! metrics and health checks. Raft uses only their round-trip time, for its timeouts.
 //!
 //! ```text
 //! size field

@@ -129,9 +129,10 @@ impl<C: Clone> Replica<C> {
                 continue;
             };
             let rounds = catch_up.entry(member.number).or_insert_with(|| CatchUpRounds::new(last, now));
+            let round_trip = u64::from(self.node.round_trip(member.number));
             // The end of a catch-up round is noticed only at the next observation, so the round seems longer than it
             // was.
-            rounds.update(progress.matched, last, now, timeout + OBSERVE_MS);
+            rounds.update(progress.matched, last, now, timeout + OBSERVE_MS + round_trip);
             let silent_ms = u64::from(progress.silent);
             let health = MemberHealth {
                 silent_ms,

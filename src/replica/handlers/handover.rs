@@ -7,8 +7,8 @@ use crate::replica::Replica;
 use crate::replica::admission::AdmissionState;
 use crate::replica::handover::HandoverPhase;
 
-/// Maximum duration of a drain in milliseconds. No request is admitted meanwhile, so a longer run is left to the next
-/// leader.
+/// Maximum duration of a drain in milliseconds, plus two round trips. No request is admitted meanwhile, so a longer run
+/// is left to the next leader.
 const DRAIN_MS: u64 = 600;
 /// A drain takes up to this much longer for a large entry, without which no follower could take over.
 const LARGE_ENTRY_MS: u64 = 3_000;
@@ -59,7 +59,8 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.node.transfer(to);
         } else if self.node.is_leader() && !self.is_handing_over() {
-            self.handover.phase = HandoverPhase::Draining { to, until: self.now + DRAIN_MS };
+            let until = self.now + DRAIN_MS + 2 * u64::from(self.node.quorum_round_trip());
+            self.handover.phase = HandoverPhase::Draining { to, until };
         }
     }
 

@@ -62,9 +62,12 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<DoctorFinding> {
     findings
 }
 
+/// The default flags suit round trips up to this.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
+
 fn rate_round_trip(id: &str, round_trip: Duration, election_timeout: Duration) -> DoctorFinding {
     let milliseconds = round_trip.as_secs_f64() * 1e3;
-    if round_trip <= election_timeout / 3 {
+    if round_trip <= ROUND_TRIP_MAX.max(election_timeout / 3) {
         return DoctorFinding::good(format!("{id} answers in {milliseconds:.1} ms"));
     }
     // Suggest a round number with some margin above three round trips.

@@ -1,4 +1,5 @@
-//! Schedules in which nodes run late. That must cause no election, and must not slow down a later failover for long.
+//! Schedules in which nodes run late. That must cause no election unless only the leader stays late, and must not slow
+//! down a later failover for long.
 
 use apexkv::raft::{Node, Settings};
 use apexkv::replica::age::age_at;
@@ -19,7 +20,7 @@ fn calm_nodes() -> (World, usize) {
     (world, leader)
 }
 
-fn core(world: &World, node: usize) -> &Node {
+pub(super) fn core(world: &World, node: usize) -> &Node {
     world.members[node].process.as_ref().expect("it runs").replica.node()
 }
 
@@ -79,6 +80,38 @@ fn a_late_leader_and_late_followers_cause_no_election() {
         assert!(core(&world, leader).is_leader(), "{late:?} were late");
         assert_eq!(core(&world, leader).term(), term, "{late:?} were late");
         world.check_history();
+    }
+}
+
+/// Lets the nodes slow down by degrees, and stay slow for half a minute. Returns the number of new terms.
+fn crawl(world: &mut World, nodes: &[usize]) -> u64 {
+    let before = core(world, 0).term();
+    grow_busy(world, nodes);
+    for _ in 0..40 {
+        pause(world, nodes, 700);
+    }
+    core(world, 0).term() - before
+}
+
+#[test]
+fn a_lastingly_slow_leader_is_replaced_once_in_five_minutes() {
+    let (mut world, first) = calm_nodes();
+    assert_eq!(crawl(&mut world, &[first]), 1);
+    let second = world.leader().expect("a leader");
+    assert_ne!(second, first);
+    // The first leader forgets its own lateness.
+    world.run_until(world.now + 200 * SECOND);
+    assert_eq!(crawl(&mut world, &[second]), 0);
+    world.run_until(world.now + 60 * SECOND);
+    assert_eq!(crawl(&mut world, &[second]), 1);
+}
+
+#[test]
+fn a_lastingly_busy_majority_keeps_its_leader() {
+    for offsets in [&[0, 1, 2][..], &[0, 1], &[1, 2]] {
+        let (mut world, leader) = calm_nodes();
+        let late: Vec<usize> = offsets.iter().map(|offset| (leader + offset) % 3).collect();
+        assert_eq!(crawl(&mut world, &late), 0, "{late:?} were late");
     }
 }
 

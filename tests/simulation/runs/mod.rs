@@ -5,6 +5,7 @@
 //! | `swarm` | the tests that run many seeds |
 //! | `schedules` | hand-written schedules |
 //! | `busy` | schedules of busy machines and frozen leaders |
+//! | `slow_links` | counts the terms that elections take with round trips of up to a second |
 //! | `failovers` | schedules for pipelines that must take effect exactly once |
 //! | `counts`, `report` | statistics, and how they are printed |
 
@@ -13,6 +14,7 @@ pub(crate) mod counts;
 mod failovers;
 pub(crate) mod report;
 pub(crate) mod schedules;
+mod slow_links;
 pub(crate) mod swarm;
 
 use std::cell::{Cell, RefCell};

@@ -9,8 +9,8 @@ use crate::simulation::plan::{Coordination, Death, Fault, Healed, LEASE_CLOCKS, 
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{SimEvent, World};
 
-/// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
-pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
+/// Returns a plan without faults, for three nodes on a fast network.
+pub(super) fn calm_plan() -> Plan {
     let plan =
         (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
     let plan = plan.expect("every third seed is like this");
@@ -20,6 +20,12 @@ pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     plan.mix.set = 100;
     plan.limits.retain_log_bytes = u64::MAX;
     plan.limits.scrub_round_ms = u64::MAX / 1000;
+    plan
+}
+
+/// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
+pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
+    let mut plan = calm_plan();
     change(&mut plan);
     let mut world = World::new(plan);
     world.run_until(2 * SECOND);

@@ -80,6 +80,8 @@ pub(crate) struct Network {
     blocked: Vec<Vec<Time>>,
     slow: Vec<Vec<(Time, Time)>>,
     severed: Arc<Mutex<Vec<usize>>>,
+    /// The nodes get no measurements of round trips.
+    pub(crate) is_unmeasured: bool,
 }
 
 struct Sever {
@@ -134,6 +136,23 @@ impl World {
             latency *= 10;
         }
         latency + if self.now < until { extra } else { 0 }
+    }
+
+    /// Tells a node the round trips of its open links, as the node stats do once a second.
+    pub(crate) fn measure_round_trips(&mut self, node: usize) {
+        for peer in 0..self.members.len() {
+            if self.network.is_unmeasured || self.now < self.blocked_until(node, peer) {
+                continue;
+            }
+            let delays = [self.network.slow[node][peer], self.network.slow[peer][node]];
+            let extra: Time = delays.iter().filter(|(until, _)| self.now < *until).map(|(_, extra)| extra).sum();
+            let round_trip = self.plan.latency.0 + self.plan.latency.1 + extra;
+            if let Some(process) = &mut self.members[node].process
+                && process.registry.alive(number_of(peer))
+            {
+                process.replica.record_round_trip(number_of(peer), round_trip / MILLISECOND);
+            }
+        }
     }
 
     pub(crate) fn is_blocked(&self, from: usize, to: usize) -> bool {

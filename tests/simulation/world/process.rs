@@ -379,6 +379,10 @@ impl World {
             process.ticked = local;
             process.replica.tick_after_wait(elapsed, process.planned_wait);
             self.counts.events += 1;
+            let is_new_second = local % 1000 < elapsed;
+            if is_new_second {
+                self.measure_round_trips(node);
+            }
             self.note_leadership(node);
         }
     }

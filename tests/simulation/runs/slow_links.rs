@@ -1,0 +1,141 @@
+//! Schedules with long round trips and the default timeouts. They count the terms until a leader serves.
+
+use apexkv::raft::Settings;
+use apexkv_kit::rounds;
+
+use crate::simulation::plan::{Death, Fault, MILLISECOND, Plan, Release, SECOND, Time};
+use crate::simulation::runs::busy::core;
+use crate::simulation::runs::schedules::calm_plan;
+use crate::simulation::world::World;
+use crate::simulation::world::node::number_of;
+
+const FOREVER: Time = 3_600 * SECOND;
+
+/// Returns a plan for nodes that are up to `round_trip_ms` apart.
+fn distant_nodes(seed: u64, nodes: usize, round_trip_ms: u64) -> Plan {
+    eprintln!("seed {seed}: {nodes} nodes, round trips of {round_trip_ms} ms");
+    let one_way = round_trip_ms * MILLISECOND / 2;
+    let plan = calm_plan();
+    Plan {
+        seed,
+        nodes,
+        settings: Settings { append_bytes: plan.settings.append_bytes, ..Settings::default() },
+        latency: (one_way * 19 / 20, one_way),
+        think: (200_000, 900_000),
+        wake: (10, 100),
+        late: 0,
+        ..plan
+    }
+}
+
+struct Election {
+    leader: usize,
+    term: u64,
+    took: Time,
+}
+
+/// Runs until a leader serves in a term after `old_term`, and checks that this leader lasts.
+fn elect(world: &mut World, old_term: u64) -> Election {
+    let began = world.now;
+    let leader = loop {
+        let mut processes = world.members.iter().map(|member| member.process.as_ref());
+        if let Some(leader) =
+            processes.position(|process| process.is_some_and(|process| process.replica.serving() > old_term))
+        {
+            break leader;
+        }
+        assert!(world.now < began + 60 * SECOND, "no leader serves after {} elections", world.counts.elections);
+        world.run_until(world.now + 5 * MILLISECOND);
+    };
+    let election = Election { leader, term: core(world, leader).term(), took: world.now - began };
+    eprintln!("{} terms in {} ms", election.term - old_term, election.took / MILLISECOND);
+    world.run_until(world.now + 8 * SECOND);
+    assert!(core(world, leader).is_leader() && core(world, leader).term() == election.term, "the leader lasts");
+    election
+}
+
+#[test]
+fn distant_nodes_are_founded_and_fail_over_in_few_terms() {
+    for seed in 0..rounds(4, 40) {
+        for round_trip_ms in [100, 300, 500, 1_000] {
+            let nodes = if seed % 2 == 0 { 3 } else { 5 };
+            let mut world = World::new(distant_nodes(seed, nodes, round_trip_ms));
+            let first = elect(&mut world, 0);
+            assert!(first.term <= 4);
+
+            world.die(first.leader, Death::Kill, Some(4 * SECOND));
+            let second = elect(&mut world, first.term);
+            assert!(second.term <= first.term + 2);
+            assert!(second.took < 8 * round_trip_ms * MILLISECOND);
+
+            world.inject(Fault::Pause { node: second.leader, time: FOREVER });
+            let third = elect(&mut world, second.term);
+            assert!(third.term <= second.term + 2);
+            assert!(third.took < 15 * round_trip_ms * MILLISECOND);
+            world.check_history();
+        }
+    }
+}
+
+#[test]
+fn the_backoff_alone_ends_elections() {
+    for seed in 0..rounds(4, 40) {
+        for round_trip_ms in [200, 500, 1_000] {
+            let mut world = World::new(distant_nodes(seed, 3, round_trip_ms));
+            world.network.is_unmeasured = true;
+            let first = elect(&mut world, 0);
+            assert!(first.term <= 10);
+            world.die(first.leader, Death::Kill, None);
+            assert!(elect(&mut world, first.term).term <= first.term + 10);
+        }
+    }
+}
+
+/// Returns three nodes, their election, and a follower that is 500 ms from the other two.
+fn one_distant_follower() -> (World, Election, usize) {
+    let mut world = World::new(Plan { think: (10_000, 50_000), ..distant_nodes(0, 3, 1) });
+    let election = elect(&mut world, 0);
+    let far = (election.leader + 1) % 3;
+    for near in (0..3).filter(|node| *node != far) {
+        for (from, to) in [(near, far), (far, near)] {
+            world.inject(Fault::Slow { from, to, time: FOREVER, extra: 250 * MILLISECOND });
+        }
+    }
+    world.run_until(world.now + 5 * SECOND);
+    (world, election, far)
+}
+
+#[test]
+fn a_near_majority_keeps_its_timeout_until_it_needs_the_distant_voter() {
+    let (mut world, first, far) = one_distant_follower();
+    let near = 3 - first.leader - far;
+    assert_eq!([first.leader, near, far].map(|node| core(&world, node).patience()), [150, 150, 2_000]);
+    world.die(first.leader, Death::Kill, None);
+    assert_eq!(elect(&mut world, first.term).term, first.term + 1);
+    assert_eq!(core(&world, near).patience(), 2_000);
+}
+
+#[test]
+fn leadership_is_transferred_to_a_distant_voter_under_load() {
+    let (mut world, first, far) = one_distant_follower();
+    world.members[first.leader].process.as_mut().expect("it runs").replica.begin_handover(Some(number_of(far)));
+    let second = elect(&mut world, first.term);
+    assert_eq!((second.leader, second.term), (far, first.term + 1));
+}
+
+/// The election timeout is longer than the promise here, and must not prolong the lease.
+#[test]
+fn a_read_lease_on_slow_links_ends_with_its_promise() {
+    let mut plan = distant_nodes(0, 3, 300);
+    plan.coordination.release = Release::New;
+    plan.faults.push((0, Fault::ReadLeases { promise_ms: 900 }));
+    let mut world = World::new(plan);
+    let first = elect(&mut world, 0);
+    assert_eq!(world.leased_term(first.leader), Some(first.term));
+    world.inject(Fault::Sever { node: first.leader, time: FOREVER });
+    world.run_until(world.now + 900 * MILLISECOND);
+    assert_eq!(world.leased_term(first.leader), None);
+    let second = elect(&mut world, first.term);
+    assert_eq!(world.leased_term(second.leader), Some(second.term));
+    world.check_history();
+}
