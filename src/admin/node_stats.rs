@@ -86,6 +86,7 @@ impl StatsBoard {
         let mut notified = String::new();
         let mut journal = ProblemJournal::default();
         loop {
+            self.expire_bans();
             let problems = self.find_problems();
             // A node that stops cuts its own links. Ask after the checks, which may have seen that.
             if !self.status.member.get().is_some_and(|member| member.peers.is_stopping()) {
@@ -101,6 +102,13 @@ impl StatsBoard {
             next = (next + INTERVAL).max(Instant::now());
             self.watch_space_until(next);
         }
+    }
+
+    fn expire_bans(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let members = self.member_stats();
+        let is_ready = |node| members.iter().any(|seen| seen.node == node && seen.is_up && seen.stats.ready);
+        member.shared.bans.expire(Instant::now(), is_ready);
     }
 
     fn watch_space_until(&self, end: Instant) {

@@ -1,7 +1,10 @@
 //! Commands as rows of a command table, and calls of them.
 
 use crate::keyspace::args::Args;
+use crate::keyspace::stop::Stop;
 use crate::keyspace::txn::{CommandResult, RESERVED, Txn};
+use crate::runtime::crash;
+use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
 use crate::storage::files::reserved::is_reserved;
@@ -147,8 +150,25 @@ impl Command {
         }
     }
 
-    /// Validates the keys and runs the command, so an invalid key is found before the first change.
+    /// Runs the command, unless it has crashed another node with these arguments.
     pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+        // A script is blamed for the commands that it calls, because it may have damaged the heap before.
+        if txn.is_in_script {
+            return self.validate_and_run(txn, args);
+        }
+        // Clients retry EVALSHA as EVAL, and the reverse.
+        let is_script = self.has(flags::SCRIPT);
+        let label = RequestLabel { permissions: txn.permissions, command: if is_script { "eval" } else { self.name } };
+        let fingerprint = || match &args.script {
+            Some(script) if is_script => label.fingerprint(args.database, args.from(2).chain([script.sha.as_bytes()])),
+            _ => label.fingerprint(args.database, args.from(1)),
+        };
+        txn.shared.bans.guard(label, &fingerprint, || self.validate_and_run(txn, args)).map_err(Stop::Abort)?
+    }
+
+    /// Validates the keys and runs the command, so an invalid key is found before the first change.
+    fn validate_and_run<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+        crash::inject(args.get(1));
         match self.keys {
             KeySpec::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
             KeySpec::None | KeySpec::Custom(_) | KeySpec::Movable(_) => self.check_subcommand(args)?,

@@ -5,6 +5,7 @@
 //! later ones are queued too. After a partial write, the worker sends the rest.
 
 use crate::net::stream::Stream;
+use crate::peers::wire::crash_report;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +42,10 @@ struct WriteState {
 impl DirectSend {
     /// Allows direct sends on a new connection.
     pub(crate) fn open(&self, stream: &Arc<Stream>) {
-        self.connection.lock().stream = Some(stream.clone());
+        let mut connection = self.connection.lock();
+        connection.stream = Some(stream.clone());
+        // A crashing node may be unable to allocate.
+        connection.scratch.reserve(crash_report::FRAME_BYTES);
     }
 
     /// Forgets the closed connection, and the tail of any partially written message.

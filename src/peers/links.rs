@@ -53,6 +53,8 @@ pub(crate) struct LinkHandle {
     /// Whether there is a connection. Only a hint: the worker drops messages that were queued after the connection
     /// closed.
     pub(crate) connected: Arc<AtomicBool>,
+    /// Whether the process at the other end of the connection understands crash reports.
+    pub(crate) takes_crash_reports: Arc<AtomicBool>,
     /// The socket in use.
     pub(crate) socket: SocketInUse,
     /// The link is closed permanently, because the peer has left the cluster or this node is stopping.
@@ -65,6 +67,7 @@ impl LinkHandle {
             queue,
             direct: Arc::default(),
             connected: Arc::default(),
+            takes_crash_reports: Arc::default(),
             socket: Arc::default(),
             ended: Arc::default(),
         }

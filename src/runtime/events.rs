@@ -86,6 +86,8 @@ const ADDED: &[(&str, &str)] = &[
     ("redelivery_dropped", "a popped item was not pushed back, because its list has expired or has another type"),
     ("redelivery_failed", "a popped item could not be pushed back yet"),
     ("relay_failed", "this node cannot reach the client port of a leader that runs 0.1.0"),
+    ("request_banned", "another node has reported the request that crashed it"),
+    ("request_refused", "a request was refused, because the same request crashed another node"),
     ("serving_again", "this node had withdrawn, and reaches a leader again"),
     ("setting_doubtful", "a setting is valid, but probably unintended"),
     ("withdrawn", "this node reaches no leader, and sends its clients to other nodes"),

@@ -13,12 +13,14 @@
 //! | `long_work`, `running_script` | by how much long work puts deadlines off; stopping a script |
 //! | `export_slots`, `archivers` | who may open an export; how far continuous backups have come |
 //! | `space`, `senders` | how full the disks are; which clients are a queue's workers |
+//! | `bans` | refuses the requests that have crashed another node |
 //! | `standing` | whether clients should wait for a leader here, or try another node |
 //! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 //! | `tracking/`, `polls` | likewise: what clients have cached; when the consumers of streams last asked |
 
 pub(crate) mod archivers;
+pub(crate) mod bans;
 pub(crate) mod chunks;
 pub(crate) mod clock;
 pub(crate) mod cluster;

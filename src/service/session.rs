@@ -1,6 +1,7 @@
 //! A client's session, and the state that commands share besides the keys.
 
 use crate::replica::fences::Fences;
+use crate::service::bans::Bans;
 use crate::service::chunks::Streamer;
 use crate::service::clock::PublishedTime;
 use crate::service::cluster::NodeView;
@@ -51,6 +52,7 @@ pub(crate) struct ClientSession {
 #[derive(Default)]
 pub(crate) struct SharedState {
     pub(crate) limits: Limits,
+    pub(crate) bans: Arc<Bans>,
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
     pub(crate) caches: Arc<Caches>,

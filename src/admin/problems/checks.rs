@@ -9,6 +9,7 @@ use crate::replica::controller::upgrade::UpgradeBlockers;
 use crate::replica::position::Position;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::notify;
+use crate::service::bans::Bans;
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::storage::files::cluster_id;
 use crate::storage::files::membership::LEVEL_MAX;
@@ -63,6 +64,7 @@ pub(in crate::admin) struct ObservedMember<'a> {
     pub(in crate::admin) store: &'a Store,
     pub(in crate::admin) cluster: u128,
     pub(in crate::admin) headroom_bytes: u64,
+    pub(in crate::admin) bans: &'a Bans,
 }
 
 /// Returns the used percentage of a limit, if it calls for a warning. A limit of 0 is not known yet.
@@ -170,6 +172,13 @@ pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
     let text = "It reaches a majority, but knows no leader. Fix what `apexkv-client status` shows for the other \
                 nodes, and check that they reach each other in both directions.";
     Some((Critical, text.to_owned()))
+}
+
+pub(super) fn banned_request(node: &Observed<'_>) -> Diagnosis {
+    let member = node.member?;
+    let crashed = member.peers.id_of(member.bans.last_crashed()?);
+    let remedy = "Start that node, stop the client (see request_refused in the logs), and report the bug.";
+    Some((Warning, format!("It refuses a request that has crashed {crashed}. {remedy}")))
 }
 
 pub(super) fn index(node: &Observed<'_>) -> Diagnosis {

@@ -29,7 +29,7 @@ const MAJORITY: &str = "majority";
 const OVERLOAD: &str = "overload";
 
 /// The causes, each before those that may follow from it. Their names are part of the public interface.
-const CHECKS: [(&str, ProblemCheck); 15] = [
+const CHECKS: [(&str, ProblemCheck); 16] = [
     ("corruption", checks::corruption),
     (STARTUP, checks::startup),
     ("disk", checks::disk),
@@ -38,6 +38,7 @@ const CHECKS: [(&str, ProblemCheck); 15] = [
     ("certificate", checks::certificate),
     (MAJORITY, checks::majority),
     ("leader", checks::leader),
+    ("banned_request", checks::banned_request),
     ("index", checks::index),
     ("forwarding", checks::forwarding),
     ("leases", checks::leases),

@@ -10,6 +10,7 @@ use crate::peers::port::PENDING_MAX;
 use crate::peers::wire::frame;
 use crate::peers::wire::handshake::{
     FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3,
+    TAKES_CRASH_REPORTS,
 };
 use crate::peers::*;
 use crate::runtime::mailbox::{Receiver, unbounded};
@@ -93,7 +94,10 @@ fn forward_hello(site: &TestHost, bootstrap: &BootstrapRecord, boot: u64, attemp
 /// Opens a forwarding link by hand. The first payload byte is sent in the same write as the end of the handshake.
 fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream {
     let (mut stream, Greeting::Welcome(welcome)) = dial(site, hello) else { panic!("the hello is refused") };
-    assert_eq!(welcome.features, OFFERS_FORWARDING | FORWARD_LINK | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3);
+    assert_eq!(
+        welcome.features,
+        OFFERS_FORWARDING | FORWARD_LINK | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS
+    );
     assert_eq!(welcome.invitation, None);
     stream.write_all(&[acceptance(bootstrap), vec![7]].concat()).expect("the connection is open");
     stream
@@ -185,7 +189,7 @@ fn a_node_without_a_service_offers_a_link_but_grants_none() {
     let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else {
         panic!("refused")
     };
-    assert_eq!(welcome.features, OFFERS_FORWARDING | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3);
+    assert_eq!(welcome.features, OFFERS_FORWARDING | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS);
     assert_closed(&mut stream);
 }
 

@@ -5,6 +5,7 @@ use super::status::Status;
 use crate::runtime::promise::Waker;
 use crate::service::chunks::ReplyChunks;
 use crate::service::standing::Standing;
+use std::sync::LazyLock;
 use std::time::Instant;
 
 /// The methods that are served.
@@ -71,6 +72,12 @@ impl Method {
             Snapshot,
         ]
     };
+
+    pub(crate) fn name(self) -> &'static str {
+        static NAMES: LazyLock<[String; Method::ALL.len()]> =
+            LazyLock::new(|| Method::ALL.map(|method| format!("{method:?}")));
+        &NAMES[self as usize]
+    }
 
     /// Whether it has any number of requests and replies. All other methods are unary: they have one of each.
     pub(crate) fn is_streaming(self) -> bool {

@@ -61,7 +61,7 @@ impl EtcdMetrics {
             "Open streams on the etcd port, and calls that wait for a lock or an election.",
             MetricValue::Level(self.streams.get()),
         );
-        let names = Method::ALL.iter().map(|method| format!("{method:?}")).chain(["other".to_owned()]);
+        let names = Method::ALL.into_iter().map(Method::name).chain(["other"]);
         for (row, method) in names.enumerate() {
             let counts = CODES.iter().zip(&self.calls[row]).filter(|(code, count)| **code == "OK" || count.get() > 0);
             for (code, count) in counts {

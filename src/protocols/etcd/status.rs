@@ -1,5 +1,6 @@
 //! The outcome of a call. Clients compare the texts, so those that etcd has are etcd's.
 
+use crate::service::fault::Fault;
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::feature::{Feature, NeedsUpgrade};
@@ -101,6 +102,11 @@ impl Status {
             memory >> 20
         );
         Status::new(Code::ResourceExhausted, text)
+    }
+
+    /// The refusal of a call that has crashed another node. Clients do not retry after this code.
+    pub(super) fn banned(fault: Fault) -> Status {
+        Status::new(Code::FailedPrecondition, fault.text)
     }
 }
 

@@ -34,6 +34,8 @@ use crate::protocols::native::backup::OpenBackup;
 use crate::protocols::native::export::OpenExport;
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::protocols::native::watch::{DEDICATED, WatchConnection};
+use crate::runtime::crash;
+use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
@@ -52,6 +54,7 @@ struct PendingLocal {
     local: LocalRequest,
     format: ReplyFormat,
     timeout_ms: u32,
+    fingerprint: u64,
 }
 
 /// The state of one connection.
@@ -64,40 +67,9 @@ pub(crate) struct Native {
     watches: Option<WatchConnection>,
 }
 
-impl Forwarding for Native {}
-
-impl Protocol for Native {
-    fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a> {
-        let (content, id, bytes, deadline_ms) = match parse::parse(input, context) {
-            Parsed::Incomplete { bytes, is_oversized } => return Decoded::Incomplete { bytes, is_oversized },
-            Parsed::Fatal(reason) => {
-                context.metrics.requests_refused.increment();
-                return Decoded::Last(self.format_of(input), Fault::from(reason).into(), 0);
-            }
-            Parsed::Frame { content, id, bytes, deadline_ms } => (content, id, bytes, deadline_ms),
-        };
-        let format = encode::format(id);
-        let timeout_ms = if deadline_ms > 0 { deadline_ms } else { timeout_ms(context.shared.limits.request_timeout) };
-        let action = match content {
-            Ok(_) if self.watches.is_some() && !watch::may_follow(input[0]) => {
-                context.metrics.requests_refused.increment();
-                Action::Done(Fault::from(DEDICATED).into())
-            }
-            Ok(FrameContent::Action(action)) => action,
-            Ok(FrameContent::Local(local)) => {
-                self.pending = Some(PendingLocal { local, format, timeout_ms });
-                return Decoded::Local(bytes);
-            }
-            Err(fault) => {
-                context.metrics.requests_refused.increment();
-                Action::Done(fault.into())
-            }
-        };
-        Decoded::Request(Request { action, format, timeout_ms }, bytes)
-    }
-
-    fn run_local(&mut self, client: &mut ConnectedClient, _: &mut ReceiveBuffer) -> Result<Flow, Closed> {
-        let PendingLocal { local, format, timeout_ms } = self.pending.take().expect("a local request was decoded");
+impl Native {
+    fn run_pending(&mut self, client: &mut ConnectedClient, pending: PendingLocal) -> Result<Flow, Closed> {
+        let PendingLocal { local, format, timeout_ms, .. } = pending;
         if let LocalRequest::Watch(command) = local {
             watch::run(&mut self.watches, client, format, command)?;
             return Ok(Flow::Continue);
@@ -141,6 +113,50 @@ impl Protocol for Native {
         };
         client.reply(format, reply.unwrap_or_else(Into::into));
         Ok(Flow::Continue)
+    }
+}
+
+impl Forwarding for Native {}
+
+impl Protocol for Native {
+    fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a> {
+        let (content, id, bytes, deadline_ms) = match parse::parse(input, context) {
+            Parsed::Incomplete { bytes, is_oversized } => return Decoded::Incomplete { bytes, is_oversized },
+            Parsed::Fatal(reason) => {
+                context.metrics.requests_refused.increment();
+                return Decoded::Last(self.format_of(input), Fault::from(reason).into(), 0);
+            }
+            Parsed::Frame { content, id, bytes, deadline_ms } => (content, id, bytes, deadline_ms),
+        };
+        let format = encode::format(id);
+        let timeout_ms = if deadline_ms > 0 { deadline_ms } else { timeout_ms(context.shared.limits.request_timeout) };
+        let action = match content {
+            Ok(_) if self.watches.is_some() && !watch::may_follow(input[0]) => {
+                context.metrics.requests_refused.increment();
+                Action::Done(Fault::from(DEDICATED).into())
+            }
+            Ok(FrameContent::Action(action)) => action,
+            Ok(FrameContent::Local(local)) => {
+                let label = RequestLabel { permissions: &context.caller.permissions(), command: parse::FRAME };
+                let fingerprint = parse::fingerprint(label, &input[..bytes]);
+                let Err(fault) = context.shared.bans.check(label, fingerprint) else {
+                    self.pending = Some(PendingLocal { local, format, timeout_ms, fingerprint });
+                    return Decoded::Local(bytes);
+                };
+                Action::Done(fault.into())
+            }
+            Err(fault) => {
+                context.metrics.requests_refused.increment();
+                Action::Done(fault.into())
+            }
+        };
+        Decoded::Request(Request { action, format, timeout_ms }, bytes)
+    }
+
+    fn run_local(&mut self, client: &mut ConnectedClient, _: &mut ReceiveBuffer) -> Result<Flow, Closed> {
+        let pending = self.pending.take().expect("a local request was decoded");
+        let fingerprint = pending.fingerprint;
+        crash::blaming(&|| fingerprint, || self.run_pending(client, pending))
     }
 
     fn format_of(&self, input: &[u8]) -> ReplyFormat {

@@ -16,6 +16,8 @@ use crate::protocols::native::export::ExportRequest;
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
 use crate::protocols::native::watch::WatchCommand;
+use crate::replica::permissions::Permissions;
+use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
@@ -35,6 +37,9 @@ use std::sync::Arc;
 
 /// Bytes of an extended header up to and including the request id, which a refusal must name.
 pub(crate) const HEADER_WITH_ID: usize = 17;
+
+/// The command in the [`RequestLabel`] of a frame that is no call of the command table.
+pub(super) const FRAME: &str = "native";
 
 /// The result of parsing the start of the received bytes.
 #[derive(Debug)]
@@ -91,7 +96,18 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     }
     let id = header.extension.map(|extension| extension.request_id);
     let deadline_ms = header.extension.map_or(0, |extension| extension.deadline_ms);
-    Parsed::Frame { content: parse_content(&header, frame, context), id, bytes: frame.len(), deadline_ms }
+    // A frame that crashes the parser does so for every user.
+    let label = RequestLabel { permissions: &Permissions::Open, command: FRAME };
+    let parse = || parse_content(&header, frame, context);
+    let content = context.shared.bans.guard(label, &|| fingerprint(label, frame), parse).flatten();
+    Parsed::Frame { content, id, bytes: frame.len(), deadline_ms }
+}
+
+/// Returns the fingerprint of a complete frame. It leaves out the id, session and deadline, which a retry may change.
+pub(super) fn fingerprint(label: RequestLabel<'_>, frame: &[u8]) -> u64 {
+    let header = RequestHeader::parse(frame).expect("the frame is complete");
+    let (key, value) = frame[header.header_bytes()..].split_at(header.key_length as usize);
+    label.fingerprint(0, [&[header.command], key, value])
 }
 
 /// Whether enough of a frame has arrived to send an error reply to it.

@@ -58,6 +58,8 @@ use crate::protocols::resp::node::Registration;
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::protocols::resp::session::SessionCommand;
 use crate::protocols::resp::state::{LocalCommand, RespState};
+use crate::runtime::crash;
+use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::{LEVEL_2_ARGUMENTS_MAX, LONG_TIMEOUT_MS};
@@ -89,12 +91,18 @@ const SUBSCRIBER_POLL: Duration = Duration::from_millis(500);
 pub(crate) struct Resp {
     progress: ParseProgress,
     state: RespState,
+    /// The fingerprint of the session command that [`Protocol::run_local`] continues.
+    local_fingerprint: Option<u64>,
 }
 
 impl Resp {
     /// Creates the state of a connection.
     pub(crate) fn new(id: u64, addresses: Option<SocketAddresses>, options: &RespOptions) -> Resp {
-        Resp { progress: ParseProgress::default(), state: RespState::new(id, addresses, options) }
+        Resp {
+            progress: ParseProgress::default(),
+            state: RespState::new(id, addresses, options),
+            local_fingerprint: None,
+        }
     }
 
     /// Creates the state of a connection that CLIENT LIST shows. Clients of the Sentinel port need no login, so they
@@ -151,7 +159,19 @@ impl Resp {
         if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
             self.check_login(context)?;
         }
-        let answer = (row.run)(&mut self.state, context, args);
+        let label = RequestLabel { permissions: &context.caller.permissions(), command: row.name };
+        let fingerprint = || label.fingerprint(args.database, args.from(1));
+        let mut run = || {
+            crash::inject(args.get(1));
+            (row.run)(&mut self.state, context, args)
+        };
+        // After a refused MULTI, the commands of the transaction would run one by one.
+        let answer = if ends_transaction || row.name == "multi" {
+            run()
+        } else {
+            context.shared.bans.guard(label, &fingerprint, run).map_err(Stop::Abort)?
+        };
+        self.local_fingerprint = self.state.local.is_some().then(fingerprint);
         self.state.publish();
         let format = self.state.format();
         let queue = match &mut self.state.transaction.queue {
@@ -186,6 +206,49 @@ impl Resp {
         // It aborts an open transaction, which would otherwise run without this command if the user is enabled again
         // before EXEC.
         if lacks { Err(Stop::Abort(Fault::UNAUTHENTICATED)) } else { Ok(()) }
+    }
+
+    fn run_local_command(&mut self, client: &mut ConnectedClient, input: &mut ReceiveBuffer) -> Result<Flow, Closed> {
+        let state = &mut self.state;
+        match state.local.take().expect("a local request was decoded") {
+            LocalCommand::Login(login) => return login::finish(state, client, *login),
+            LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
+            LocalCommand::Block(call) => {
+                state.publish_activity(client.pipeline.last_progress(), true);
+                let timeout_ms = state.timeout_ms(&client.node().shared);
+                let is_subscribed = state.is_subscribed();
+                let unblocker = state
+                    .registration
+                    .as_ref()
+                    .map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
+                let session = RespSession {
+                    tag: state.format().tag,
+                    remote: &mut state.remote,
+                    timeout_ms,
+                    is_subscribed,
+                    unblocker,
+                    removals: &state.node.removals,
+                };
+                return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
+            }
+            LocalCommand::Wait(wait) => wait::run(state, client, input, &wait)?,
+            LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
+            LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
+            LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
+            LocalCommand::Close(reply) => {
+                client.reply(state.format(), reply);
+                return Ok(Flow::Close);
+            }
+            LocalCommand::Reset => login::run_reset(state, client),
+            LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
+            LocalCommand::FlushScripts(call) => {
+                let principal = client.session.caller.principal();
+                if state.call(client, call, &principal)?.status == Status::Ok {
+                    client.node().shared.scripts.clear();
+                }
+            }
+        }
+        Ok(Flow::Continue)
     }
 }
 
@@ -244,46 +307,10 @@ impl Protocol for Resp {
     }
 
     fn run_local(&mut self, client: &mut ConnectedClient, input: &mut ReceiveBuffer) -> Result<Flow, Closed> {
-        let state = &mut self.state;
-        match state.local.take().expect("a local request was decoded") {
-            LocalCommand::Login(login) => return login::finish(state, client, *login),
-            LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
-            LocalCommand::Block(call) => {
-                state.publish_activity(client.pipeline.last_progress(), true);
-                let timeout_ms = state.timeout_ms(&client.node().shared);
-                let is_subscribed = state.is_subscribed();
-                let unblocker = state
-                    .registration
-                    .as_ref()
-                    .map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
-                let session = RespSession {
-                    tag: state.format().tag,
-                    remote: &mut state.remote,
-                    timeout_ms,
-                    is_subscribed,
-                    unblocker,
-                    removals: &state.node.removals,
-                };
-                return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
-            }
-            LocalCommand::Wait(wait) => wait::run(state, client, input, &wait)?,
-            LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
-            LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
-            LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
-            LocalCommand::Close(reply) => {
-                client.reply(state.format(), reply);
-                return Ok(Flow::Close);
-            }
-            LocalCommand::Reset => login::run_reset(state, client),
-            LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
-            LocalCommand::FlushScripts(call) => {
-                let principal = client.session.caller.principal();
-                if state.call(client, call, &principal)?.status == Status::Ok {
-                    client.node().shared.scripts.clear();
-                }
-            }
+        match self.local_fingerprint.take() {
+            Some(fingerprint) => crash::blaming(&|| fingerprint, || self.run_local_command(client, input)),
+            None => self.run_local_command(client, input),
         }
-        Ok(Flow::Continue)
     }
 
     fn before_requests(&mut self, client: &mut ConnectedClient) {

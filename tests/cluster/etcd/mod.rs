@@ -5,6 +5,7 @@
 //! | `forwarding` | calls at a follower: headers, large messages, reading one's own writes; members, status and health |
 //! | `failover` | leaders that crash, freeze or hand over, under load |
 //! | `exactly_once` | each kind of write in flight when its link breaks or its leader is deposed |
+//! | `crashes` | requests of all three protocols that crash a node |
 //! | `kv` | deletes that race with inserts; keys that other protocols share |
 //! | `history` | revisions across restarts |
 //! | `kubeadm` | its CA and its client certificates |
@@ -15,6 +16,7 @@
 //! | `users` | tokens, certificates and each permission |
 //! | `withdrawal` | all ports of a node that cannot serve |
 
+mod crashes;
 mod exactly_once;
 mod failover;
 mod forwarding;

@@ -51,6 +51,7 @@ use self::write::WriteRequest;
 use super::call::{Method, ReplyMessage};
 use super::messages::{Request, decode, decode_within, items_max};
 use super::status::{Code, Status, denial};
+use crate::runtime::crash;
 use crate::service::limits::Limits;
 use crate::service::users::caller::Principal;
 use std::sync::Arc;
@@ -104,6 +105,9 @@ impl Read {
 
     /// Reads the applied state. Replies and errors are linearizable only if the caller has them confirmed.
     pub(super) fn answer(&self, principal: &Principal, context: &Context<'_>) -> Result<ReplyMessage, Failure> {
+        if let Request::RequestRange(range) = &*self.0 {
+            crash::inject(Some(&range.key));
+        }
         let permissions = principal.permissions();
         if !access::allows(&permissions, &self.0) {
             return Err(Failure::Status(denial(principal)));

@@ -14,6 +14,7 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
 use crate::protocols::etcd::status::{Code, Status, denial};
+use crate::runtime::crash;
 use crate::runtime::mailbox::Sender;
 use crate::service::fault::Fault;
 use crate::service::slots::REQUEST_OVERHEAD;
@@ -41,11 +42,17 @@ pub(super) enum WriteRequest {
 pub(in crate::protocols::etcd) struct Write {
     request: Arc<WriteRequest>,
     message_bytes: usize,
+    fingerprint: u64,
 }
 
 impl Write {
     pub(super) fn new(request: WriteRequest, message_bytes: usize) -> Write {
-        Write { request: Arc::new(request), message_bytes }
+        Write { request: Arc::new(request), message_bytes, fingerprint: 0 }
+    }
+
+    /// Returns a copy that is reported under `fingerprint` if it crashes the executor.
+    pub(in crate::protocols::etcd) fn blamed_as(&self, fingerprint: u64) -> Write {
+        Write { fingerprint, ..self.clone() }
     }
 
     /// Its bytes in the in-flight share: those of the request, and as many for its entry.
@@ -70,6 +77,7 @@ impl Write {
         done: impl FnOnce(Result<Executed, Fault>) + Send + Sync + 'static,
     ) {
         let procedure = WriteProcedure {
+            fingerprint: self.fingerprint,
             request: Arc::clone(&self.request),
             principal: Arc::clone(&principal),
             decision: Mutex::new(Err(Status::TIMED_OUT)),
@@ -98,6 +106,7 @@ struct RecordedDecision {
 }
 
 struct WriteProcedure<F> {
+    fingerprint: u64,
     request: Arc<WriteRequest>,
     principal: Arc<Principal>,
     /// The result of the last run.
@@ -115,6 +124,7 @@ impl<F> WriteProcedure<F> {
 
     /// The inner error is the reply. It depends on the state, so the executor has it confirmed.
     fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
+        crash::inject(self.chained_key());
         let permissions = txn.permissions;
         let level = txn.level_for(Feature::Etcd)?;
         let limits = &txn.shared.limits;
@@ -184,7 +194,7 @@ fn propose(
 
 impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WriteProcedure<F> {
     fn run(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
-        *self.decision.lock() = match self.attempt(txn) {
+        *self.decision.lock() = match crash::blaming(&|| self.fingerprint, || self.attempt(txn)) {
             Err(Stop::Abort(exceeded)) => Err(Status::new(Code::InvalidArgument, exceeded.text)),
             attempted => attempted?,
         };

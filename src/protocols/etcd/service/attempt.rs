@@ -6,6 +6,7 @@ use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
 use crate::protocols::etcd::service::{cluster, lease, login, maintenance};
 use crate::protocols::etcd::status::{Status, denial};
+use crate::runtime::crash;
 use crate::runtime::promise::Promise;
 use crate::runtime::workers::BoxedTask;
 use crate::service::fault::Fault;
@@ -34,6 +35,7 @@ impl Attempt {
     }
 
     fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, Setback> {
+        job.check_ban()?;
         let node = job.services.node();
         let (attached, _) = job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?;
         if term > 0 {
@@ -49,7 +51,7 @@ impl Attempt {
                 let executed = Arc::clone(&promise);
                 let outlet = Arc::clone(&node.outlet);
                 let began = job.began;
-                write.submit(
+                write.blamed_as(job.fingerprint).submit(
                     &attached.solo_executor,
                     Arc::clone(&job.principal),
                     term,
@@ -102,6 +104,10 @@ impl Attempt {
     /// Answers a forwarded write from its entry `index`, which this node has applied, and the `record` in its origin.
     /// Any failure is final.
     pub(super) fn from_log(job: &Arc<Job>, index: u64, record: Vec<u8>) -> Attempt {
+        // The leader may have crashed while it built this reply. The write has taken effect, so it cannot be refused.
+        if job.check_ban().is_err() {
+            return Attempt::Nothing(Some(Err(job.unknown_outcome())));
+        }
         match &job.operation {
             Operation::Write(write) => Attempt::answer(job, 0, Some(write.logged(index, &record))),
             Operation::Lease(operation) => {
@@ -154,7 +160,10 @@ impl Attempt {
         let job = Arc::clone(job);
         let promise = Promise::new(&job.wake);
         let outcome = Arc::clone(&promise);
-        let run = move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { work(&job) });
+        let run = move || {
+            let work = || crash::blaming(&|| job.fingerprint, || work(&job));
+            outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { work() });
+        };
         workers.submit([Box::new(run) as BoxedTask]);
         Attempt::Worker(promise)
     }
@@ -199,6 +208,15 @@ impl LargeReply {
 
 /// Builds a reply. Returns `None` if there is no memory for it, or if it `is_brief` and the reply is large.
 fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: bool) -> Option<Outcome> {
+    if executed.is_none()
+        && let Err(status) = job.check_ban()
+    {
+        return Some(Err(status.into()));
+    }
+    crash::blaming(&|| job.fingerprint, || reply_to_operation(job, term, executed, is_brief))
+}
+
+fn reply_to_operation(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: bool) -> Option<Outcome> {
     let (attached, headers) = job.member();
     let node = job.services.node();
     let header = job.header(term);

@@ -2,6 +2,7 @@
 
 use crate::protocols::etcd::call::{Call, Head, Method, Service, Step};
 use crate::protocols::etcd::service::catch_up::AfterCatchUp;
+use crate::protocols::etcd::service::guarded::GuardedCall;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::{self, Logins};
 use crate::protocols::etcd::service::node::Services;
@@ -68,8 +69,10 @@ impl Connection {
     fn start(&self, mut head: Head) -> Result<Box<dyn Call>, Status> {
         let method = head.method;
         let principal = self.logins.principal(head.token.take(), method)?;
+        let bans = &self.services.node().shared.bans;
         if method == Method::Watch {
-            return Ok(self.services.watch(principal, head.wake, head.requires_leader, head.is_grpc)?);
+            let watch = self.services.watch(Arc::clone(&principal), head.wake, head.requires_leader, head.is_grpc)?;
+            return Ok(GuardedCall::wrap(watch, method, principal, bans));
         }
         let sender = self.sender(&head, principal);
         if method == Method::LeaseKeepAlive {
@@ -79,7 +82,8 @@ impl Connection {
             return AfterCatchUp::open(sender.clone(), method, Box::new(move || snapshot::start(sender)));
         }
         if method.is_recipe() {
-            return Ok(concurrency::open(sender, method));
+            let principal = Arc::clone(&sender.principal);
+            return Ok(GuardedCall::wrap(concurrency::open(sender, method), method, principal, bans));
         }
         let login = (method == Method::Authenticate).then(|| (Arc::clone(&self.logins), Arc::clone(&sender.principal)));
         Ok(Box::new(UnaryCall { method, stage: Stage::Open(sender), login }))

@@ -3,7 +3,7 @@
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{Pipeline, Scope};
-use crate::protocols::etcd::call::ReplyMessage;
+use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::protocols::etcd::service::node::Services;
@@ -12,6 +12,7 @@ use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::raft::NodeId;
 use crate::replica::outcome::Cause;
 use crate::runtime::promise::Waker;
+use crate::service::bans::RequestLabel;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::timeout_ms;
 use crate::service::memory::Reservation;
@@ -31,7 +32,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(8);
 /// A call, as the threads that work for it see it.
 pub(super) struct Job {
     pub(super) services: Arc<Services>,
+    pub(super) method: Method,
     pub(super) operation: Operation,
+    /// Names the call to the other nodes if it crashes this one.
+    pub(super) fingerprint: u64,
     pub(super) principal: Arc<Principal>,
     /// The client's node, if that is another one.
     pub(super) peer: Option<NodeId>,
@@ -69,6 +73,16 @@ pub(super) type Outcome = Result<ReplyMessage, Setback>;
 impl Job {
     pub(super) fn is_over(&self) -> bool {
         self.is_abandoned.load(Relaxed) || Instant::now() >= self.deadline
+    }
+
+    /// Fails if the call has crashed another node, as its previous attempt may have.
+    pub(super) fn check_ban(&self) -> Result<(), Status> {
+        let bans = &self.services.node().shared.bans;
+        if !bans.has_any() {
+            return Ok(());
+        }
+        let label = RequestLabel { permissions: &self.principal.permissions(), command: self.method.name() };
+        bans.check(label, self.fingerprint).map_err(Status::banned)
     }
 
     /// Returns how long to wait before the next attempt, or the next look at the log.

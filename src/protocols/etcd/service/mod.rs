@@ -16,6 +16,7 @@
 //! | `connection`, `login`, `token` | the calls of a connection, and who makes them |
 //! | `operation`, `job` | a decoded unary call; what its attempts share, and why they fail |
 //! | `unary` | finds the leader, and tries again while that is safe |
+//! | `guarded` | applies bans to watches, locks and elections |
 //! | `catch_up` | holds a call back until this node is up to date |
 //! | `attempt`, `remote` | one try on this node, and one at another |
 //! | `wire`, `forwarded` | calls on the forwarding link, and the thread that polls those of other nodes |
@@ -28,6 +29,7 @@ mod cluster;
 mod concurrency;
 mod connection;
 mod forwarded;
+mod guarded;
 mod job;
 mod keep_alive;
 mod lease;

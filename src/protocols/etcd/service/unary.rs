@@ -15,6 +15,7 @@ use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
+use crate::service::bans::RequestLabel;
 use crate::service::limits::ETCD_CALL_OVERHEAD;
 use crate::service::standing::Standing;
 use crate::service::users::caller::Principal;
@@ -61,7 +62,6 @@ pub(super) enum UnaryStep {
 pub(super) struct Unary {
     job: Arc<Job>,
     origin: Origin,
-    method: Method,
     /// The request, for the leader.
     message: Vec<u8>,
     state: UnaryState,
@@ -96,7 +96,10 @@ impl Unary {
         if !memory.grow_unless_exhausted(ETCD_CALL_OVERHEAD + 2 * message.len()) {
             return Err(Status::TOO_MANY_REQUESTS);
         }
-        let operation = Operation::decode(method, &message, &node.shared.limits)?;
+        let label = RequestLabel { permissions: &principal.permissions(), command: method.name() };
+        let fingerprint = label.fingerprint(0, [&message[..]]);
+        let decode = || Operation::decode(method, &message, &node.shared.limits);
+        let operation = node.shared.bans.guard(label, &|| fingerprint, decode).map_err(Status::banned)??;
         memory.resize(memory.bytes() + operation.list_bytes());
         let latest = began + node.shared.limits.request_timeout;
         let (peer, deadline) = match origin {
@@ -106,7 +109,9 @@ impl Unary {
         let id = if let Origin::Peer { id, .. } = origin { id } else { None };
         let job = Arc::new(Job {
             services,
+            method,
             operation,
+            fingerprint,
             principal,
             peer,
             id,
@@ -120,7 +125,6 @@ impl Unary {
         Ok(Unary {
             job,
             origin,
-            method,
             message,
             state: UnaryState::Paused(began, None),
             has_failed_here: false,
@@ -250,7 +254,7 @@ impl Unary {
                 }
                 let output = &services.node().outlet.memory.output;
                 let request = CallRequest {
-                    context: wire::context_of(self.method),
+                    context: wire::context_of(job.method),
                     bytes: &self.message,
                     writes: job.operation.writes(),
                     collected_max: if job.may_stream { COLLECTED_BYTES_MAX } else { output.limit() },

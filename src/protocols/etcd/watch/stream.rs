@@ -10,6 +10,7 @@ use crate::protocols::etcd::messages::{
     Event, RequestUnion, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, decode,
 };
 use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::crash;
 use crate::service::memory::Reservation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
@@ -313,6 +314,7 @@ impl<V: Viewer> WatchStream<V> {
 
     /// Opens a watch or refuses it. Returns `None` while the node must catch up first.
     fn create(&mut self, request: &WatchCreateRequest, arrived: u64, now: u64) -> Option<Next> {
+        crash::inject(Some(&request.key));
         let range = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end);
         // The permission may have been granted by an entry that this node has not applied yet.
         let is_fresh = self.watches.is_fresh_at(arrived);
