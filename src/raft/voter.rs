@@ -77,6 +77,9 @@ impl Node {
             self.hard_state.vote = Some(from);
             self.pre_vote_timer = None;
             self.reset_election_timer();
+            // The first heartbeat of a distant winner arrives a round trip from now.
+            let round_trip = self.round_trip(from);
+            self.election_timer = self.election_timer.map(|ticks| ticks.saturating_add(round_trip));
         }
         self.send(from, Message::VoteReply { granted });
     }

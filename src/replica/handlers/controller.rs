@@ -168,7 +168,8 @@ impl<C: Clone> Replica<C> {
             return Err(ConfigChangeError::UnderWay);
         }
         let since = self.controller.leads_since.ok_or(ConfigChangeError::NotLeading)?;
-        if self.now < since + 2 * self.node.patience() { Err(ConfigChangeError::NotSettled) } else { Ok(()) }
+        let settled_at = since + self.node.patience() + self.configured_timeout();
+        if self.now < settled_at { Err(ConfigChangeError::NotSettled) } else { Ok(()) }
     }
 
     fn view(&self) -> ClusterView<'_> {
