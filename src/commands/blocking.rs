@@ -8,7 +8,7 @@
 use crate::commands::numbers::{parse_integer, timeout_seconds};
 use crate::commands::{find, receipts, streams};
 use crate::keyspace::args::Args;
-use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRITE};
+use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRAPS, WRITE};
 use crate::keyspace::command::{Command, KeySpec, has_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
@@ -24,9 +24,11 @@ const HEADER_ARGS: usize = 3;
 /// Runs the command as a read. If it would write, the reply is a [`Reply::Version`]. Unlike a write, a probe can be
 /// resent after a failover, so a client that finds nothing never gets UNKNOWN.
 pub(crate) static PROBE: Command =
-    Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT, probe).counted_as(Metric::Get);
+    Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT | WRAPS, probe).counted_as(Metric::Get);
 /// Runs the command.
-pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), TAKES, attempt);
+pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), TAKES | WRAPS, attempt);
+
+const UNKNOWN_FORM: &str = "the leader does not know this blocking command in this form; upgrade all nodes";
 
 /// What a blocking command waits for.
 #[derive(Clone, Debug)]
@@ -93,14 +95,17 @@ fn probe<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    const UNKNOWN_FORM: &str = "the leader does not know this blocking command in this form; upgrade all nodes";
     let (command, inner) = unwrap_attempt(args).ok_or(UNKNOWN_FORM)?;
-    let (is_waiting, receipt) = args[2].split_first().ok_or(UNKNOWN_FORM)?;
-    let awaited = Awaited::of(command, &inner).ok_or(UNKNOWN_FORM)?;
+    command.guard(txn, &inner, |txn| run_wrapped(txn, command, &inner, &args[2]))
+}
+
+fn run_wrapped(txn: &mut Txn<'_>, command: &Command, inner: &Args<'_>, options: &[u8]) -> CommandResult<'static> {
+    let (is_waiting, receipt) = options.split_first().ok_or(UNKNOWN_FORM)?;
+    let awaited = Awaited::of(command, inner).ok_or(UNKNOWN_FORM)?;
     if command.has(WRITE) {
         // A client must not wait for an item that it may not take.
         let mut allowed = Ok(());
-        command.for_each_key(&inner, &mut |key| {
+        command.for_each_key(inner, &mut |key| {
             if allowed.is_ok() {
                 allowed = txn.require(Need::Write(key));
             }
@@ -113,7 +118,7 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Ok(Reply::NilArray);
     }
     let run = |txn: &mut Txn<'_>| {
-        let reply = command.call(txn, &inner)?;
+        let reply = command.call(txn, inner)?;
         // A receipt holds a copy of the item.
         if receipt.is_empty() { Ok(reply.into_static()) } else { txn.detach(reply) }
     };

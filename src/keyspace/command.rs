@@ -43,6 +43,8 @@ pub(crate) mod flags {
     pub(crate) const TAKES: u16 = WRITE | 1 << 12;
     /// The read uses the leader's clock, or what else only the leader knows, so no follower answers it.
     pub(crate) const LEADER: u16 = READ | 1 << 13;
+    /// The command carries a client's command, and does its work in `Command::guard` of that command.
+    pub(crate) const WRAPS: u16 = 1 << 14;
 }
 
 /// Which arguments are keys.
@@ -152,9 +154,25 @@ impl Command {
 
     /// Runs the command, unless it has crashed another node with these arguments.
     pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+        if self.has(flags::WRAPS) {
+            return self.validate_and_run(txn, args);
+        }
+        self.guard(txn, args, |txn| {
+            crash::inject(args.get(1));
+            self.validate_and_run(txn, args)
+        })
+    }
+
+    /// Does `work` for a call of this command, unless the call is banned. A crash in `work` is blamed on the call.
+    pub(crate) fn guard<'r>(
+        &self,
+        txn: &mut Txn<'_>,
+        args: &Args<'_>,
+        work: impl FnOnce(&mut Txn<'_>) -> CommandResult<'r>,
+    ) -> CommandResult<'r> {
         // A script is blamed for the commands that it calls, because it may have damaged the heap before.
         if txn.is_in_script {
-            return self.validate_and_run(txn, args);
+            return work(txn);
         }
         // Clients retry EVALSHA as EVAL, and the reverse.
         let is_script = self.has(flags::SCRIPT);
@@ -163,12 +181,11 @@ impl Command {
             Some(script) if is_script => label.fingerprint(args.database, args.from(2).chain([script.sha.as_bytes()])),
             _ => label.fingerprint(args.database, args.from(1)),
         };
-        txn.shared.bans.guard(label, &fingerprint, || self.validate_and_run(txn, args)).map_err(Stop::Abort)?
+        txn.shared.bans.guard(label, &fingerprint, || work(txn)).map_err(Stop::Abort)?
     }
 
     /// Validates the keys and runs the command, so an invalid key is found before the first change.
     fn validate_and_run<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-        crash::inject(args.get(1));
         match self.keys {
             KeySpec::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
             KeySpec::None | KeySpec::Custom(_) | KeySpec::Movable(_) => self.check_subcommand(args)?,
