@@ -11,8 +11,9 @@ BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
 LINTED := --workspace --all-targets --test as_root --test upgrade --test differential
 # The commit of the last release.
-RELEASED := 0bb8fa36
-# The last release that supports only feature level 1.
+RELEASED := 475e0c25
+# The last releases that support only feature levels 2 and 1.
+LEVEL_2_RELEASE := 0bb8fa36
 LEVEL_1_RELEASE := 5d66a8e
 
 .DEFAULT_GOAL := help
@@ -48,7 +49,7 @@ help-all:
 	@echo '  lint               only the format and the lints'
 	@echo '  proof              make test and make differential; the long tests try all their cases instead of a sample'
 	@echo '  root-test          the tests that need root'
-	@echo '  upgrade-test       build the releases 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
+	@echo '  upgrade-test       build the releases 0.3.0, 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo '  manual-test        run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo '  browser-test       check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo '  fulldisk           fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
@@ -76,8 +77,8 @@ help-all:
 	@echo '  record             record the replies of Redis and etcd in tests/commands again; read the diff before you commit'
 	@echo '  redis-tests        run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
-	@echo '                     downloads them with npm, pip and micromamba'
-	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
+	@echo '                     downloads them with npm and pip, and from conda-forge'
+	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
 	@echo '  chart-test         install and upgrade the Helm chart on a kube-apiserver; needs user namespaces, ip, curl and openssl'
@@ -153,7 +154,8 @@ UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/r
 	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade upgraded -- --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	$(call UPGRADE,$(RELEASED),2)
+	$(call UPGRADE,$(RELEASED),3)
+	$(call UPGRADE,$(LEVEL_2_RELEASE),2)
 	$(call UPGRADE,$(LEVEL_1_RELEASE),1)
 
 bless: cargo

@@ -1,5 +1,5 @@
-//! The upgrade for good: a cluster of a release, under load, gets this version and then feature level 3, and keeps that
-//! release out from then on.
+//! The upgrade for good: a cluster of a release, under load, gets this version and then feature level 3, and from then on
+//! keeps that release out, unless the release supports level 3 too.
 
 use crate::harness::files::copy_directory;
 use crate::harness::ledger::{self, Load};
@@ -17,6 +17,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+/// The highest feature level of this version.
+const NEW_LEVEL: u32 = 3;
 const LEASE_TTL: Duration = Duration::from_secs(3600);
 
 #[test]
@@ -33,13 +35,14 @@ fn a_mixed_cluster_at_level_1_is_upgraded_as_far_as_the_old_version_goes() {
     }
     cluster.start_all();
     cluster.transfer_to(0);
-    assert_upgrade_names_node_2(&cluster, 0);
+    upgrade_to_old_level(&cluster, 0);
 }
 
 /// Node 2 must be the only one that runs the old version.
-fn assert_upgrade_names_node_2(cluster: &Cluster, leader: usize) {
+fn upgrade_to_old_level(cluster: &Cluster, leader: usize) {
     let ended = run(client_command(cluster, &cluster.nodes[leader], &new()).arg("upgrade"));
-    assert!(ended.output().contains(&format!("too old: {} (", cluster.nodes[2].id)), "{}", ended.output());
+    let names_node_2 = ended.output().contains(&format!("too old: {} (", cluster.nodes[2].id));
+    assert_eq!(names_node_2, old_level() < NEW_LEVEL, "{}", ended.output());
     assert_eq!(ended.code == Some(0), old_level() > 1, "{}", ended.output());
     wait_for_level(&cluster.nodes[leader], old_level());
 }
@@ -48,12 +51,13 @@ pub(crate) fn wait_for_level(node: &Node, level: u32) {
     node.wait_status(&format!("is at level {level}"), |status| status.0["feature_level"] == level);
 }
 
-/// All nodes must run this version.
-pub(crate) fn assert_upgrade_is_offered(cluster: &Cluster) {
-    let offer = "all members support level 3. Run `apexkv-client upgrade`";
+/// Also checks that a higher level is offered, if there is one. All nodes must run this version.
+pub(crate) fn assert_level_is_kept(cluster: &Cluster) {
+    let offer = format!("all members support level {NEW_LEVEL}. Run `apexkv-client upgrade`");
     let status = wait_for("the notice", TIMEOUT, || {
         let (_, status) = cluster.wait_leader();
-        status.0["problems"].to_string().contains(offer).then_some(status)
+        let is_offered = status.0["problems"].to_string().contains(&offer);
+        (is_offered == (old_level() < NEW_LEVEL)).then_some(status)
     });
     assert_eq!(status.0["feature_level"], old_level());
 }
@@ -69,7 +73,7 @@ pub(crate) fn raise(cluster: &mut Cluster) {
     let copy = cluster.scratch().join("copy from before the upgrade");
     for number in 0..3 {
         cluster.nodes[number].stop();
-        if number == 2 {
+        if number == 2 && old_level() < NEW_LEVEL {
             copy_directory(&cluster.nodes[2].data, &copy);
             let text = format!("down: {}", cluster.nodes[2].id);
             let names_it = |progress| matches!(progress, Ok(MemberProgress::UnderWay(said)) if said.contains(&text));
@@ -86,20 +90,20 @@ pub(crate) fn raise(cluster: &mut Cluster) {
             assert_refused(client.grant_lease(LEASE_TTL), "apexkv-client upgrade");
         }
         if number == 1 {
-            assert_upgrade_names_node_2(cluster, number);
+            upgrade_to_old_level(cluster, number);
         }
     }
     if old_level() == 1 {
         assert_eq!(sessions_and_leases(cluster, &mut client), [0, 0]);
     }
-    assert_upgrade_is_offered(cluster);
+    assert_level_is_kept(cluster);
     old_tools_accept_a_backup(cluster);
 
     let pubsub = PubSub::start(cluster);
     pubsub.wait_progress();
     let upgraded = run(client_command(cluster, &cluster.nodes[0], &new()).arg("upgrade"));
     assert!(
-        upgraded.code == Some(0) && upgraded.out.contains("the cluster is at feature level 3"),
+        upgraded.code == Some(0) && upgraded.out.contains(&format!("the cluster is at feature level {NEW_LEVEL}")),
         "{}",
         upgraded.output()
     );
@@ -112,10 +116,15 @@ pub(crate) fn raise(cluster: &mut Cluster) {
     // Afterwards, node 2 has the level only from a snapshot.
     send_snapshot(cluster, 0, 2);
     for node in &cluster.nodes {
-        wait_for_level(node, 3);
+        wait_for_level(node, NEW_LEVEL);
     }
-    old_tools_refuse_a_backup(cluster);
-    old_node_is_kept_out(cluster, &copy);
+    if old_level() < NEW_LEVEL {
+        old_tools_refuse_a_backup(cluster);
+        old_node_is_kept_out(cluster, &copy);
+    } else {
+        old_tools_accept_a_backup(cluster);
+        old_node_returns(cluster);
+    }
     clients.finish(cluster);
     ledger::verify(cluster, &writers.finish());
 }
@@ -185,6 +194,15 @@ fn old_tools_refuse_a_backup(cluster: &Cluster) {
         assert_eq!(restored.code, Some(0), "{}", restored.output());
         assert!(checked.code == Some(0) && checked.out.contains("level     3\n"), "{}", checked.output());
     }
+}
+
+/// Has the old version lead, on the directory that node 2 has got from a snapshot of this version.
+fn old_node_returns(cluster: &mut Cluster) {
+    cluster.nodes[2].stop();
+    cluster.nodes[2].binary = old();
+    restart(cluster, 2);
+    cluster.transfer_to(2);
+    features_work(cluster);
 }
 
 /// The files of a directory, except for the two that count and name every start.

@@ -50,7 +50,7 @@ fn a_cluster_that_both_versions_found_is_upgraded_only_as_far_as_the_old_one_goe
         cluster.stop_all();
         cluster.nodes[old_node].binary = new();
         cluster.start_all();
-        level::assert_upgrade_is_offered(&cluster);
+        level::assert_level_is_kept(&cluster);
     }
 }
 
