@@ -14,7 +14,7 @@ use apexkv_client::user::{Hash, User};
 use apexkv_client::{Client, Connection, Error, Failure, Pair, Pipeline, ScanOptions, Transaction};
 use fake::{Act, FakeNode, dead_endpoint, response, version};
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener};
+use std::net::Shutdown;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -96,7 +96,7 @@ fn ping_and_status_go_to_the_node_that_is_named() {
 #[test]
 fn a_node_that_hangs_delays_the_first_write_and_does_not_lose_it() {
     // The kernel accepts the connection, but no process responds.
-    let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let hung = apexkv_kit::ports::listener();
     let node = FakeNode::always(version(7));
     let mut client = client([&hung.local_addr().expect("bound").to_string(), &node.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(7));
@@ -269,7 +269,7 @@ fn a_silent_node_delays_a_read_for_half_a_second_and_a_write_until_its_timeout()
 
 #[test]
 fn a_slow_answer_is_read_to_its_end() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
+    let listener = apexkv_kit::ports::listener();
     let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
     let server = thread::spawn(move || {
         let (mut socket, _) = listener.accept().expect("the client connects");
@@ -362,7 +362,7 @@ fn nothing_is_sent_on_a_connection_that_is_about_to_close() {
 
 #[test]
 fn an_early_refusal_of_a_large_value_is_reported() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
+    let listener = apexkv_kit::ports::listener();
     let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
     let server = thread::spawn(move || {
         let (mut socket, _) = listener.accept().expect("the client connects");

@@ -67,7 +67,7 @@ pub(super) struct TestHost {
 
 impl TestHost {
     pub(super) fn new() -> TestHost {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let listener = apexkv_kit::ports::listener();
         let id = listener.local_addr().expect("a bound socket has an address").to_string();
         let site = TestHost {
             id,

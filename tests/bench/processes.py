@@ -130,11 +130,16 @@ class Scratch:
         self.folder = folder
         self.processes: list[Process] = []
         self.unused_ports = random.sample(PORTS, len(PORTS))
+        self.port_claims = contextlib.ExitStack()
 
     def port(self) -> int:
+        """Returns a free TCP port. The UDP port with the same number keeps other tests off it, even while its server is down."""
         while self.unused_ports:
             port = self.unused_ports.pop()
-            with contextlib.suppress(OSError), socket.create_server((HOST, port)):
+            with contextlib.suppress(OSError):
+                claim = self.port_claims.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+                claim.bind((HOST, port))
+                socket.create_server((HOST, port)).close()
                 return port
         raise Failure(f"no port from {PORTS[0]} to {PORTS[-1]} is free")
 
@@ -174,3 +179,4 @@ def scratch_in(parent: Path) -> Iterator[Scratch]:
             yield scratch
         finally:
             scratch.kill_all()
+            scratch.port_claims.close()

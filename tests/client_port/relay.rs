@@ -7,7 +7,7 @@ use apexkv::replica::outcome::Outcome;
 use apexkv_kit::resp::array;
 use apexkv_kit::wait_until;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener};
+use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
 /// Starts a node that follows `leader`.
@@ -282,7 +282,7 @@ fn a_reply_that_breaks_off_ends_the_connection() {
 /// Sending half of such a reply would force a close, and the client's library would resend the write.
 #[test]
 fn a_large_reply_to_a_write_that_breaks_off_keeps_the_connection_open() {
-    let (leader, next) = (TcpListener::bind("127.0.0.1:0").expect("a port"), server());
+    let (leader, next) = (apexkv_kit::ports::listener(), server());
     let follower = TestServer::start();
     follower.follow(Some(leader.local_addr().expect("bound")));
     let mut client = follower.connect();
@@ -302,7 +302,7 @@ fn a_large_reply_to_a_write_that_breaks_off_keeps_the_connection_open() {
 /// The leader's replies are those of release 0.1.0.
 #[test]
 fn a_command_that_the_leader_lacks_names_the_upgrade() {
-    let leader = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let leader = apexkv_kit::ports::listener();
     let follower = TestServer::start();
     follower.follow(Some(leader.local_addr().expect("bound")));
     let unknown = "-ERR unknown command 'SETBIT', with args beginning with: 'k' '1' '1' \r\n";

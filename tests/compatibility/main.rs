@@ -26,10 +26,7 @@ use std::path::Path;
 #[test]
 fn status_all_asks_every_endpoint_in_order() {
     let node = MemoryNode::start().expect("a free port");
-    let stopped = std::net::TcpListener::bind("127.0.0.1:0")
-        .and_then(|socket| socket.local_addr())
-        .expect("a free port")
-        .to_string();
+    let stopped = apexkv_kit::ports::dead_endpoint();
     let client = Client::builder().endpoints([stopped.clone(), node.endpoint()]).build().expect("valid settings");
     let [first, second] = &client.status_all()[..] else { panic!("one result for each endpoint") };
     assert!(first.0 == stopped && matches!(first.1, Err(Error::Unavailable { .. })), "{first:?}");

@@ -4,20 +4,29 @@ use super::members::NodeConfig;
 use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET, ETCD_PORT_OFFSET};
 use crate::error::Error;
 use rand::RngExt;
+use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 use std::io;
-use std::net::{TcpListener, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
 
 /// Range of peer ports for scratch clusters. The ports derived from them stay below the ephemeral port range.
 const SCRATCH_PORTS: std::ops::Range<u16> = 20_000..28_000;
 const TRIES_MAX: u32 = 1_000;
+
+/// Binds without listening. A child process that another thread is starting would keep a listener open for a moment.
+fn try_address(address: SocketAddr) -> io::Result<()> {
+    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let socket = socket(family, SocketType::STREAM, None)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    Ok(bind(&socket, &address)?)
+}
 
 /// Returns the error from binding `port`, or `None` if it is free on every address of `host`.
 fn bind_error(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let addresses = (bare, port).to_socket_addrs().map_err(|error| Error::local(format!("resolve {host}"), error))?;
     for address in addresses {
-        match TcpListener::bind(address) {
-            Ok(_) => {}
+        match try_address(address) {
+            Ok(()) => {}
             // Ignore an address family that the host does not support, as the server does.
             Err(error) if matches!(error.kind(), io::ErrorKind::AddrNotAvailable | io::ErrorKind::Unsupported) => {}
             Err(error) => return Ok(Some(error)),
@@ -44,12 +53,22 @@ pub(crate) fn check_free(members: &[NodeConfig], remedy: &str) -> Result<(), Err
     Ok(())
 }
 
-/// Finds peer ports on 127.0.0.1 whose derived ports are also free. Another process may still take one before the nodes
-/// start.
-pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
+/// Keeps other scratch clusters off a TCP port, even while its node is down, by holding the UDP port with that number.
+pub(crate) struct PortClaim {
+    _socket: UdpSocket,
+}
+
+fn claim(port: u16) -> io::Result<PortClaim> {
+    let address = SocketAddr::from(([127, 0, 0, 1], port));
+    let claim = PortClaim { _socket: UdpSocket::bind(address)? };
+    try_address(address)?;
+    Ok(claim)
+}
+
+/// Finds peer ports on 127.0.0.1 whose derived ports are also free, and claims all of them.
+pub(crate) fn find_free(count: usize) -> Result<(Vec<u16>, Vec<PortClaim>), Error> {
     let mut rng = rand::rng();
     let mut ports = Vec::new();
-    // Keep the ports bound until all are found, so that no two nodes get the same one.
     let mut held = Vec::new();
     for _ in 0..TRIES_MAX {
         if ports.len() == count {
@@ -57,10 +76,9 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
         }
         let port = rng.random_range(SCRATCH_PORTS);
         let all = [port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET, port + ETCD_PORT_OFFSET];
-        let bound: io::Result<Vec<TcpListener>> =
-            all.iter().map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
-        if let Ok(listeners) = bound {
-            held.extend(listeners);
+        let claims: io::Result<Vec<PortClaim>> = all.into_iter().map(claim).collect();
+        if let Ok(claims) = claims {
+            held.extend(claims);
             ports.push(port);
         }
     }
@@ -70,7 +88,7 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
             "there are not enough free ports from {range} on 127.0.0.1: stop processes that listen there"
         )));
     }
-    Ok(ports)
+    Ok((ports, held))
 }
 
 #[cfg(test)]

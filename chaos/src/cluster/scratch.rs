@@ -27,6 +27,7 @@ const PASSING_PROBLEMS: [&str; 5] = ["majority", "leader", "forwarding", "overlo
 /// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
 pub(crate) struct ScratchCluster {
     cluster: LocalCluster,
+    _port_claims: Vec<ports::PortClaim>,
     /// Present if the nodes reach each other through proxies.
     network: Option<Network>,
     folder: PathBuf,
@@ -50,7 +51,7 @@ impl ScratchCluster {
 
     fn start_nodes(with_network: bool, arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
         let server = server_binary(arguments.server.as_deref())?;
-        let ports = ports::find_free(usize::from(arguments.nodes))?;
+        let (ports, port_claims) = ports::find_free(usize::from(arguments.nodes))?;
         let folder = create_scratch_dir(arguments)?;
         let keep = arguments.keep.is_some();
         let mut members = members("127.0.0.1", &ports, &folder);
@@ -67,6 +68,7 @@ impl ScratchCluster {
         let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
         let mut scratch = ScratchCluster {
             cluster: LocalCluster::new(server, members),
+            _port_claims: port_claims,
             network,
             folder,
             keep,

@@ -43,8 +43,7 @@ pub(crate) struct FakeCluster {
 impl FakeCluster {
     /// Starts nodes on free ports. The first one is the leader.
     pub(crate) fn start(nodes: usize) -> FakeCluster {
-        let listeners: Vec<TcpListener> =
-            (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+        let listeners: Vec<TcpListener> = (0..nodes).map(|_| apexkv_kit::ports::listener()).collect();
         let addresses = listeners.iter().map(|listener| listener.local_addr().expect("bound").to_string()).collect();
         let state = Arc::new(Mutex::new(FakeState { leader: Some(0), ..FakeState::default() }));
         let fake = FakeCluster { state, bank: Arc::new(MemoryNode::start().expect("a free port")), addresses };

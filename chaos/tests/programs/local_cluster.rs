@@ -2,17 +2,17 @@
 //! process matters here.
 
 use crate::program::{ChaosProcess, is_alive, run, signal};
+use apexkv_kit::ports::PortBlock;
 use apexkv_kit::wait_until;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 /// A stand-in server script and a directory for the data. The script writes its pid to `pid-$2`, where `$2` is the node
 /// id.
 struct ScriptServer {
     folder: tempfile::TempDir,
-    base_port: u16,
+    ports: PortBlock,
 }
 
 impl ScriptServer {
@@ -22,7 +22,7 @@ impl ScriptServer {
         std::fs::write(&path, format!("#!/bin/sh\necho $$ > '{}'/\"pid-$2\"\n{script}\n", folder.path().display()))
             .expect("a script");
         std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("executable");
-        ScriptServer { folder, base_port: free_base_port() }
+        ScriptServer { folder, ports: PortBlock::claim() }
     }
 
     fn path(&self, name: &str) -> String {
@@ -30,13 +30,13 @@ impl ScriptServer {
     }
 
     fn id(&self, node: u16) -> String {
-        format!("localhost:{}", self.base_port + node)
+        format!("localhost:{}", self.ports.peer(0) + node)
     }
 
     /// Starts the command `cluster` with three nodes and waits until all have started.
     fn start_cluster(&self) -> ChaosProcess {
         let server = self.path("server");
-        let port = self.base_port.to_string();
+        let port = self.ports.peer(0).to_string();
         let program = ChaosProcess::start_in(
             self.folder.path(),
             &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port],
@@ -59,21 +59,6 @@ impl ScriptServer {
     }
 }
 
-/// Finds three consecutive ports that are free, along with their client and admin ports. No two tests get the same
-/// ones.
-fn free_base_port() -> u16 {
-    static GIVEN: AtomicU16 = AtomicU16::new(0);
-    // Not by binding: a program that another test is just starting would inherit the socket, and hold it for a moment.
-    let all_free = |base: &u16| {
-        let mut ports = (0..3).flat_map(|node| [base + node, base + node + 1000, base + node + 2000]);
-        ports.all(|port| TcpStream::connect(("localhost", port)).is_err())
-    };
-    // Ports 4000 to 6999: below those of `make cluster` and of all other tests.
-    let mut candidates =
-        std::iter::repeat_with(|| 4_000 + (std::process::id() as u16 % 1_000 + GIVEN.fetch_add(3, Relaxed)) % 996);
-    candidates.by_ref().take(2_000).find(all_free).expect("three free ports in a row")
-}
-
 /// Runs until SIGTERM.
 const WAITS: &str = "echo \"ready id=$2\"\nexec sleep 600";
 /// Ignores SIGTERM.
@@ -83,7 +68,7 @@ const IGNORES_SIGTERM: &str = "trap '' TERM\nwhile true; do sleep 0.1; done";
 fn ctrl_c_stops_all_nodes_and_their_output_has_a_prefix() {
     let server = ScriptServer::new(WAITS);
     let mut program = server.start_cluster();
-    program.wait_for(&format!("{:<7} | ready id=", server.base_port));
+    program.wait_for(&format!("{:<7} | ready id=", server.ports.peer(0)));
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("INT");
     let output = program.wait().expect_code(0);
@@ -169,11 +154,11 @@ fn nodes_die_with_the_chaos_tool_even_if_it_is_killed() {
 #[test]
 fn a_busy_port_is_reported_before_any_node_starts() {
     let server = ScriptServer::new(WAITS);
-    let busy = server.base_port + 1 + 2000;
+    let busy = server.ports.peer(0) + 1 + 2000;
     let _listener = TcpListener::bind(("localhost", busy)).expect("it was free");
     let path = server.path("server");
     let data = server.path("data");
-    let port = server.base_port.to_string();
+    let port = server.ports.peer(0).to_string();
     let output = run(&["cluster", "--server", &path, "--data-dir", &data, "--base-port", &port]).expect_code(2);
     let sentence = format!("port {busy}, the admin port of node {}, is in use", server.id(1));
     assert!(output.contains(&sentence) && output.contains("--base-port"), "{output}");

@@ -1,5 +1,4 @@
 use super::*;
-use std::net::TcpListener;
 
 #[test]
 fn waits_are_rounded_down_to_powers_of_two_of_milliseconds() {
@@ -11,7 +10,7 @@ fn waits_are_rounded_down_to_powers_of_two_of_milliseconds() {
 
 #[test]
 fn memory_grows_with_received_bytes_and_not_with_an_announced_length() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
+    let listener = apexkv_kit::ports::listener();
     let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
     let deadline = Instant::now() + Duration::from_secs(10);
     let mut connection = Connection::open(&endpoint, Duration::from_secs(1), deadline).expect("the listener is there");

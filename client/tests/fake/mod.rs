@@ -7,8 +7,9 @@ use apexkv_client::protocol::coordination::SESSION;
 use apexkv_client::protocol::{
     EXTENDED, EXTENDED_REQUEST_HEADER, REQUEST_HEADER, RequestHeader, Status, encode_raw_response, encode_response,
 };
+pub(crate) use apexkv_kit::ports::dead_endpoint;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex};
@@ -53,7 +54,7 @@ impl FakeNode {
     }
 
     fn listen(has_sessions: bool, script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
+        let listener = apexkv_kit::ports::listener();
         let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
         let frames = Arc::new(Mutex::new(Vec::new()));
         let stopped = Arc::new(AtomicBool::new(false));
@@ -179,10 +180,4 @@ pub(crate) fn response(status: Status, payload: &[u8]) -> Vec<u8> {
 /// `OK` with a version.
 pub(crate) fn version(number: u64) -> Vec<u8> {
     response(Status::Ok, &number.to_le_bytes())
-}
-
-/// An address without a listener: its port was free a moment ago.
-pub(crate) fn dead_endpoint() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
-    listener.local_addr().expect("a bound listener has an address").to_string()
 }

@@ -125,7 +125,7 @@ fn a_watch_skips_nodes_that_are_dead_old_busy_or_hung() {
     writer.set(b"p/a", b"1").expect("a leader");
     let old = refusing(Status::BadRequest);
     let busy = refusing(Status::Busy);
-    let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let hung = apexkv_kit::ports::listener();
     let endpoints = [
         &dead_endpoint(),
         &old.endpoint,

@@ -58,7 +58,7 @@ pub(crate) fn key_lines(text: &str) -> Vec<Value> {
 }
 
 pub(crate) fn listen() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let listener = apexkv_kit::ports::listener();
     let address = listener.local_addr().expect("it is bound").to_string();
     (listener, address)
 }

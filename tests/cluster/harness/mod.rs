@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `node` | one process: start, kill, pause, inspect |
 //! | `other_user` | running the server as another user |
-//! | `ports` | unused port numbers, and a limit on concurrent clusters |
+//! | `permit` | a limit on concurrent clusters |
 //! | `proxy` | links between nodes that a test can partition or throttle |
 //! | `ledger` | writers, and a check that their acknowledged writes survive |
 //! | `files` | corrupting and copying files |
@@ -17,7 +17,7 @@ pub(crate) mod files;
 pub(crate) mod ledger;
 pub(crate) mod node;
 pub(crate) mod other_user;
-mod ports;
+mod permit;
 pub(crate) mod proxy;
 pub(crate) mod raw;
 pub(crate) mod redis;
@@ -25,10 +25,11 @@ pub(crate) mod small_disk;
 pub(crate) mod tool;
 
 use self::node::{Node, NodeStatus, TIMEOUT};
-use self::ports::{ClusterPermit, PortBlock};
+use self::permit::ClusterPermit;
 use apexkv_client::tls::Tls;
 use apexkv_client::user::read_secret;
 use apexkv_client::{Client, Error, MemberRequest};
+use apexkv_kit::ports::PortBlock;
 use std::path::Path;
 use std::process::Command;
 use std::thread;

@@ -5,7 +5,7 @@ use crate::harness::Cluster;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -55,7 +55,7 @@ struct ProxyState {
 impl Proxy {
     /// Starts proxying connections to `target`.
     pub(crate) fn start(target: String) -> Proxy {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
+        let listener = apexkv_kit::ports::listener();
         let address = listener.local_addr().expect("a bound listener has an address").to_string();
         let shared = Arc::new(ProxyState::default());
         let accepting = shared.clone();

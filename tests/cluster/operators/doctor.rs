@@ -100,7 +100,7 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     assert_says(&run_doctor(node), &[&other]);
     drop(taken);
 
-    let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let taken = apexkv_kit::ports::listener();
     let (port, flags) = (taken.local_addr().expect("bound").to_string(), node.flags.len());
     node.flags.extend(["--listen-redis", &port, "--tls-dir", "absent"].map(str::to_owned));
     node.peers.push("127.0.0.1:1".to_owned());

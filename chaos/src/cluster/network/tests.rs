@@ -5,7 +5,7 @@ const SHORT_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns a network of two nodes and a connection through it, from the first node to the second.
 fn connected() -> (Network, TcpStream, TcpStream, TcpListener) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let listener = apexkv_kit::ports::listener();
     let peers = ["127.0.0.1:1".to_owned(), listener.local_addr().expect("bound").to_string()];
     let network = Network::start(&peers).expect("free ports");
     let (near, far) = connect(&network, &listener);

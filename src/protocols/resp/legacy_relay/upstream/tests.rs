@@ -2,7 +2,6 @@ use super::*;
 use crate::raft::NodeId;
 use crate::service::users::Users;
 use std::io::Write;
-use std::net::TcpListener;
 use std::thread;
 
 struct NoLeader;
@@ -20,7 +19,7 @@ impl NodeView for NoLeader {
 fn the_leader_learns_which_clients_are_exposed() {
     let client = Principal::new(&Arc::new(Users::new(None, true)), ClientIdentity::Anonymous);
     for (is_exposed, word) in [(false, "RELAY"), (true, "RELAY-OPEN")] {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let listener = apexkv_kit::ports::listener();
         let leader = listener.local_addr().expect("an address").to_string();
         let mut expected = Vec::new();
         put_request(&mut expected, ["APEXKV", word, "2"].map(str::as_bytes));
