@@ -21,7 +21,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record bench-stability bench-archive scale-test chart-test help-all
+.PHONY: differential differential-build record bench-stability bench-archive scale-test chart-test help-all sanitize sanitize-quick
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -48,6 +48,8 @@ help-all:
 	@echo '  test               run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target'
 	@echo '  lint               only the format and the lints'
 	@echo '  proof              make test and make differential; the long tests try all their cases instead of a sample'
+	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
+	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
 	@echo '  root-test          the tests that need root'
 	@echo '  upgrade-test       build the releases 0.3.0, 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo '  manual-test        run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
@@ -66,7 +68,7 @@ help-all:
 	@echo '                     with READ_LEASES=1 read leases are on, with PIPELINES=1 clients forward pipelines'
 	@echo '                     with LARGE=1 entries are applied in tiny parts'
 	@echo '  model              visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
-	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
+	@echo '  fuzz               fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), with AddressSanitizer; TARGET=all takes one after another'
 	@echo '  bugbank            inject known bugs and show which test catches each'
 	@echo
 	@echo 'Test with other programs:'
@@ -275,17 +277,32 @@ model: cargo
 # In the target `commands`, the server outlives each input; what its threads hold may look like a leak.
 TARGET ?= all
 FUZZ_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))/fuzz
-FUZZ_TARGETS := commands client_frames redis_requests sealed_requests peer_frames handshake segments slots state_files core_messages \
-	change_files etcd_frames etcd_gateway etcd_messages
+FUZZ_TARGETS := $(sort $(notdir $(wildcard tests/fuzz/corpus/*)))
+SANITIZED_CARGO = CARGO='$(CARGO)' tests/sanitize/cargo.sh
+COVERAGE := -Cpasses=sancov-module $(addprefix -Cllvm-args=-sanitizer-coverage-,level=4 inline-8bit-counters pc-table trace-compares)
 fuzz: cargo
-	@$(CARGO) +nightly fuzz --version >/dev/null || { echo 'make: fuzzing needs a nightly compiler and cargo-fuzz:' \
-	'rustup toolchain install nightly && cargo install cargo-fuzz' >&2; exit 1; }
 	@for target in $(if $(filter all,$(TARGET)),$(FUZZ_TARGETS),$(TARGET)); do \
+	test -d tests/fuzz/corpus/$$target || { echo 'make: TARGET is all, or some of: $(FUZZ_TARGETS)' >&2; exit 1; }; \
 	mkdir -p $(FUZZ_DIR)/corpus/$$target $(FUZZ_DIR)/found/$$target && \
-	$(CARGO) +nightly fuzz run --fuzz-dir tests/fuzz --target-dir $(FUZZ_DIR)/build $$target \
-	$(FUZZ_DIR)/corpus/$$target tests/fuzz/corpus/$$target -- -max_total_time=$(or $(SECONDS),60) -max_len=8192 -timeout=10 \
+	APEXKV_FUZZ_TARGET=$$target RUSTFLAGS='--cfg fuzzing $(COVERAGE)' ASAN_OPTIONS=detect_leaks=1:leak_check_at_exit=0 \
+	$(SANITIZED_CARGO) run --manifest-path tests/fuzz/Cargo.toml --target-dir $(FUZZ_DIR)/build -- \
+	$(or $(INPUT),$(FUZZ_DIR)/corpus/$$target tests/fuzz/corpus/$$target) -max_total_time=$(or $(SECONDS),60) -max_len=8192 -timeout=10 \
 	$$([ $$target = commands ] && echo -malloc_limit_mb=384 -detect_leaks=0 || echo -malloc_limit_mb=64) \
-	-artifact_prefix=$(FUZZ_DIR)/found/$$target/ $(ARGS) || exit 1; done
+	-print_funcs=0 -artifact_prefix=$(FUZZ_DIR)/found/$$target/ $(ARGS) || exit 1; done
+
+# The tests that reach C or unsafe code. They use the system's allocator, in which a sanitizer sees each block.
+SANITIZED_TESTS := lua:: script etcd::transport etcd::fuzzing fuzz_internal storage::disk runtime::
+sanitize: cargo
+	APEXKV_TEST_LUA_STRESS=1 APEXKV_SCRIPTS=$(or $(SCRIPTS),1000) CARGO_PROFILE_DEV_OPT_LEVEL=0 $(SANITIZED_CARGO) test -p apexkv \
+	--target-dir $(BUILD)/sanitize --no-fail-fast --lib --test client_port -- $(or $(ONLY),$(SANITIZED_TESTS))
+
+# It runs the program that `make test` builds. Optimised code gives false reports of uninitialised values.
+VALGRIND := valgrind --quiet --error-exitcode=1 --exit-on-first-error=yes --undef-value-errors=no --fair-sched=yes
+QUICKLY_SANITIZED_TESTS := lua::tests::stress etcd::transport::tests::grpc storage::disk::mapping --skip finalizers
+sanitize-quick: cargo
+	@command -v valgrind >/dev/null || { echo 'make: this needs valgrind; make sanitize does not' >&2; exit 1; }
+	APEXKV_SCRIPTS=$(or $(SCRIPTS),30) $(CARGO) test --workspace --lib --config 'target."cfg(unix)".runner="$(VALGRIND)"' -- \
+	--quiet --test-threads 1 $(or $(ONLY),$(QUICKLY_SANITIZED_TESTS))
 
 # In a namespace of its own even as root, so that no mount outlives it.
 fulldisk: cargo

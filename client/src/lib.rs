@@ -34,6 +34,8 @@ mod clock;
 mod connection;
 mod endpoint;
 mod error;
+#[cfg(all(any(test, fuzzing), feature = "backup-file", feature = "users"))]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod input;
 mod lease;

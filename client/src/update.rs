@@ -98,7 +98,7 @@ impl Client {
 }
 
 /// Decodes the version and the result of an UPDATE.
-fn decode_computed(status: Status, payload: &[u8]) -> Result<(u64, u64), String> {
+pub(crate) fn decode_computed(status: Status, payload: &[u8]) -> Result<(u64, u64), String> {
     if status == Status::Ok
         && let Some((version, rest)) = payload.split_first_chunk()
         && let Some(number) = decode_u64(rest)

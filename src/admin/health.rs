@@ -33,7 +33,7 @@ pub(super) fn live(since_tick: Option<Duration>) -> HttpResponse {
 }
 
 /// The query parameters of `/readyz`.
-struct ReadyOptions<'a> {
+pub(super) struct ReadyOptions<'a> {
     excluded: Vec<&'a str>,
     wait: Duration,
     /// Number of voter failures that the cluster must be able to survive.
@@ -44,7 +44,7 @@ struct ReadyOptions<'a> {
 impl ReadyOptions<'_> {
     /// Ignores unknown parameters, because load balancers add their own. A misspelt `failure-tolerance` is an error: a
     /// 200 without that check would tell the operator that a restart is safe.
-    fn parse(query: &Query) -> Result<ReadyOptions<'_>, String> {
+    pub(super) fn parse(query: &Query) -> Result<ReadyOptions<'_>, String> {
         let excluded: Vec<&str> = query.values("exclude").flat_map(|names| names.split(',')).collect();
         if let Some(unknown) = excluded.iter().find(|name| !CHECKS.iter().any(|(check, _)| check == *name)) {
             return Err(format!(

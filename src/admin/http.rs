@@ -199,7 +199,7 @@ impl HttpConnection {
 
 /// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing
 /// or is too slow.
-fn read_head(stream: &mut impl Read) -> Option<std::result::Result<HttpRequest, HttpResponse>> {
+pub(super) fn read_head(stream: &mut impl Read) -> Option<std::result::Result<HttpRequest, HttpResponse>> {
     let mut head = vec![0; HEAD_BYTES_MAX];
     let mut filled = 0;
     loop {

@@ -485,5 +485,7 @@ fn described_default(arg: &Arg) -> String {
     described.map_or("not set".to_owned(), |described| format!("default: {described}"))
 }
 
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 #[cfg(test)]
 mod tests;

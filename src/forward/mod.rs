@@ -26,6 +26,8 @@ pub(crate) mod batch;
 pub(crate) mod call;
 pub(crate) mod forwarder;
 mod frames;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 pub(crate) mod inbound;
 mod inquiry;
 mod link;

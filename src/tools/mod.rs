@@ -32,6 +32,8 @@ mod doctor;
 mod dump;
 mod export;
 mod forget;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod manual;
 mod output;
 mod restore;

@@ -1,4 +1,4 @@
-//! The target `commands` above feature level 1, as cargo-fuzz runs it. Only code in the library can set the level, so
+//! The target `commands` above feature level 1, as libFuzzer runs it. Only code in the library can set the level, so
 //! this is one of its unit tests. Other tests share the process, so it does not measure memory.
 #![allow(dead_code, reason = "the test binary `fuzz` uses the rest of these modules")]
 #![allow(clippy::duplicate_mod, reason = "the tests of the etcd port have their own copy of `random`")]

@@ -3,11 +3,12 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `targets` | the entry points, also compiled into the cargo-fuzz binaries |
+//! | `targets` | the entry points, also compiled into `fuzzer.rs` |
 //! | `corpus` | the valid inputs that seed the corpus, and the replay of all its files |
 //! | `properties`, `random` | random inputs: arbitrary bytes, mutated corpus files, mutated data directories |
 //!
-//! The targets of the etcd port are unit tests, in `src/protocols/etcd/fuzzing`.
+//! Targets that need private items are unit tests: see `internal.rs`, `src/protocols/etcd/fuzzing`, and the modules
+//! named `fuzzing` in the client.
 
 mod corpus;
 mod properties;

@@ -11,7 +11,7 @@
 //! after entry N.**
 
 mod frames;
-mod requests;
+pub(crate) mod requests;
 mod series;
 
 pub use frames::{ChangeReader, Damage, Frame, file_header};

@@ -30,7 +30,7 @@ pub enum Fetched {
     Diverged,
 }
 
-fn decode(status: Status, payload: &[u8]) -> Result<(Fetched, Option<OpenedBackup>), String> {
+pub(crate) fn decode(status: Status, payload: &[u8]) -> Result<(Fetched, Option<OpenedBackup>), String> {
     match payload {
         [CHANGES_OPEN, fields @ ..] if fields.len() >= 69 => {
             let opened = decode_opened(status, &fields[..48])?;

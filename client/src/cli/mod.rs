@@ -46,7 +46,7 @@ mod shell;
 mod signals;
 mod status;
 mod transaction;
-mod transfer;
+pub(crate) mod transfer;
 mod users;
 mod values;
 mod watch;

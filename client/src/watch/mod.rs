@@ -10,7 +10,7 @@
 mod mirror;
 mod stream;
 mod watcher;
-mod wire;
+pub(crate) mod wire;
 
 pub use mirror::{Changes, Event, Snapshot};
 pub(crate) use stream::Stream;

@@ -31,28 +31,28 @@ pub(crate) enum WatchMessage {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Position {
+pub(crate) struct Position {
     key: Vec<u8>,
     flags: u8,
     /// 0 until a node has told it.
-    pub(super) cluster: u128,
+    pub(crate) cluster: u128,
     /// All changes up to this revision have been returned.
-    pub(super) seen: u64,
+    pub(crate) seen: u64,
     /// The revision and the items of an incomplete state.
     pages: Option<(u64, Vec<WatchItem>)>,
 }
 
 impl Position {
-    pub(super) fn new(key: &[u8], flags: u8, seen: u64) -> Position {
+    pub(crate) fn new(key: &[u8], flags: u8, seen: u64) -> Position {
         Position { key: key.to_vec(), flags, seen, ..Position::default() }
     }
 
-    pub(super) fn ends_after_state(&self) -> bool {
+    pub(crate) fn ends_after_state(&self) -> bool {
         self.flags & WATCH_STATE_ONLY != 0
     }
 
     /// Appends the request that starts the watch here.
-    pub(super) fn request(&mut self, frame: &mut Vec<u8>, request_id: u64) {
+    pub(crate) fn request(&mut self, frame: &mut Vec<u8>, request_id: u64) {
         self.pages = None;
         let value: [&[u8]; 3] = [&[self.flags], &self.cluster.to_le_bytes(), &self.seen.to_le_bytes()];
         encode_raw_request(frame, WATCH, &self.key, &value, Extension { request_id, ..Extension::default() });
@@ -60,7 +60,7 @@ impl Position {
 
     /// Takes the payload of an `OK`. Returns `None` for a page that is not the last. After an error, the position is
     /// unchanged.
-    pub(super) fn advance(&mut self, mut payload: &[u8]) -> Result<Option<WatchMessage>, String> {
+    pub(crate) fn advance(&mut self, mut payload: &[u8]) -> Result<Option<WatchMessage>, String> {
         let length = payload.len();
         let malformed = || format!("a malformed WATCH response of {length} bytes");
         let (kind, cluster, revision) = header(&mut payload).ok_or_else(malformed)?;

@@ -18,7 +18,7 @@ mod listing;
 mod names;
 mod reader;
 mod scope;
-mod text;
+pub(super) mod text;
 mod value;
 
 use crate::admin::browse::reader::{Reader, ViewResult};

@@ -7,7 +7,7 @@ use std::fmt::Write;
 /// No escaped text contains this escape.
 pub(super) const CUT: &str = "\\#";
 
-pub(super) fn escape(bytes: &[u8]) -> String {
+pub(crate) fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -54,7 +54,7 @@ pub(super) fn whole_characters(bytes: &[u8]) -> &[u8] {
 }
 
 /// The inverse of [`escape`]. Also returns what follows [`CUT`]. A backslash that starts no escape stands for itself.
-pub(super) fn unescape(text: &str) -> (Vec<u8>, Option<&str>) {
+pub(crate) fn unescape(text: &str) -> (Vec<u8>, Option<&str>) {
     let mut bytes = Vec::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('\\') {

@@ -9,6 +9,8 @@ mod cmsgpack;
 mod convert;
 mod engine;
 mod frame;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod host;
 mod library;
 mod memory;

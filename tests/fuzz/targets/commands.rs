@@ -1,7 +1,7 @@
 //! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other
 //! nodes are missing.
 //!
-//! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while cargo-fuzz
+//! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while libFuzzer
 //! and the library's unit tests (`../levels.rs`) run it at level 2 and at the highest.
 
 use super::client::NoCluster;

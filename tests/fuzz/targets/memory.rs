@@ -6,7 +6,7 @@ use peak_alloc::PeakAlloc;
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 /// Runs `work`, and panics if its peak allocation exceeds the previous usage by more than `limit` bytes.
-pub(super) fn bounded<T>(limit: usize, work: impl FnOnce() -> T) -> T {
+pub(crate) fn bounded<T>(limit: usize, work: impl FnOnce() -> T) -> T {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
     let done = work();

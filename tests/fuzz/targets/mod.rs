@@ -1,6 +1,6 @@
 //! The fuzz targets. Each takes arbitrary bytes, passes them to production code as a socket or a disk would, and checks
 //! three invariants: nothing panics, accepted input survives a round trip through its encoding, and memory stays
-//! proportional to the input. The property tests, the corpus replay and the cargo-fuzz binaries all call only these
+//! proportional to the input. The property tests, the corpus replay and `make fuzz` all call only these
 //! functions.
 //!
 //! | target | input | memory limit |
@@ -38,7 +38,7 @@ mod generator;
 #[path = "../../raft/host.rs"]
 mod host;
 mod inputs;
-mod memory;
+pub(crate) mod memory;
 pub(crate) mod peer;
 mod repair;
 pub(crate) mod session;

@@ -2,12 +2,14 @@
 //!
 //! | module | provides |
 //! |---|---|
+//! | [`corpus`] | the replay of a fuzz target's inputs |
 //! | [`ports`] | listeners, dead endpoints and the ports of clusters |
 //! | [`redis`] | a Redis client |
 //! | [`resp`] | requests and replies as bytes, and replies with all their details |
 //! | `settings` | the seed of a random test, and the length of a long one |
 //! | `wait` | polling for a condition |
 
+pub mod corpus;
 pub mod ports;
 pub mod redis;
 pub mod resp;

@@ -20,6 +20,8 @@ mod etcd;
 mod export;
 mod file;
 mod format;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod import;
 mod json;
 mod loader;

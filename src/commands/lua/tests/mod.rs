@@ -286,7 +286,7 @@ fn a_script_leaves_nothing_in_the_libraries() {
         "rawset(cmsgpack, 'pack', 1)",
         "local _, copy = pairs(bit) copy.band = nil",
         "local _, copy = pairs(_G) copy.struct = nil",
-        "local t = {('a'):rep(2^24), ('c'):rep(24 * 2^20)} pcall(string.gsub, 'a', 'a', function() error(t) end)",
+        "local t = {('a'):rep(2^24), ('c'):rep(22 * 2^20)} pcall(string.gsub, 'a', 'a', function() error(t) end)",
     ];
     let probe = "local large = #('b'):rep(30 * 2^20) / (30 * 2^20)
         return #cjson.encode(cjson.decode('[[1.25]]')) + #cmsgpack.pack(1) + bit.band(1) + struct.size('b') + large";

@@ -1,5 +1,5 @@
 //! The fuzz targets of the etcd port. They need its internals, so they are here and not in `tests/fuzz/targets`; their
-//! corpus and their cargo-fuzz binaries are in `tests/fuzz`. Nothing may panic, and memory stays within the limit of
+//! corpus is in `tests/fuzz`. Nothing may panic, and memory stays within the limit of
 //! [`TARGETS`]. That does not count what nghttp2 allocates, which libFuzzer's own limits do.
 //!
 //! | target | input | also checks |

@@ -31,7 +31,7 @@ const PRIORITY: u8 = 0x20;
 const INITIAL_WINDOW_SIZE: u8 = 4;
 
 #[derive(Debug)]
-pub(super) enum CallError {
+pub(in crate::cli::transfer) enum CallError {
     /// The connection cannot be used any more.
     Io(io::Error),
     /// The reply is longer than the caller accepts. The connection cannot be used any more.
@@ -46,7 +46,7 @@ impl From<io::Error> for CallError {
     }
 }
 
-pub(super) struct Channel {
+pub(in crate::cli::transfer) struct Channel {
     socket: Socket,
     scheme: &'static str,
     authority: String,
@@ -111,7 +111,7 @@ fn skip_string(block: &mut &[u8]) -> Option<()> {
 }
 
 impl Channel {
-    pub(super) fn new(socket: Socket, authority: &str, has_tls: bool) -> Channel {
+    pub(in crate::cli::transfer) fn new(socket: Socket, authority: &str, has_tls: bool) -> Channel {
         let mut channel = Channel {
             socket,
             scheme: if has_tls { "https" } else { "http" },
@@ -138,7 +138,7 @@ impl Channel {
 
     /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's
     /// window.
-    pub(super) fn call(
+    pub(in crate::cli::transfer) fn call(
         &mut self,
         path: &str,
         token: Option<&str>,

@@ -1,6 +1,6 @@
 //! Copies the keys of a running etcd, all from one revision. A key with a lease gets the time left on it as a TTL.
 
-mod grpc;
+pub(super) mod grpc;
 mod messages;
 mod session;
 

@@ -5,30 +5,30 @@ const PIECE_BYTES_MAX: u64 = 1 << 20;
 const PIECE_BYTES_MIN: u64 = 64 << 10;
 
 /// The reply to INFO, or the error with which it was refused.
-pub(super) struct Info(pub(super) Result<String, String>);
+pub(in crate::cli::transfer) struct Info(pub(in crate::cli::transfer) Result<String, String>);
 
 impl Info {
     fn lines(&self) -> std::str::Lines<'_> {
         self.0.as_deref().unwrap_or_default().lines()
     }
 
-    pub(super) fn field(&self, name: &str) -> Option<&str> {
+    pub(in crate::cli::transfer) fn field(&self, name: &str) -> Option<&str> {
         self.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
     }
 
-    pub(super) fn number(&self, name: &str) -> Option<u64> {
+    pub(in crate::cli::transfer) fn number(&self, name: &str) -> Option<u64> {
         self.field(name)?.parse().ok()
     }
 
     /// Whether a hash has fields that expire, which Redis 7.4 and Valkey 9 count for each database.
-    pub(super) fn has_field_ttls(&self) -> bool {
+    pub(in crate::cli::transfer) fn has_field_ttls(&self) -> bool {
         let databases = self.lines().filter(|line| line.starts_with("db"));
         let mut counts = databases.flat_map(|line| line.split(',')).filter_map(|count| count.split_once('='));
         counts.any(|(name, count)| matches!(name, "subexpiry" | "keys_with_volatile_items") && count != "0")
     }
 
     /// Returns the databases that have keys, if the server lists them.
-    pub(super) fn databases(&self) -> Option<Vec<u32>> {
+    pub(in crate::cli::transfer) fn databases(&self) -> Option<Vec<u32>> {
         let number = |line: &str| {
             let (number, counts) = line.strip_prefix("db")?.split_once(':')?;
             if counts.starts_with("keys=0,") { None } else { number.parse().ok() }
@@ -37,7 +37,7 @@ impl Info {
     }
 
     /// Returns how many bytes to ask for at a time. Replies that wait to be sent count against `maxmemory`.
-    pub(super) fn piece_bytes(&self) -> usize {
+    pub(in crate::cli::transfer) fn piece_bytes(&self) -> usize {
         let limit = self.number("maxmemory").filter(|limit| *limit > 0).unwrap_or(u64::MAX);
         let spare = limit.saturating_sub(self.number("used_memory").unwrap_or(0));
         (spare / 8).clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX) as usize

@@ -3,7 +3,7 @@
 
 mod cursor;
 mod databases;
-mod info;
+pub(super) mod info;
 mod pieces;
 mod server;
 mod sizes;
