@@ -16,7 +16,9 @@ const HINT_MEMORY_DIVISOR: u64 = 16;
 /// Buffers hints and loads their keys in rounds.
 pub(in crate::storage) struct Loader<'a> {
     store: &'a Store,
-    hints: Vec<(u32, Hint)>,
+    hints: Vec<Hint>,
+    /// The number of the file of each hint.
+    files: Vec<u32>,
     bytes: u64,
     max_bytes: u64,
     /// Number of rounds loaded so far.
@@ -26,13 +28,14 @@ pub(in crate::storage) struct Loader<'a> {
 impl<'a> Loader<'a> {
     pub(in crate::storage) fn new(store: &'a Store) -> Loader<'a> {
         let max_bytes = HINT_BUFFER_BYTES.min(system::memory() / HINT_MEMORY_DIVISOR);
-        Loader { store, hints: Vec::new(), bytes: 0, max_bytes, rounds: 0 }
+        Loader { store, hints: Vec::new(), files: Vec::new(), bytes: 0, max_bytes, rounds: 0 }
     }
 
     pub(in crate::storage) fn add(&mut self, segment: &Arc<Segment>, hint: Hint) {
         self.store.register_segment(Arc::clone(segment));
         self.bytes += hint.bytes() as u64;
-        self.hints.push((segment.id(), hint));
+        self.hints.push(hint);
+        self.files.push(segment.id());
         if self.bytes > self.max_bytes {
             self.load(0);
         }
@@ -46,8 +49,10 @@ impl<'a> Loader<'a> {
     }
 
     fn load(&mut self, more: usize) {
-        self.store.load(hint::newest(&self.hints).map(|(segment, key)| index_entry(segment, key)), more);
-        self.hints = Vec::new();
+        let keys = hint::newest(&self.hints).map(|(place, key)| index_entry(self.files[place.hint as usize], key));
+        self.store.load(keys, more);
+        self.hints.clear();
+        self.files.clear();
         self.bytes = 0;
         self.rounds += 1;
     }

@@ -4,6 +4,14 @@ use crate::storage::files::identity::{BootstrapRecord, InitialMember};
 use crate::storage::files::record::Operation;
 use crate::storage::files::segment::Segment;
 
+fn encode(header: &SegmentHeader, log: &HintLog, keys: &[HintKey<'_>]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for key in keys {
+        key.encode(&mut encoded);
+    }
+    super::encode(header, log, encoded)
+}
+
 fn header(id: u32) -> SegmentHeader {
     SegmentHeader { cluster: 1, node: 2, id, length: 1 << 20, seed: 3, data: false, has_marker: false }
 }
@@ -88,16 +96,16 @@ fn the_hint_encoding_matches_the_golden_bytes() {
 
 #[test]
 fn merging_hints_yields_the_newest_version_of_each_key() {
-    let hint = |id, keys: &[HintKey<'_>]| {
-        (id, Hint::decode(encode(&header(id), &log(), keys), &header(id)).expect("just encoded"))
-    };
+    let hint =
+        |id, keys: &[HintKey<'_>]| Hint::decode(encode(&header(id), &log(), keys), &header(id)).expect("just encoded");
     let hints = [
         hint(1, &[key(b"a", 10, Some(1)), key(b"b", 11, Some(1)), key(b"d", 12, Some(1))]),
         hint(2, &[key(b"b", 12, None), key(b"c", 13, Some(2))]),
         hint(3, &[key(b"a", 13, Some(3))]),
     ];
-    let found: Vec<_> = newest(&hints).map(|(segment, key)| (segment, key.key, key.value_bytes)).collect();
+    let found: Vec<_> = newest(&hints).map(|(place, key)| (place.hint + 1, key.key, key.value_bytes)).collect();
     assert_eq!(found, [(3, &b"a"[..], Some(3)), (2, b"b", None), (2, b"c", Some(2)), (1, b"d", Some(1))]);
+    assert!(newest(&hints).all(|(place, key)| place.key(&hints) == key));
     assert_eq!(newest(&[]).count(), 0);
 }
 
