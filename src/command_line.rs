@@ -4,12 +4,13 @@
 use crate::config::preflight;
 use crate::config::sources::{Settings, misspelt_variables};
 use crate::error::{Error, Result};
-use crate::runtime::{log_output, slow};
+use crate::runtime::{allocator, log_output, slow};
 use crate::{server, tools};
 use std::io::Write;
 
 /// Runs `apexkv` with this process's arguments and environment, and returns the exit code.
 pub fn main() -> i32 {
+    allocator::configure();
     if let Some(code) = tools::run_if_named() {
         return code;
     }

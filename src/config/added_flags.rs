@@ -4,7 +4,7 @@
 use crate::config::help;
 use crate::config::{Config, Flags, is_loopback, is_wildcard, parse_duration, parse_size, split_address};
 use crate::error::{Error, Result};
-use crate::runtime::system;
+use crate::runtime::memory;
 use crate::storage::index::history::HISTORY_BYTES;
 use apexkv_client::input;
 use clap::{Args, Command, CommandFactory, ValueEnum};
@@ -204,7 +204,7 @@ impl AddedFlags {
 
     pub(super) fn history_bytes(&self) -> u64 {
         let (bytes, divisor) = if self.listen_etcd.is_some() { ETCD_HISTORY } else { PLAIN_HISTORY };
-        self.history_bytes.unwrap_or_else(|| bytes.min(system::memory() / divisor))
+        self.history_bytes.unwrap_or_else(|| bytes.min(memory::size() / divisor))
     }
 
     /// Checks these flags against the others.

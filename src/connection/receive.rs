@@ -29,8 +29,8 @@ const REQUESTS_MAX: usize = 1024;
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
 
 const OVERSIZED: &str = "the frame's lengths are over this server's limits; the connection is closed";
-const NO_MEMORY: &str = "other clients' unfinished requests have used up the receive memory; the connection is closed; \
-                         try again later, or with smaller values";
+const NO_MEMORY: &str = "the node has too little receive memory left for this request; the connection is closed; try \
+                         again later or with smaller values, or give the node more memory";
 
 /// Chooses the protocol from the first byte of a connection, which is `None` before any has arrived. Returns `None` to
 /// close the connection.

@@ -13,6 +13,7 @@ use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
+use crate::runtime::memory::{self, Claim};
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crossbeam_channel::Sender;
@@ -87,12 +88,17 @@ impl Port {
         let wakes = self.host.watches().map_or(0, |watches| watches.descriptors())
             + self.etcd_metrics.connections.get() as usize;
         let descriptors = self.descriptors.saturating_sub(wakes);
+        let count = self.connections.count();
+        // Clients on this machine may take more, so that an operator can still connect.
+        let claim = if address.is_loopback() { Claim::Buffer } else { Claim::Client };
+        let lacks_memory = memory::must_yield(count * CONNECTION_STACK) && memory::free(claim) < memory::floor();
+        let affordable = if lacks_memory { count } else { usize::MAX };
         let rules = SlotPolicy {
-            slots: limits.connections_max.min(descriptors),
+            slots: limits.connections_max.min(descriptors).min(affordable),
             idle_min: limits.idle_time,
             members: &members,
         };
-        if rules.has_plenty(self.connections.count()) {
+        if rules.has_plenty(count) {
             return true;
         }
         let open = self.connections.all();

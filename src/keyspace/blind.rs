@@ -8,10 +8,10 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
-use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, ENTRY_BYTES_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
+use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
 use crate::service::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
-use crate::storage::files::record::{Change, MAX_BODY, MAX_LARGE_BODY, Operation, encode_operations};
+use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
 
 /// A write that was just encoded.
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl WriteSize {
     /// Checks a write of the executor.
     pub(crate) fn check_at_level(&self, level: u32) -> Result<(), Stop> {
         if Feature::LargeEntries.is_available_at(level) {
-            if self.record_bytes <= ENTRY_BYTES_MAX { Ok(()) } else { Err(entry_too_large()) }
+            if self.record_bytes <= entry_bytes_max() { Ok(()) } else { Err(entry_too_large()) }
         } else if Feature::BulkRecords.is_available_at(level) {
             self.check_bulk()
         } else {
@@ -182,10 +182,12 @@ impl WriteSize {
 }
 
 pub(crate) fn entry_too_large() -> Stop {
-    let limit = MAX_LARGE_BODY >> 20;
+    let limit = entry_bytes_max().div_ceil(1 << 20);
+    let step_mb = limit / 2;
+    let step_thousands = 250 * limit / 80;
     Stop::beyond_limit(format_args!(
         "too many bytes for one transaction: its changes may take {limit} MiB in the log; work in steps of at most \
-         250,000 keys or elements, or 40 MB"
+         {step_thousands},000 keys or elements, or {step_mb} MB"
     ))
 }
 

@@ -1,14 +1,21 @@
-//! Holds one run of a command, transaction or script to `--command-time` and `--command-memory`.
+//! Holds one run of a command, transaction or script to `--command-time` and `--command-memory`, and to the node's
+//! free memory.
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::stop::Stop;
+use crate::runtime::memory::{self, Claim};
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
 use crate::service::session::SharedState;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// The clock is read once for this many steps. A step is a visit of a key or an element, or a copy of some bytes.
 const STEPS_PER_CHECK: usize = 1_024;
 const BYTES_PER_STEP: usize = 1 << 10;
+
+/// A run may take this much in any shortage, so that the scripts of queue workers go on. The garbage of earlier
+/// scripts counts against it.
+const GUARANTEED_BYTES: usize = 8 << 20;
 
 const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SSCAN and ZSCAN";
 
@@ -38,6 +45,8 @@ pub(crate) struct Meter {
     /// Steps since the clock was read.
     steps: usize,
     memory_limit: usize,
+    /// Whether the last [`Meter::allowance`] was below `memory_limit`.
+    is_node_short: Cell<bool>,
     /// Bytes that outlast a command: keys, changes, messages, the replies of a MULTI, and the heap of a script.
     held: usize,
     /// Bytes that the current command works with.
@@ -51,6 +60,7 @@ impl Meter {
             budget: None,
             steps: 0,
             memory_limit: shared.limits.command_memory,
+            is_node_short: Cell::new(false),
             held: 0,
             working: 0,
         }
@@ -58,7 +68,7 @@ impl Meter {
 
     /// Forgets the time and the memory of a run that has been undone.
     pub(crate) fn restart(&mut self) {
-        *self = Meter { budget: None, steps: 0, held: 0, working: 0, ..*self };
+        *self = Meter { budget: None, steps: 0, held: 0, working: 0, is_node_short: Cell::new(false), ..*self };
     }
 
     /// Counts visits, and bytes that are in use until the current command ends.
@@ -90,16 +100,30 @@ impl Meter {
         self.held = self.held.saturating_sub(bytes);
     }
 
+    /// Returns the bytes that the run may take in all. They never exceed the memory that is still free, because the
+    /// run's entry or reply is another copy.
+    fn allowance(&self) -> usize {
+        let affordable = memory::free(Claim::Client).max(GUARANTEED_BYTES);
+        self.is_node_short.set(affordable < self.memory_limit);
+        affordable.min(self.memory_limit)
+    }
+
     pub(crate) fn memory_left(&self) -> usize {
-        self.memory_limit.saturating_sub(self.held + self.working)
+        self.allowance().saturating_sub(self.held + self.working)
     }
 
     fn check_room(&self, bytes: usize) -> Result<(), Stop> {
-        if bytes > self.memory_left() { Err(self.out_of_memory()) } else { Ok(()) }
+        let is_guaranteed = bytes.saturating_add(self.held + self.working) <= self.memory_limit.min(GUARANTEED_BYTES);
+        if is_guaranteed || bytes <= self.memory_left() { Ok(()) } else { Err(self.out_of_memory()) }
     }
 
     /// Returns the error that ends a run that needs more than [`Meter::memory_left`].
     pub(crate) fn out_of_memory(&self) -> Stop {
+        if self.is_node_short.get() {
+            return Stop::beyond_limit(format_args!(
+                "the command needs more memory than the node has free; give the nodes more memory, {IN_STEPS}"
+            ));
+        }
         let limit = self.memory_limit >> 20;
         Stop::beyond_limit(format_args!("the command needs more than {limit} MiB; raise --command-memory, {IN_STEPS}"))
     }

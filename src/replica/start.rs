@@ -65,6 +65,19 @@ impl Default for Limits {
     }
 }
 
+impl Limits {
+    /// The defaults, with the queues of records scaled to the node's memory. One record of any size fits an empty queue.
+    pub(crate) fn scaled(scale: impl Fn(u64) -> u64) -> Limits {
+        let ample = Limits::default();
+        Limits {
+            stage_clients_bytes: scale(ample.stage_clients_bytes),
+            uncommitted_bytes: scale(ample.uncommitted_bytes),
+            stage_bytes: scale(ample.stage_bytes),
+            ..ample
+        }
+    }
+}
+
 /// Returns the core's state after recovery: term and vote, the terms of the log's entries, and the last index known to
 /// be committed.
 pub fn recovered(hard_state: HardState, log: &Log, commit: u64) -> Recovered {

@@ -5,12 +5,15 @@
 
 #![allow(unsafe_code)]
 
+use crate::runtime::memory;
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 /// No block of mimalloc is larger.
 const SMALL_BYTES_MAX: usize = 8 << 10;
+/// mimalloc reserves address space by the gigabyte and keeps it, so it is not used under a lower `ulimit`.
+const MIMALLOC_ULIMIT_MIN: u64 = 16 << 30;
 
 thread_local! {
     static FAVOURS_SPEED: Cell<bool> = const { Cell::new(false) };
@@ -18,7 +21,28 @@ thread_local! {
 
 /// Has the current thread take its small blocks from mimalloc. Any thread may free them.
 pub(crate) fn favour_speed() {
-    FAVOURS_SPEED.set(true);
+    FAVOURS_SPEED.set(memory::ulimit() >= MIMALLOC_ULIMIT_MIN);
+}
+
+/// Has the C library keep little freed memory. Call it before any thread is started.
+pub(crate) fn configure() {
+    #[cfg(target_env = "gnu")]
+    {
+        // By default, both thresholds rise with the largest block that was freed.
+        const THRESHOLD: i32 = 1 << 20;
+        const DEFAULT_ARENAS_PER_CPU: u64 = 8;
+        // Each arena keeps up to the threshold, and reserves address space in steps of 64 MiB.
+        let arenas = (memory::size() / (32 << 20)).min(memory::ulimit() / (512 << 20)).max(1);
+        // SAFETY: these calls take and return only numbers.
+        unsafe {
+            libc::mallopt(libc::M_MMAP_THRESHOLD, THRESHOLD);
+            libc::mallopt(libc::M_TRIM_THRESHOLD, THRESHOLD);
+            let cpus = libc::sysconf(libc::_SC_NPROCESSORS_ONLN).max(1) as u64;
+            if arenas < DEFAULT_ARENAS_PER_CPU * cpus {
+                libc::mallopt(libc::M_ARENA_MAX, arenas as i32);
+            }
+        }
+    }
 }
 
 /// The global allocator of the `apexkv` binary.
@@ -71,7 +95,9 @@ unsafe impl GlobalAlloc for Allocator {
 
 /// Returns freed memory to the operating system. Call it rarely: it can take tens of milliseconds.
 pub(crate) fn release_free_memory() {
-    mimalloc::collect(true);
+    if memory::ulimit() >= MIMALLOC_ULIMIT_MIN {
+        mimalloc::collect(true);
+    }
     // SAFETY: the call takes the allocator's locks, and touches no memory that is in use.
     #[cfg(target_env = "gnu")]
     unsafe {

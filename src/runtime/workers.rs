@@ -2,6 +2,7 @@
 //! unless one is already waking. A burst of quick tasks therefore costs few wake-ups, and below the maximum of threads
 //! a blocking task delays no other.
 
+use crate::runtime::memory;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::VecDeque;
@@ -61,7 +62,8 @@ impl<T: WorkerTask> WorkerPool<T> {
             return;
         }
         state.is_waking = self.wake.notify_one();
-        if !state.is_waking && state.threads < self.threads_max {
+        if !state.is_waking && state.threads < self.threads_max && !memory::must_yield(state.threads * CONNECTION_STACK)
+        {
             let workers = Arc::clone(self);
             // If no thread can be started, the tasks wait for a busy worker or for the next submission.
             let spawned = spawn_with_stack(CONNECTION_STACK, self.name, move || workers.work());

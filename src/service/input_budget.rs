@@ -1,7 +1,12 @@
 //! The input share of client memory. All receive buffers larger than [`FREE_BYTES`] draw from it, so that incomplete
 //! frames cannot exhaust the node's memory. When the budget is used up, only the oldest frame may grow. One frame
 //! therefore always completes, and usage exceeds the budget by at most one frame. This module only does the accounting.
+//!
+//! The budget shrinks with the node's free memory. A frame that does not fit even alone is refused after a short wait.
 
+use crate::runtime::memory::{self, Claim};
+use crate::service::fault::Fault;
+use crate::service::limits::ARGUMENT_OVERHEAD;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -10,6 +15,22 @@ use std::time::Instant;
 
 /// Buffers up to this size are not charged to the budget.
 pub(crate) const FREE_BYTES: usize = 64 << 10;
+/// A request exists so many times on its way: as input, as a record or a forwarded batch, and on a link.
+const COPIES: usize = 3;
+
+/// Whether the node has the memory to process `wanted` bytes of requests, of which `held` have been received.
+fn is_affordable(held: usize, wanted: usize) -> bool {
+    wanted <= memory::SMALL_BYTES || COPIES * wanted <= held + memory::free(Claim::Buffer)
+}
+
+/// Refuses a request whose many arguments would take more memory than the node has free.
+pub(crate) fn check_argument_count(count: usize) -> Result<(), Fault> {
+    let bytes = count * ARGUMENT_OVERHEAD;
+    if bytes <= memory::SMALL_BYTES || bytes <= memory::free(Claim::Buffer) {
+        return Ok(());
+    }
+    Err("the node has too little free memory for so many arguments; split the request, or add memory".into())
+}
 
 /// Identifies an incomplete frame, in the order in which frames first asked for memory. The oldest frame may exceed the
 /// budget, so no frame may later get a lower id: the two would deadlock.
@@ -48,14 +69,19 @@ impl InputBudget {
 
     /// Whether more than half of the budget is used. Buffers then release all memory that they do not need.
     pub(crate) fn is_scarce(&self) -> bool {
-        self.used.load(Relaxed) > self.bytes / 2
+        !self.fits(2 * self.used.load(Relaxed))
+    }
+
+    /// Whether all buffers together may take `total` bytes.
+    fn fits(&self, total: usize) -> bool {
+        total <= self.bytes && is_affordable(0, total)
     }
 
     /// Lets a buffer grow from `held` to `wanted` bytes if this leaves half of the budget free. Never waits.
     pub(crate) fn try_grow(&self, held: usize, wanted: usize) -> bool {
         let _frames = self.frames.lock();
         let used = self.used.load(Relaxed) - held + wanted;
-        let fits = used <= self.bytes / 2;
+        let fits = self.fits(2 * used);
         if fits {
             self.used.store(used, Relaxed);
         }
@@ -67,7 +93,8 @@ impl InputBudget {
     pub(crate) fn try_reserve(&self, bytes: usize) -> bool {
         let frames = self.frames.lock();
         let used = self.used.load(Relaxed);
-        let fits = frames.waiting.is_empty() && (used == 0 || used + bytes <= self.bytes);
+        let fits_alone = used == 0 && is_affordable(0, bytes);
+        let fits = frames.waiting.is_empty() && (fits_alone || self.fits(used + bytes));
         if fits {
             self.used.store(used + bytes, Relaxed);
         }
@@ -77,7 +104,7 @@ impl InputBudget {
     /// Lets the buffer of a large frame grow from `held` to `wanted` bytes, waiting for memory until `deadline`.
     /// Returns false on timeout. Assigns `id` if it is `None`; the frame counts as incomplete until
     /// [`InputBudget::complete`].
-    pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, deadline: Instant) -> bool {
+    pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, mut deadline: Instant) -> bool {
         let mut frames = self.frames.lock();
         if id.is_none() {
             frames.newest += 1;
@@ -87,6 +114,10 @@ impl InputBudget {
         frames.waiting.insert(frame, WaitingFrame { held, wanted, thread: std::thread::current() });
         self.serve(&mut frames);
         while frames.waiting.contains_key(&frame) {
+            if frames.incomplete.first() == Some(&frame) && !is_affordable(held, wanted) {
+                // All later frames wait behind this one.
+                deadline = deadline.min(Instant::now() + memory::WAIT_MAX);
+            }
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() || frames.closed {
                 frames.waiting.remove(&frame);
@@ -94,10 +125,16 @@ impl InputBudget {
                 self.serve(&mut frames);
                 return false;
             }
+            // No event announces free memory, so frames poll.
+            let is_next = frames.waiting.keys().next() == Some(&frame);
+            let pause = if is_next { memory::POLL_INTERVAL } else { 10 * memory::POLL_INTERVAL };
             drop(frames);
             // An unpark between the unlock and this call is not lost.
-            std::thread::park_timeout(left);
+            std::thread::park_timeout(left.min(pause));
             frames = self.frames.lock();
+            if !frames.closed {
+                self.serve(&mut frames);
+            }
         }
         true
     }
@@ -131,8 +168,8 @@ impl InputBudget {
             let WaitingFrame { held, wanted, .. } = *first.get();
             let others = self.used.load(Relaxed) - held;
             let is_oldest = frames.incomplete.first() == Some(first.key());
-            let may_exceed = is_oldest && others <= self.bytes;
-            if others + wanted > self.bytes && !may_exceed {
+            let may_exceed = is_oldest && others <= self.bytes && is_affordable(held, wanted);
+            if !may_exceed && !self.fits(others + wanted) {
                 return;
             }
             self.used.store(others + wanted, Relaxed);

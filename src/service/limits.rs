@@ -1,6 +1,7 @@
 //! Every limit that a client can hit, each with its reason. `docs/limits.md` lists them for users. The limits of
 //! the native protocol are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
+use crate::runtime::memory;
 use crate::storage::files::record::{MAX_LARGE_BODY, MAX_OPERATIONS, MAX_VALUE};
 use crate::storage::files::value_type::Counters;
 use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES};
@@ -33,7 +34,14 @@ pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of its changes and messages from feature level 3 on. The rest of the entry is for its user, the prefixes that
 /// it has listed, and its origin.
-pub(crate) const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
+const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
+
+/// Returns [`ENTRY_BYTES_MAX`], or less on a small node. Hints, backups and catch-up read whole entries, also when the
+/// index has filled the rest of the memory.
+pub(crate) fn entry_bytes_max() -> usize {
+    (memory::size() / 8).min(ENTRY_BYTES_MAX as u64) as usize
+}
+
 /// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread
@@ -69,6 +77,8 @@ pub(crate) const COUNTED_DELIVERIES_MAX: u64 = 250_000;
 
 /// A million pairs, which fill a log entry. Redis took half as many before version 7.
 pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
+/// The memory that an argument takes besides its bytes, before a command's meter counts anything.
+pub(crate) const ARGUMENT_OVERHEAD: usize = 64;
 /// Below feature level 3 the leader may run release 0.2.0, which cannot parse more.
 pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
 /// Bytes of an inline command, or of the line that announces a length, as in Redis.

@@ -10,9 +10,10 @@
 //! | message | unsent pub/sub messages, also on links | the subscriber that is furthest behind is evicted |
 //!
 //! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding
-//! links never wait for a share.
+//! links never wait for a share. While the [node is short of memory](crate::runtime::memory), the shares shrink.
 
 use crate::replica::admission::AdmissionControl;
+use crate::runtime::memory;
 use crate::service::input_budget::InputBudget;
 use crate::service::message_holders::MessageHolders;
 use std::sync::Arc;
@@ -40,7 +41,7 @@ impl ClientMemory {
         let eighth = total / 8;
         ClientMemory {
             input: Arc::new(InputBudget::new(2 * eighth)),
-            in_flight: Arc::new(AdmissionControl::new(eighth)),
+            in_flight: Arc::new(AdmissionControl::new(eighth.min((memory::size() / 32) as usize))),
             output: Share::new(3 * eighth, Arc::default()),
             session: Share::new(2 * eighth, Arc::default()),
             watch: Share::new(eighth, Arc::default()),
@@ -52,7 +53,8 @@ impl ClientMemory {
     /// Called before a message is charged, so that one of any size gets through. No reply queue or link may be locked.
     pub(crate) fn make_room_for_message(&self) {
         if self.message.is_exhausted() {
-            self.message_holders.evict(self.message.limit, || self.message.is_exhausted());
+            self.message_holders
+                .evict(self.message.present_limit(self.message.used.load(Relaxed)), || self.message.is_exhausted());
         }
     }
 }
@@ -79,7 +81,13 @@ impl Share {
 
     /// Whether usage exceeds `1 / part` of the limit.
     pub(crate) fn is_above(&self, part: usize) -> bool {
-        self.used.load(Relaxed) > self.limit / part
+        let used = self.used.load(Relaxed);
+        used > self.present_limit(used) / part
+    }
+
+    /// Returns the limit, which is lower while the node is short of memory.
+    fn present_limit(&self, used: usize) -> usize {
+        if memory::must_yield(used) { self.limit.min(memory::floor()) } else { self.limit }
     }
 
     /// Returns the bytes that are not in use.
@@ -129,8 +137,8 @@ impl Reservation {
     /// Adds `bytes` unless the share is exhausted already, and returns whether it did. So any size succeeds in the end,
     /// and the limit is exceeded by at most one such addition.
     pub(crate) fn grow_unless_exhausted(&mut self, bytes: usize) -> bool {
-        let Share { limit, used } = &self.share;
-        let has_grown = used.try_update(Relaxed, Relaxed, |used| (used <= *limit).then_some(used + bytes)).is_ok();
+        let grow = |used| (used <= self.share.present_limit(used)).then_some(used + bytes);
+        let has_grown = self.share.used.try_update(Relaxed, Relaxed, grow).is_ok();
         if has_grown {
             self.bytes += bytes;
         }

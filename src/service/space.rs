@@ -14,9 +14,28 @@ pub(crate) struct PublishedSpace {
     /// Whether the executor must count what each command adds and frees.
     pub(crate) is_short: AtomicBool,
     pub(crate) senders: Senders,
+    /// The size of the index that this node's memory can hold.
+    pub(crate) own_index_capacity: IndexCapacity,
+    /// The least such size among the other voters.
+    pub(crate) peers_index_capacity: IndexCapacity,
+}
+
+/// A size in bytes, which is unlimited until it is measured.
+#[derive(Debug)]
+pub(crate) struct IndexCapacity(pub(crate) AtomicU64);
+
+impl Default for IndexCapacity {
+    fn default() -> IndexCapacity {
+        IndexCapacity(u64::MAX.into())
+    }
 }
 
 impl PublishedSpace {
+    /// The size of the index that every voter can hold.
+    pub(crate) fn index_capacity(&self) -> u64 {
+        self.own_index_capacity.0.load(Relaxed).min(self.peers_index_capacity.0.load(Relaxed))
+    }
+
     /// See [`DiskSpace::of_majority`].
     pub(crate) fn majority(&self) -> DiskSpace {
         let size = self.majority_size.load(Acquire);

@@ -9,7 +9,7 @@ use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, 
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, ENTRY_BYTES_MAX};
+use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, entry_bytes_max};
 use crate::service::reply::Reply;
 use crate::storage::files::feature::Feature;
 use std::ops::Range;
@@ -193,7 +193,7 @@ impl DeliveryRoom {
             return Ok(DeliveryRoom { entries, bytes: DELIVERED_BYTES_MAX });
         }
         if txn.has_feature(Feature::LargeEntries)? {
-            let fitting = ENTRY_BYTES_MAX / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
+            let fitting = entry_bytes_max() / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
             entries = (fitting as u64).clamp(entries, COUNTED_DELIVERIES_MAX);
         }
         Ok(DeliveryRoom { entries, bytes: usize::MAX })

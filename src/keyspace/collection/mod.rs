@@ -17,7 +17,7 @@ use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
-use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, ENTRY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
+use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX, entry_bytes_max};
 use crate::service::reply::StoredValue;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::element_prefix;
@@ -388,7 +388,7 @@ fn gaps(ranges: &[Range<u64>], len: u64) -> Vec<Range<u64>> {
 
 /// Refuses a change of at least this many bytes before any work is spent on it.
 fn check_fits(bytes: u64) -> Result<(), Stop> {
-    if bytes > ENTRY_BYTES_MAX as u64 { Err(entry_too_large()) } else { Ok(()) }
+    if bytes > entry_bytes_max() as u64 { Err(entry_too_large()) } else { Ok(()) }
 }
 
 /// Whether copying the `kept` elements to a new collection makes a smaller entry than removing the others one by one.

@@ -17,6 +17,7 @@ use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::protocols::resp::encode::{self, put_request};
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::service::fault::Fault;
+use crate::service::input_budget::check_argument_count;
 use crate::service::script_cache::Script;
 use crate::service::session::SharedState;
 use crate::storage::files::record::MAX_VALUE;
@@ -121,6 +122,7 @@ fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
         commands::find(&args[0]).or_else(|| INTERNAL.iter().copied().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
     let command = command.filter(|command| has_arity(args.len(), command.arity)).ok_or_else(unknown)?;
+    check_argument_count(args.len())?;
     let limit = shared.limits.value_bytes_max as usize;
     if args.wire().len() > limit && args.from(0).any(|arg| arg.len() > limit) {
         return Err(format!("a value is over the leader's limit of {limit} bytes (--max-value-bytes)").into());

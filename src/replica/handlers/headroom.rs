@@ -12,8 +12,8 @@ use crate::storage::files::summary;
 /// A record with very many operations needs so many times its size free.
 const FREE_BYTES_FACTOR: u64 = 4;
 
-const INDEX_FULL: &str =
-    "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
+const INDEX_FULL: &str = "the index of keys has reached --max-index-bytes, or fills the memory of a node; delete keys, or restart the \
+     nodes with more memory or a higher limit";
 const ONLY_HEADROOM: &str = "the disk is full but for --headroom-bytes, which are kept for deletes and for the workers \
                              of queues; delete keys or enlarge the disk, and writes resume automatically";
 const TOO_MANY_KEYS: &str = "the disk is too full for a command that changes so many keys or elements; work in steps \

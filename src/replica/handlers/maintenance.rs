@@ -7,6 +7,8 @@ use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
 /// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
 const LAGGING_FACTOR: u64 = 4;
+/// For a follower that receives a snapshot, the log may exceed its number of entries by this factor.
+const PINNED_FACTOR: u64 = 4;
 /// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
 /// regular segment.
 const FULL_DISK_GAIN_DIVISOR: u64 = 4;
@@ -56,6 +58,7 @@ impl<C: Clone> Replica<C> {
                     self.maintenance.merge.retry_at = self.now;
                 }
                 self.applier.note_hinted(self.log.hinted());
+                self.applier.forget_effect_flags(self.log.hinted().min(self.first_affordable(1)));
             }
             Completion::Retired(retirement) => {
                 self.maintenance.retiring = false;
@@ -164,11 +167,17 @@ impl<C: Clone> Replica<C> {
         if self.maintenance.reclaiming_space {
             retain = retain.min(self.log.least_retained());
         }
-        let corrupt = self.log.next_retirement(0, self.maintenance.corrupt_through + 1);
-        if let Some(retirement) = corrupt.or_else(|| self.log.next_retirement(retain, needed)) {
+        let first_in_memory = self.pinned_log().clamp(self.first_affordable(PINNED_FACTOR), self.first_affordable(1));
+        let forced = self.log.next_retirement(0, first_in_memory.max(self.maintenance.corrupt_through + 1));
+        if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed)) {
             self.maintenance.retiring = true;
             self.actions.jobs.push(Job::Retire(retirement));
         }
+    }
+
+    /// Returns the first entry of a log that takes `factor` times its share of the memory.
+    fn first_affordable(&self, factor: u64) -> u64 {
+        self.log.last().index.saturating_sub(factor * self.log.sizing.retained_entries_max())
     }
 
     /// Whether writes are too few to drive compaction. A full disk has rules of its own.

@@ -10,6 +10,7 @@ use crate::replica::fixture::Fixture;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
+use crate::storage::files::sizing::Sizing;
 use crate::storage::files::state_hash::StateHash;
 
 const RETAINED: u64 = 1 << 20;
@@ -196,6 +197,21 @@ fn the_log_is_kept_for_a_minute_for_a_stalled_follower() {
     assert!(leading.first() <= last + 1);
     leading.pass(12_000);
     assert!(leading.first() > last + 1, "the log begins with {} still", leading.first());
+}
+
+#[test]
+fn the_log_retains_no_more_entries_than_the_memory_allows() {
+    let mut leading = LeaderFixture::new();
+    let sizing = Sizing::of(32_000);
+    leading.node.replica.limits.retain_log_bytes = 1 << 30;
+    leading.node.replica.log.sizing = sizing;
+    let last = leading.until_offered();
+    leading.write(20 << 20);
+    leading.pass(2_000);
+    assert!(leading.first() > last + 1, "a snapshot pins the log without end");
+    let entries = leading.node.replica.position().last.index - leading.first();
+    let share = sizing.retained_entries_max();
+    assert!((4 * share..5 * share).contains(&entries), "{entries} entries");
 }
 
 #[test]

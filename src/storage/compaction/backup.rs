@@ -4,8 +4,9 @@
 //! pins it without I/O. Any thread can then read it (with file reads, not through memory maps) and gets the same result
 //! however the log and the files change. Of their records, only those that were live after that entry are read.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::raft::EntryId;
+use crate::runtime::memory;
 use crate::storage::compaction::snapshot::{Snapshot, SnapshotMaker, SnapshotPosition, SnapshotReader};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::NEVER;
@@ -131,7 +132,7 @@ impl SnapshotMaker {
             entry_start: 0,
             payload_read: 0,
         };
-        StateReader { records, last: state.last, live: state.live, unfiltered: Vec::new() }
+        StateReader { records, last: state.last, live: state.live }
     }
 }
 
@@ -141,7 +142,6 @@ pub struct StateReader {
     records: AllRecords,
     last: EntryId,
     live: Option<LiveVersions>,
-    unfiltered: Vec<u8>,
 }
 
 impl StateReader {
@@ -156,20 +156,22 @@ impl StateReader {
         let mut count = 0;
         let mut skipped_bytes = 0;
         while out.len() - start <= budget / 2 && skipped_bytes < SKIPPED_BYTES_MAX {
-            self.unfiltered.clear();
-            let read = self.records.read(budget - (out.len() - start), &mut self.unfiltered)?;
+            let mut unfiltered = Vec::new();
+            let read = self.records.read(budget - (out.len() - start), &mut unfiltered)?;
             if read == 0 {
                 return Ok(count);
             }
-            for bytes in record::split(&self.unfiltered) {
+            for bytes in record::split(&unfiltered) {
                 let (record, _) = record::view(bytes);
                 if data_file::only_op(&record).is_some_and(|op| live.contains(op.key(), record.id.index)) {
+                    memory::reserve(out, bytes.len()).map_err(|source| Error::io("copy a value")(source))?;
                     out.extend_from_slice(bytes);
                     count += 1;
                 } else {
                     skipped_bytes += bytes.len();
                 }
             }
+            live.check()?;
         }
         if count == 0 {
             // No records would mean the end.
@@ -208,8 +210,6 @@ impl AllRecords {
             } else if self.entry_start < self.entries.len() {
                 count += self.continue_entry(start.saturating_add(budget), out);
             } else if let Some(slice) = self.slices.next() {
-                self.entries.clear();
-                self.entry_start = 0;
                 slice.write_to(&mut self.entries)?;
             } else {
                 break;
@@ -229,13 +229,17 @@ impl AllRecords {
             let Some(op) = op.effect() else { continue };
             data_file::encode_record(out, entry.id, op);
             count += 1;
-            if out.len() >= enough {
+            if out.len() >= enough && self.payload_read < entry.payload.len() {
                 return count;
             }
         }
         self.effects.next();
         self.entry_start += bytes;
         self.payload_read = 0;
+        if self.entry_start == self.entries.len() {
+            self.entries = Vec::new();
+            self.entry_start = 0;
+        }
         count
     }
 }

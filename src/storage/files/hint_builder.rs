@@ -35,6 +35,11 @@ impl HintBuilder {
         key.encode(&mut self.encoded);
     }
 
+    /// The size of the keys so far.
+    pub(in crate::storage) fn bytes(&self) -> u64 {
+        self.encoded.len() as u64
+    }
+
     /// Returns the newest state of each key, in key order.
     pub(in crate::storage) fn newest(&mut self) -> HintKeys<'_> {
         self.sort();

@@ -2,6 +2,7 @@
 //!
 //! A record was live then if its key still has its version, or if that version has been superseded since.
 
+use crate::error::{Error, Result};
 use crate::storage::files::reserved::split_element;
 use crate::storage::index::store::Store;
 use crate::storage::index::superseded::Superseded;
@@ -32,6 +33,15 @@ impl LiveVersions {
         assert!(!state.is_partial(), "versions are pinned between entries");
         state.superseded.push(Arc::downgrade(&superseded));
         LiveVersions { store: Arc::clone(store), superseded, orphans }
+    }
+
+    /// Fails if an earlier answer of [`LiveVersions::contains`] may have been wrong.
+    pub(in crate::storage) fn check(&self) -> Result<()> {
+        if self.superseded.is_complete() {
+            return Ok(());
+        }
+        let doing = "keep track of the keys that changed during the backup".to_owned();
+        Err(Error::Io { doing, source: std::io::ErrorKind::OutOfMemory.into() })
     }
 
     /// Whether the key had this version, and was no element of a deleted collection.

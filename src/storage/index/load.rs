@@ -1,9 +1,12 @@
 //! Loads the index from hints at startup. Runs before any entry is applied, and reads no records.
 
-use crate::runtime::system;
+use crate::error::Result;
+use crate::storage::disk::Disk;
+use crate::storage::files::data_file::ValueFile;
 use crate::storage::files::hint::{self, Hint, HintKey};
 use crate::storage::files::location::Location;
 use crate::storage::files::segment::Segment;
+use crate::storage::files::sizing::Sizing;
 use crate::storage::index::keydir::{IndexedValue, ValueEntry};
 use crate::storage::index::store::Store;
 use std::sync::Arc;
@@ -12,6 +15,8 @@ use std::sync::Arc;
 /// loaded. The limit is small in tests, which have small files.
 const HINT_BUFFER_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
 const HINT_MEMORY_DIVISOR: u64 = 16;
+/// An index that takes so many such parts of the memory is beyond its default limit.
+const CROWDED_STEPS: u64 = 10;
 
 /// Buffers hints and loads their keys in rounds.
 pub(in crate::storage) struct Loader<'a> {
@@ -23,12 +28,25 @@ pub(in crate::storage) struct Loader<'a> {
     max_bytes: u64,
     /// Number of rounds loaded so far.
     rounds: usize,
+    /// The size of the index at which [`Loader::make_room`] acts next.
+    crowded_bytes: u64,
+    step_bytes: u64,
 }
 
 impl<'a> Loader<'a> {
-    pub(in crate::storage) fn new(store: &'a Store) -> Loader<'a> {
-        let max_bytes = HINT_BUFFER_BYTES.min(system::memory() / HINT_MEMORY_DIVISOR);
-        Loader { store, hints: Vec::new(), files: Vec::new(), bytes: 0, max_bytes, rounds: 0 }
+    pub(in crate::storage) fn new(store: &'a Store, sizing: Sizing) -> Loader<'a> {
+        let step_bytes = sizing.memory_bytes / HINT_MEMORY_DIVISOR;
+        let max_bytes = HINT_BUFFER_BYTES.min(step_bytes);
+        Loader {
+            store,
+            hints: Vec::new(),
+            files: Vec::new(),
+            bytes: 0,
+            max_bytes,
+            rounds: 0,
+            crowded_bytes: CROWDED_STEPS * step_bytes,
+            step_bytes,
+        }
     }
 
     pub(in crate::storage) fn add(&mut self, segment: &Arc<Segment>, hint: Hint) {
@@ -39,6 +57,19 @@ impl<'a> Loader<'a> {
         if self.bytes > self.max_bytes {
             self.load(0);
         }
+    }
+
+    /// Applies the tombstones of all `files` if the index has become very large. Files are not loaded in the order of
+    /// their records, so the index can hold deleted keys beside the keys that took their place.
+    pub(in crate::storage) fn make_room(&mut self, disk: &dyn Disk, files: &[ValueFile]) -> Result<()> {
+        if self.store.index_bytes() < self.crowded_bytes {
+            return Ok(());
+        }
+        for file in files {
+            apply_tombstones(self.store, &file.hint(disk)?);
+        }
+        self.crowded_bytes = self.crowded_bytes.max(self.store.index_bytes() + self.step_bytes);
+        Ok(())
     }
 
     /// Loads the remaining hints. About `more` further keys, which are in no hint, are expected. Returns whether the

@@ -1,5 +1,6 @@
 //! The undo map of a pinned index: where keys were before they changed.
 
+use crate::runtime::memory;
 use crate::storage::files::reserved::{ELEMENTS, LEASES, split_database};
 use std::collections::BTreeMap;
 
@@ -48,5 +49,8 @@ impl<L> Undo<L> {
     pub(super) fn save(&mut self, key: &[u8], located: L) {
         self.bytes_left = self.bytes_left.and_then(|left| left.checked_sub((key.len() + SAVED_KEY_OVERHEAD) as u64));
         self.saved.insert(key.into(), located);
+        if memory::must_yield(self.saved.len() * (key.len() + SAVED_KEY_OVERHEAD)) {
+            self.bytes_left = None;
+        }
     }
 }

@@ -4,7 +4,8 @@
 //! if the slice is small and in memory. A slice holds a reference to its chunk or file, so later changes to the log
 //! never affect what is sent.
 
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::runtime::memory;
 use crate::storage::files::record;
 use crate::storage::files::segment::{Chunk, Segment};
 use crate::storage::log::segment::LogSegment;
@@ -69,7 +70,7 @@ impl LogSlice {
         (slice, after)
     }
 
-    /// Whether the bytes are in memory, so that [`LogSlice::write_to`] does no I/O and cannot fail.
+    /// Whether the bytes are in memory, so that [`LogSlice::write_to`] does no I/O. A small slice then cannot fail.
     pub fn is_staged(&self) -> bool {
         matches!(self, LogSlice::Staged { .. })
     }
@@ -85,6 +86,7 @@ impl LogSlice {
     /// Appends the records, back to back, to `out`. Records from a file are verified, and corruption is reported as
     /// [`crate::error::Error::Corrupt`] with file and offset. An error leaves `out` unchanged.
     pub fn write_to(&self, out: &mut Vec<u8>) -> Result<()> {
+        memory::reserve(out, self.bytes() as usize).map_err(|source| Error::io("copy log entries")(source))?;
         match self {
             LogSlice::Staged { chunk, start, end } => {
                 out.extend_from_slice(&chunk.bytes()[*start..*end]);

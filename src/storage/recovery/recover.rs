@@ -17,6 +17,7 @@ use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
 use crate::storage::files::membership::{LEVEL, Membership, MembershipEntry};
 use crate::storage::files::reserve::Reserve;
 use crate::storage::files::segment::{HEADER_BLOCK, Segment, data_id_of, data_name, file_name, id_of, spare_length};
+use crate::storage::files::sizing::Sizing;
 use crate::storage::files::state_hash::StateHash;
 use crate::storage::files::{batch, hint, manifest};
 use crate::storage::index::applier::Applier;
@@ -181,7 +182,7 @@ impl UnopenedLog {
         let writer = &mut self.writer;
         let mut sorted = open_segments(writer, self.identity.uuid, true)?;
         let (scan, hints_used) =
-            scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted, self.history_bytes)?;
+            scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted, self.history_bytes, self.sizing)?;
         for (segment, listed) in &sorted.sealed[hints_used..] {
             if let FileState::Hinted(extent) = listed.state {
                 writer.manifest.find(segment.id()).state = FileState::Sealed(extent);
@@ -213,7 +214,7 @@ impl UnopenedLog {
 
     /// Seals torn writes, removes unused files, and assembles the result.
     fn assemble(self, found: ScanResult, unlisted: &UnlistedFiles) -> Result<OpenedStorage> {
-        let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, mut writer, .. } = self;
+        let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, sizing, mut writer, .. } = self;
         let ScanResult { sorted, scan, edits, active } = found;
         let base = writer.manifest.base;
         let base_hash = writer.manifest.base_hash;
@@ -234,9 +235,13 @@ impl UnopenedLog {
         let cluster = writer.cluster;
         let numbers = Arc::new(FileNumbers::new(next_id));
         let reserve = Reserve::open(Arc::clone(&disk), options.reserve_bytes)?;
+        let segment_bytes = sizing.segment_bytes(options.segment_bytes);
+        let capacity = |length: u64| length.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES);
         let mut log = Log {
             store: Arc::clone(&store),
-            regular_capacity: options.segment_bytes.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES),
+            regular_capacity: capacity(options.segment_bytes),
+            prepared_capacity: capacity(segment_bytes),
+            sizing,
             base,
             base_hash,
             terms,
@@ -261,10 +266,9 @@ impl UnopenedLog {
             log.add_prepared(segment);
         }
         let node = identity.uuid;
-        let segment_bytes = options.segment_bytes;
-        let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers) };
+        let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers), sizing };
         let snapshots =
-            SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: segment_bytes };
+            SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: options.segment_bytes };
         let floor = writer.manifest.floor;
         let seen = writer.manifest.seen(&bootstrap);
         let workers = Workers {
@@ -276,6 +280,7 @@ impl UnopenedLog {
                 cluster,
                 node,
                 segment_bytes,
+                spare_length: log.spare_length,
                 numbers,
                 reserve,
                 demand: Arc::clone(&log.demand),
@@ -332,10 +337,11 @@ pub(in crate::storage) fn scan_sealed(
     manifest: &Manifest,
     sorted: &mut SegmentsByState,
     history_bytes: u64,
+    sizing: Sizing,
 ) -> Result<(LogScan, usize)> {
     let store = Arc::new(Store::default());
     store.history().set_limit(history_bytes);
-    let LoadedHints { logs, last_batch } = load_hints(disk, manifest, sorted, &store)?;
+    let LoadedHints { logs, last_batch } = load_hints(disk, manifest, sorted, &store, sizing)?;
     let (hinted, hash) = logs.last().map_or((manifest.base.index, manifest.base_hash), |hint| (hint.last, hint.hash));
     let applier = Applier::new(Arc::clone(&store), hinted, hash);
     let mut scan = LogScan::new(cluster, manifest.base, manifest.applied, store, applier);
@@ -368,11 +374,14 @@ fn load_hints(
     manifest: &Manifest,
     sorted: &mut SegmentsByState,
     store: &Store,
+    sizing: Sizing,
 ) -> Result<LoadedHints> {
-    let mut loader = Loader::new(store);
+    let mut loader = Loader::new(store, sizing);
     let mut loaded = LoadedHints { logs: Vec::new(), last_batch: 0 };
     let mut with_tombstones = Vec::new();
+    let all_files = sorted.files.clone();
     for file in &mut sorted.files {
+        loader.make_room(disk, &all_files)?;
         let hint = file.hint(disk)?;
         let tombstone_bytes = hint.tombstone_bytes();
         if file.segment.header().data {
@@ -390,6 +399,7 @@ fn load_hints(
     let mut hash_known = manifest.base_hash.is_known();
     for (segment, listed) in &sorted.sealed {
         let FileState::Hinted(extent) = listed.state else { break };
+        loader.make_room(disk, &all_files)?;
         let needed = extent.first <= manifest.hints_required_through;
         let reason = match hint::read_sealed(disk, segment.header(), extent, needed)? {
             // A scan of the segment computes the missing state hash.

@@ -82,3 +82,26 @@ fn expected_keys_reserve_no_more_capacity_than_growing_would_take() {
     );
     assert!(expecting.get(&keys[19_999]).is_some() && expecting.len() == 20_000);
 }
+
+#[test]
+fn an_emptied_keydir_frees_its_slots_and_tables_and_fills_again() {
+    const KEYS: u64 = 600_000;
+    let mut keydir = Keydir::default();
+    let fill = |keydir: &mut Keydir, count| {
+        for version in 1..=count {
+            let entry = ValueEntry::new(version, Location::default(), 0, false);
+            keydir.put(version.to_string().as_bytes(), IndexedValue { entry, expires_at: 0, collection: 0 });
+        }
+    };
+    fill(&mut keydir, KEYS);
+    let full_tables = keydir.table_bytes;
+    for version in 2..=KEYS {
+        keydir.remove(version.to_string().as_bytes()).expect("it was put");
+    }
+    assert_eq!(keydir.slots.blocks.iter().map(Vec::capacity).sum::<usize>(), BLOCK);
+    assert!(keydir.table_bytes < full_tables / 3, "{} of {full_tables} bytes", keydir.table_bytes);
+    fill(&mut keydir, 3 * BLOCK as u64);
+    for version in 1..=3 * BLOCK as u64 {
+        assert_eq!(keydir.get(version.to_string().as_bytes()).map(|value| value.version), Some(version));
+    }
+}

@@ -1,0 +1,209 @@
+//! The memory account of the process. The budgets for the index, commands and clients are ceilings, and together they
+//! exceed the memory of a small node. So each user of much memory also asks here how much is free. The answer is
+//! measured, and so includes fragmentation and everything that no budget counts.
+//!
+//! The last part of the memory is the *margin*. A [`Claim`] says how far into the margin its kind of work may go. Apply,
+//! deletes and elections never ask.
+
+use crate::runtime::system;
+use parking_lot::Mutex;
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// A buffer of up to this size is allocated without asking.
+pub(crate) const SMALL_BYTES: usize = 1 << 20;
+/// A shortage that outlasts this wait is not caused by other buffers. Links between nodes survive such a pause.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A node with less memory has smaller queues; see [`scaled`].
+const AMPLE_BYTES: u64 = 4 << 30;
+/// The margin is an eighth of the memory, and room for two copies of the longest default value.
+const MARGIN_BASE: u64 = 32 << 20;
+const MARGIN_MAX: u64 = 512 << 20;
+/// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
+const UNLIMITED: i64 = i64::MAX / 4;
+
+static LIMITS: LazyLock<MemorySizes> = LazyLock::new(MemorySizes::limits);
+/// Stays open, so that a measurement needs no free descriptor.
+static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
+static IS_ENFORCED: AtomicBool = AtomicBool::new(false);
+/// The last measurement: the distance to the nearest limit, and the time by [`coarse_ms`].
+static UNUSED_BYTES: AtomicI64 = AtomicI64::new(UNLIMITED);
+static MEASURED_MS: AtomicI64 = AtomicI64::new(0);
+/// Held from a measurement until the allocation that relies on it.
+static RESERVING: Mutex<()> = Mutex::new(());
+
+/// A kind of work, in the order in which a shortage stops it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Claim {
+    /// New keys, which leave the whole margin.
+    Index,
+    /// Commands, connections and unsent replies, which leave half of the margin.
+    Client,
+    /// Short-lived copies of large values. They leave a quarter of the margin, for the kernel and the page cache.
+    Buffer,
+}
+
+/// The three sizes of a process that can be limited, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct MemorySizes {
+    /// Memory that the kernel cannot reclaim. The machine or a cgroup limits it.
+    resident: u64,
+    /// Private writable mappings, touched or not: `ulimit -d`.
+    data: u64,
+    /// All mappings, including files: `ulimit -v`.
+    address_space: u64,
+}
+
+impl MemorySizes {
+    fn limits() -> MemorySizes {
+        let ulimit = |resource| getrlimit(resource).current.unwrap_or(u64::MAX);
+        MemorySizes { resident: system::memory(), data: ulimit(Resource::Data), address_space: ulimit(Resource::As) }
+    }
+
+    fn in_use(status: Option<&File>) -> Option<MemorySizes> {
+        let mut text = [0; 4096];
+        let length = status?.read_at(&mut text, 0).ok()?;
+        MemorySizes::parse(&String::from_utf8_lossy(&text[..length]))
+    }
+
+    /// Reads the text of `/proc/self/status`. Some sandboxes omit fields.
+    fn parse(status: &str) -> Option<MemorySizes> {
+        let bytes = |name: &str| {
+            let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+            let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
+            Some(kilobytes << 10)
+        };
+        Some(MemorySizes {
+            resident: bytes("RssAnon:")? + bytes("VmPTE:").unwrap_or(0),
+            data: bytes("VmData:").unwrap_or(0),
+            address_space: bytes("VmSize:").unwrap_or(0),
+        })
+    }
+
+    /// Returns how far these sizes are below the nearest of the `limits`.
+    fn distance_to(self, limits: MemorySizes) -> i64 {
+        let below = |used: u64, limit: u64| limit.min(UNLIMITED as u64) as i64 - used as i64;
+        below(self.resident, limits.resident)
+            .min(below(self.data, limits.data))
+            .min(below(self.address_space, limits.address_space))
+    }
+}
+
+/// Returns the tightest limit on the memory of this process, as it was at the start.
+pub(crate) fn size() -> u64 {
+    LIMITS.resident.min(ulimit())
+}
+
+/// Returns the lower of `ulimit -d` and `ulimit -v`.
+pub(crate) fn ulimit() -> u64 {
+    LIMITS.data.min(LIMITS.address_space)
+}
+
+/// Returns the size of a queue that may hold `bytes` on a node with ample memory.
+pub(crate) fn scaled(bytes: u64) -> u64 {
+    bytes * size().min(AMPLE_BYTES) / AMPLE_BYTES
+}
+
+pub(crate) fn margin() -> u64 {
+    (size() / 8 + MARGIN_BASE).min(size() / 4).min(MARGIN_MAX)
+}
+
+/// Begins to limit claims. Until then, and so in tools and during recovery, all memory counts as free.
+pub(crate) fn enforce() {
+    measure(STATUS.lock().as_ref());
+    IS_ENFORCED.store(true, Relaxed);
+}
+
+/// A clock that is cheap to read, and advances every few milliseconds.
+fn coarse_ms() -> i64 {
+    let time = clock_gettime(ClockId::MonotonicCoarse);
+    time.tv_sec * 1_000 + time.tv_nsec / 1_000_000
+}
+
+fn measure(status: Option<&File>) {
+    if let Some(used) = MemorySizes::in_use(status) {
+        UNUSED_BYTES.store(used.distance_to(*LIMITS), Relaxed);
+    }
+    MEASURED_MS.store(coarse_ms(), Relaxed);
+}
+
+/// Returns the bytes that `claim` may take, or a negative number if the process is beyond that. The measurement is a
+/// few milliseconds old at most. Never waits.
+pub(crate) fn balance(claim: Claim) -> i64 {
+    if !IS_ENFORCED.load(Relaxed) {
+        return UNLIMITED;
+    }
+    if MEASURED_MS.load(Relaxed) != coarse_ms()
+        && let Some(status) = STATUS.try_lock()
+    {
+        measure(status.as_ref());
+    }
+    let kept = match claim {
+        Claim::Index => margin(),
+        Claim::Client => margin() / 2,
+        Claim::Buffer => margin() / 4,
+    };
+    UNUSED_BYTES.load(Relaxed) - kept as i64
+}
+
+/// Like [`balance`], but not negative.
+pub(crate) fn free(claim: Claim) -> usize {
+    usize::try_from(balance(claim).max(0)).unwrap_or(usize::MAX)
+}
+
+/// Returns the bytes that each budget of clients keeps in any shortage, so that small requests go on.
+pub(crate) fn floor() -> usize {
+    (margin() / 16) as usize
+}
+
+/// Whether a budget that holds `bytes` for clients must stop growing.
+pub(crate) fn must_yield(bytes: usize) -> bool {
+    bytes > SMALL_BYTES && bytes > floor() && free(Claim::Client) == 0
+}
+
+/// Whether a file of `length` bytes can be mapped without taking address space that the heap may need.
+pub(crate) fn may_map(length: u64) -> bool {
+    if LIMITS.address_space == u64::MAX {
+        return true;
+    }
+    let used = MemorySizes::in_use(STATUS.lock().as_ref()).map_or(0, |used| used.address_space);
+    LIMITS.address_space.saturating_sub(used + length) >= size()
+}
+
+/// Makes room for `additional` bytes in a buffer. While memory is short, large buffers wait for each other, at most for
+/// [`WAIT_MAX`]. Fails only if the system refuses the allocation.
+pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()> {
+    let length = buffer.len();
+    if additional <= SMALL_BYTES || additional <= buffer.capacity() - length {
+        return Ok(());
+    }
+    let is_plentiful = free(Claim::Buffer) / 16 > additional;
+    if is_plentiful {
+        return Ok(buffer.try_reserve(additional).map_err(|_| Errno::NOMEM)?);
+    }
+    let deadline = Instant::now() + WAIT_MAX;
+    loop {
+        let turn = RESERVING.lock();
+        measure(STATUS.lock().as_ref());
+        if free(Claim::Buffer) >= additional || Instant::now() >= deadline {
+            buffer.try_reserve_exact(additional).map_err(|_| Errno::NOMEM)?;
+            // The next measurement sees only pages that were written to.
+            buffer.resize(length + additional, 0);
+            buffer.truncate(length);
+            return Ok(());
+        }
+        drop(turn);
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+#[cfg(test)]
+mod tests;

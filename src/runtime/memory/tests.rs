@@ -1,0 +1,14 @@
+use super::*;
+
+#[test]
+fn each_limit_is_compared_with_its_own_size() {
+    let status =
+        "Name:\tapexkv\nVmSize:\t 900 kB\nRssAnon:\t 90 kB\nRssFile:\t 500 kB\nVmData:\t 300 kB\nVmPTE:\t 10 kB\n";
+    let used = MemorySizes::parse(status).expect("it has all fields");
+    let machine = MemorySizes { resident: 1000 << 10, data: u64::MAX, address_space: u64::MAX };
+    assert_eq!(used.distance_to(machine), 900 << 10);
+    assert_eq!(used.distance_to(MemorySizes { data: 1000 << 10, ..machine }), 700 << 10);
+    assert_eq!(used.distance_to(MemorySizes { address_space: 1000 << 10, ..machine }), 100 << 10);
+    assert_eq!(used.distance_to(MemorySizes { resident: 60 << 10, ..machine }), -40 << 10);
+    assert_eq!(MemorySizes::parse("VmSize:\t 900 kB\n"), None);
+}

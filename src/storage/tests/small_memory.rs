@@ -1,0 +1,108 @@
+//! Tests of the bounds that a node's memory puts on its files.
+
+use super::*;
+use crate::storage::files::data_file::{DataFiles, ValueFile};
+use crate::storage::files::sizing::Sizing;
+use crate::storage::index::load::Loader;
+
+const USUAL_SEGMENT: u64 = 256 << 10;
+const HINT_BYTES: u64 = 16 << 10;
+const SMALL_NODE: Sizing = Sizing::of(64 * HINT_BYTES);
+
+fn open(device: &SimulatedDisk, sizing: Sizing) -> Engine {
+    let mut directory = open_directory(device.boot()).expect("opened");
+    directory.sizing = sizing;
+    let opened = directory.open_log(&Options { segment_bytes: USUAL_SEGMENT, reserve_bytes: 0 }).expect("opened");
+    let mut engine = Engine::of(opened.or_quarantine().expect("intact"));
+    engine.apply();
+    engine.set_term(engine.hard_state.term + 1).expect("stored");
+    engine
+}
+
+fn key(number: u64) -> Vec<u8> {
+    format!("key:{number:012}").into_bytes()
+}
+
+fn set_all(engine: &mut Engine, numbers: impl Iterator<Item = u64>, value: &[u8]) {
+    for number in numbers {
+        engine.set(&key(number), value).expect("staged");
+    }
+    engine.flush().expect("written");
+    engine.apply();
+}
+
+/// Writes all hints, and merges until nothing is left to merge.
+fn compact(engine: &mut Engine) {
+    while engine.hint().expect("hinted") {}
+    engine.retire(0).expect("retired");
+    for _ in 0..100 {
+        if !engine.merge().expect("merged") {
+            return;
+        }
+    }
+    panic!("merges do not end");
+}
+
+#[test]
+fn files_of_a_large_node_are_merged_one_at_a_time_into_files_with_small_hints() {
+    let device = SimulatedDisk::new(1);
+    set_all(&mut open(&device, Sizing::UNLIMITED), 0..20_000, b"");
+    let mut engine = open(&device, SMALL_NODE);
+    set_all(&mut engine, (0..20_000).step_by(2), b"new");
+    let contents = engine.contents();
+    while engine.hint().expect("hinted") {}
+    engine.retire(0).expect("retired");
+    let job = engine.log.next_merge(false).expect("half of the values are garbage");
+    let merged = engine.merger.merge(&job, &mut |_| {}).expect("merged");
+    assert!(job.inputs.len() > 1 && merged.inputs.len() == 1, "{:?}", merged.inputs);
+    assert!(merged.outputs.len() > 1);
+    for output in &merged.outputs {
+        assert!(output.hint(&*engine.hinter.disk).expect("intact").bytes() as u64 <= HINT_BYTES + 200);
+    }
+    let completion = engine.writer.run(Job::Merge(merged)).expect("listed");
+    engine.log.completed(&completion);
+    compact(&mut engine);
+    drop(engine);
+    assert_eq!(open(&device, SMALL_NODE).contents(), contents);
+}
+
+#[test]
+fn short_segments_are_joined_only_once_they_are_many() {
+    let mut engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    set_all(&mut engine, 0..100, &[1; 11_000]);
+    compact(&mut engine);
+    assert_eq!(engine.log.files.len(), 99);
+    assert!(engine.log.files.values().all(|file| file.segment.length() == HINT_BYTES));
+    set_all(&mut engine, 100..400, &[1; 11_000]);
+    compact(&mut engine);
+    assert!(engine.log.files.len() <= 256, "{} files", engine.log.files.len());
+    assert_eq!(engine.contents().len(), 400);
+}
+
+#[test]
+fn a_chosen_segment_size_holds_in_any_memory() {
+    let mut engine = open(&SimulatedDisk::new(1), Sizing { has_fixed_segments: true, ..SMALL_NODE });
+    assert_eq!(engine.preparer.prepare(0).expect("prepared").length(), USUAL_SEGMENT);
+}
+
+#[test]
+fn deleted_keys_do_not_crowd_the_index_while_it_is_loaded() {
+    const KEYS: u64 = 30_000;
+    let engine = open(&SimulatedDisk::new(1), SMALL_NODE);
+    let mut files = DataFiles::new(&engine.merger.owner, USUAL_SEGMENT);
+    for index in 1..=2 * KEYS {
+        let key = &key(index % KEYS);
+        let operation = if index <= KEYS { Operation::Set { key, value: b"" } } else { Operation::Delete { key } };
+        files.append(EntryId { term: 1, index }, operation.into()).expect("written");
+    }
+    files.finish_file().expect("written");
+    let files: Vec<ValueFile> = files.keep();
+    let disk = &*engine.hinter.disk;
+    let store = Store::default();
+    let mut loader = Loader::new(&store, SMALL_NODE);
+    for file in &files {
+        loader.make_room(disk, &files).expect("intact");
+        loader.add(&file.segment, file.hint(disk).expect("intact"));
+        assert!(store.index_bytes() < SMALL_NODE.memory_bytes * 3 / 4, "{} bytes", store.index_bytes());
+    }
+}
