@@ -10,6 +10,7 @@
 //! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
 //! | `forwarding` | how a broken forwarding link is reported |
 //! | `problems` | how a full index and a lost majority are reported, and that the advice works |
+//! | `memory` | nodes under `ulimit`; memory that goes back to the system |
 //! | `slow` | how slow requests are reported |
 //! | `doctor` | `apexkv doctor`, before the first start and beside a running node |
 //! | `tools` | inspecting the directory of a stopped node |
@@ -19,6 +20,7 @@ mod browse;
 mod doctor;
 mod forwarding;
 mod health;
+mod memory;
 mod problems;
 mod settings;
 mod slow;

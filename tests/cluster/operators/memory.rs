@@ -1,0 +1,80 @@
+//! A node stays within its memory, and returns the memory that it no longer needs. `make memory-test` has larger cases,
+//! and real cgroups.
+
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
+use apexkv_kit::redis::{Redis, Reply};
+use apexkv_kit::wait::wait_until;
+
+const LIMIT_KIB: u32 = 192 << 10;
+/// Long keys fill the index with few writes.
+const KEY_BYTES: usize = 60_000;
+
+fn key(number: usize) -> String {
+    format!("{number:0KEY_BYTES$}")
+}
+
+/// Returns the number of keys that were accepted.
+fn fill(client: &mut Redis) -> usize {
+    for number in 0..LIMIT_KIB as usize * 1024 / KEY_BYTES {
+        let reply = client.run(&format!("SET {} value", key(number)));
+        if reply != Reply::ok() {
+            assert!(reply.is_error("OOM"), "{reply:?}");
+            return number;
+        }
+    }
+    panic!("the cluster has taken more keys than its smallest node can hold");
+}
+
+/// Starts nodes of which only the first has a limit. `option` is its letter for `ulimit`.
+fn with_small_node(count: usize, option: char) -> Cluster {
+    let mut cluster = Cluster::new(count).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    cluster.nodes[0].memory_kib = Some((option, LIMIT_KIB));
+    cluster.start_all();
+    cluster.wait_all_upgraded();
+    cluster
+}
+
+#[test]
+fn a_node_without_address_space_refuses_producers_serves_the_rest_and_starts_again() {
+    let mut cluster = with_small_node(1, 'v');
+    let node = &mut cluster.nodes[0];
+    let mut client = node.redis();
+    assert_eq!(client.run("RPUSH jobs first second"), Reply::Number(2));
+    let count = fill(&mut client);
+    assert!(count > 200, "only {count} keys fit");
+    let hungry = client.call(&["EVAL", "local t = {} for at = 1, 1e9 do t[at] = {at} end", "0"]).expect("a reply");
+    assert!(matches!(&hungry, Reply::Error(text) if text.contains("than the node has free")), "{hungry:?}");
+    assert_eq!(client.run("LPOP jobs"), Reply::text("first"));
+    node.kill();
+    node.start();
+    node.wait_ready();
+    let mut client = node.redis();
+    assert_eq!(client.run(&format!("GET {}", key(count - 1))), Reply::text("value"));
+    for number in 0..count / 2 {
+        assert_eq!(client.run(&format!("DEL {}", key(number))), Reply::Number(1));
+    }
+    wait_until("writes to resume", || client.run("SET new value") == Reply::ok());
+}
+
+#[test]
+fn a_leader_takes_no_more_keys_than_its_smallest_voter_can_hold() {
+    let mut cluster = with_small_node(2, 'd');
+    cluster.transfer_to(1);
+    wait_until("the limit of the follower", || cluster.nodes[1].metric("index_limit_bytes") >> 10 < LIMIT_KIB.into());
+    fill(&mut cluster.nodes[1].redis());
+    cluster.wait_caught_up(1);
+    assert!(cluster.nodes[0].is_running());
+}
+
+#[test]
+fn the_memory_of_large_values_goes_back_to_the_system() {
+    let cluster = Cluster::for_redis(1, &["--segment-bytes", "16MiB"]);
+    let node = &cluster.nodes[0];
+    let before = node.anonymous_bytes();
+    let mut pool: Vec<Redis> = (0..12).map(|_| node.redis()).collect();
+    for (number, client) in pool.iter_mut().enumerate() {
+        let value = "x".repeat(if number == 0 { 12 << 20 } else { 4 << 20 });
+        assert_eq!(client.call(&["SET", "report", &value]).expect("a reply"), Reply::ok());
+    }
+    wait_until("the memory to be returned", || node.anonymous_bytes() < before + (24 << 20));
+}
