@@ -75,9 +75,10 @@ impl Builder {
         self
     }
 
-    /// Sets how long a read waits without receiving a byte before it tries another node; 500 ms by default. After the
-    /// same time, an exactly-once write checks whether the node still works. Other writes wait for the full
-    /// [`Builder::timeout`], because they are never sent twice.
+    /// Sets how long a read waits without receiving a byte before it tries another node; 500 ms by default. Each
+    /// such timeout doubles the wait for nodes that answer a ping. After the same time, an exactly-once write checks
+    /// whether the node still works. Other writes wait for the full [`Builder::timeout`], because they are never sent
+    /// twice.
     pub fn read_attempt_timeout(mut self, timeout: Duration) -> Builder {
         self.read_attempt = timeout;
         self
@@ -140,7 +141,7 @@ impl Builder {
     /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node
     /// rejects a client certificate only after the client has started sending. Either would otherwise leave the write
     /// with an unknown outcome.
-    pub(crate) fn open(&self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
+    pub(crate) fn open(&self, endpoint: &str, pings: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         // Limit the handshake, so that a hung node leaves time to try the others.
         let handshake_deadline = deadline.min(Instant::now() + self.timeout / (self.endpoints.len() as u32 + 1));
         let mut connection =
@@ -157,7 +158,7 @@ impl Builder {
         encode_request(&mut ping, Command::Ping, &[], &[]);
         let (command, frame) = match &self.login {
             Some(login) => (Command::Auth, &**login),
-            None if is_write || self.tls.as_ref().is_some_and(Tls::has_client_certificate) => (Command::Ping, &*ping),
+            None if pings || self.tls.as_ref().is_some_and(Tls::has_client_certificate) => (Command::Ping, &*ping),
             None => return AttemptOutcome::Done(connection),
         };
         let request = EncodedRequest { kind: Kind::read(command), frame, deadline, idle_timeout: self.read_attempt };

@@ -114,7 +114,8 @@ impl Transport {
             };
             // A new connection is pinged first, so that a hung node costs one short timeout rather than the doubled one
             // below.
-            let failure = match self.connect(&endpoint, effect != Effect::Read, operation.deadline) {
+            let pings = effect != Effect::Read || idle_timeout > self.settings.read_attempt;
+            let failure = match self.connect(&endpoint, pings, operation.deadline) {
                 AttemptOutcome::Fail(error) => break Err(unknown.clone().unwrap_or(error)),
                 AttemptOutcome::Retry(failure) => failure,
                 AttemptOutcome::Done(connection) => match self.attempt_on(connection, &encoded, &decode) {
@@ -128,8 +129,8 @@ impl Transport {
                                 reason: format!("but got {failure}"),
                             });
                         }
-                        // The node may be waiting for a slow disk, so the next attempt waits longer.
-                        if effect != Effect::Read && began.elapsed() >= idle_timeout {
+                        // The node may be waiting for a slow disk or a distant peer, so the next attempt waits longer.
+                        if began.elapsed() >= idle_timeout {
                             idle_timeout = idle_timeout.saturating_mul(2);
                         }
                         failure
@@ -185,12 +186,12 @@ impl Transport {
     }
 
     /// Takes the idle connection if it goes to `endpoint`, or else opens one.
-    pub(crate) fn connect(&mut self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
+    pub(crate) fn connect(&mut self, endpoint: &str, pings: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         let reused =
             self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_reusable());
         match reused {
             Some(connection) => AttemptOutcome::Done(connection),
-            None => self.settings.open(endpoint, is_write, deadline),
+            None => self.settings.open(endpoint, pings, deadline),
         }
     }
 
