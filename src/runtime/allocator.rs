@@ -104,3 +104,6 @@ pub(crate) fn release_free_memory() {
         libc::malloc_trim(0);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -138,3 +138,6 @@ fn overflow_stack(outer: &[u8; 256]) {
         overflow_stack(std::hint::black_box(&frame));
     }
 }
+
+#[cfg(test)]
+mod tests;

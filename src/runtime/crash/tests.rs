@@ -1,0 +1,24 @@
+use super::*;
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+
+/// Set for the copy of this test that crashes.
+const CHILD: &str = "APEXKV_TEST_CRASHING_CHILD";
+
+#[test]
+fn a_crash_blames_the_work_in_progress_and_ends_the_process() {
+    if std::env::var_os(CHILD).is_some() {
+        set_dumpable_behavior(DumpableBehavior::NotDumpable).unwrap();
+        install(|fingerprint| println!("blamed {fingerprint}")).unwrap();
+        blaming(&|| 1, || {
+            blaming(&|| 2, || ());
+            std::process::abort();
+        });
+    }
+    let name = thread::current().name().unwrap().to_owned();
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    let output = command.args([&name, "--exact", "--nocapture"]).env(CHILD, "1").output().unwrap();
+    assert_eq!(output.status.signal(), Some(libc::SIGABRT), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("blamed 1"), "{output:?}");
+}
