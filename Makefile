@@ -21,7 +21,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
-.PHONY: differential differential-build record bench-stability bench-archive scale-test chart-test help-all sanitize sanitize-quick
+.PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -55,6 +55,7 @@ help-all:
 	@echo '  manual-test        run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo '  browser-test       check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo '  fulldisk           fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
+	@echo '  memory-test        fill clusters in cgroups of 256 MiB and 1 GiB, then merge, back up, replace and restart; needs root'
 	@echo '  btrfs-test         fill a btrfs disk under a node; needs root and btrfs-progs'
 	@echo '  alerts-test        test the alert rules; needs promtool'
 	@echo '  bless              record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
@@ -352,6 +353,9 @@ SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARG
 scale-test: $(if $(NEW),,build)
 	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && $(USE_REDIS) PYTHONPATH=tests/bench:tests/queues \
 	python3 -B tests/scale/scale.py --new $(or $(NEW),$(BIN)) $${old:+--old "$$old"} --etcd $(ETCD) --scratch-in $(SCRATCH) $(ARGS)
+
+memory-test: $(if $(NEW),,build)
+	@PYTHONPATH=tests/bench python3 -B tests/scale/small_nodes.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis

@@ -32,6 +32,8 @@ const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const SPACE_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Older rates are ignored, because the same clients may have moved to another node since.
 const RATES_STALE_AFTER: Duration = Duration::from_millis(1500);
+/// A voter's index capacity holds through its restart. A voter that stays away no longer limits the others.
+const CAPACITY_STALE_AFTER: Duration = Duration::from_secs(60);
 /// Length of the history, at one row per second.
 const HISTORY_ROWS: usize = 300;
 /// Latency percentiles cover this many one-second samples.
@@ -114,6 +116,7 @@ impl StatsBoard {
     fn watch_space_until(&self, end: Instant) {
         loop {
             self.publish_majority_space();
+            self.publish_peers_index_capacity();
             self.publish_compact_revision();
             if let Some(member) = self.status.member.get() {
                 archivers::publish(&member.store, member.cluster);
@@ -173,6 +176,15 @@ impl StatsBoard {
         member.shared.space.set_majority(DiskSpace::of_majority(disks.collect()));
     }
 
+    /// A follower cannot refuse entries, so the leader must not take more keys than any voter can hold.
+    fn publish_peers_index_capacity(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let counts =
+            |seen: &MemberStats| seen.is_voter && seen.node != member.peers.own() && seen.age < CAPACITY_STALE_AFTER;
+        let least = self.member_stats().into_iter().filter(counts).filter_map(|seen| seen.extras.index_capacity).min();
+        member.shared.space.peers_index_capacity.0.store(least.unwrap_or(u64::MAX), Relaxed);
+    }
+
     /// Measures what the checks need, and runs them.
     fn find_problems(&self) -> Problems {
         let status = &*self.status;
@@ -186,6 +198,11 @@ impl StatsBoard {
         let own = Arc::new(self.sample(samples, problems));
         let extras = Arc::new(StatsExtras {
             admin_url: self.status.admin_url.clone(),
+            index_capacity: self
+                .status
+                .member
+                .get()
+                .map(|member| member.shared.space.own_index_capacity.0.load(Relaxed)),
             critical: Some(problems.critical().map(str::to_owned).collect()),
         });
         if let Some(member) = self.status.member.get() {

@@ -92,7 +92,8 @@ pub(crate) struct AddedFlags {
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
     /// Disk space with which the history lasts until etcd's Compact, and until `backup --follow` has it; 0 for none
-    /// [default: with --listen-etcd or such a backup 2GiB, at most 1/4 of the disk, and 256MiB on a sole voter; otherwise 0]
+    /// [default: with --listen-etcd or such a backup 2GiB, at most 1/4 of the disk, twice the memory, and 256MiB on a
+    /// sole voter; otherwise 0]
     ///
     /// A change counts as at least 1KiB. Beyond this size or 128 segments, and on a low disk, the oldest revisions go.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_DISK_BYTES", display_order = 29)]
@@ -104,7 +105,8 @@ pub(crate) struct AddedFlags {
     pub(super) command_time: Option<Duration>,
     /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]
     ///
-    /// It holds the keys, changes, Lua values, messages and reply. One that needs more ends without effect.
+    /// It holds the keys, changes, Lua values, messages and reply. One that needs more, or more than the node has free,
+    /// ends without effect.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_COMMAND_MEMORY", display_order = 29)]
     pub(super) command_memory: Option<u64>,
     /// Compares, and operations in each branch, that an etcd transaction may have [default: 128]

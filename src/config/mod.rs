@@ -194,15 +194,15 @@ pub struct Flags {
         env = "APEXKV_REDIS_TIMEOUT"
     )]
     pub redis_timeout: Duration,
-    /// Size of a log segment, 1MiB to 1GiB [default: 64MiB, less on a small disk]
+    /// Size of a log segment, 1MiB to 1GiB [default: 64MiB, less with a small disk or little memory]
     ///
-    /// The default is 1/64 of the free disk space at the first start, and does not change afterwards.
+    /// The default is 1/64 of the free disk space at the first start, and at most 1/64 of the memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_SEGMENT_BYTES")]
     pub segment_bytes: Option<u64>,
     /// Amount of log retained for lagging nodes [default: 4 segments, at most 256MiB]
     ///
     /// Older entries are removed from the log, and their values are merged into data files. A node that lags further
-    /// gets a snapshot.
+    /// gets a snapshot. A node retains at most one entry for 320 bytes of its memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RETAIN_LOG_BYTES")]
     pub retain_log_bytes: Option<u64>,
     /// Disk space reserved for work that frees space; 0 for none [default: 2 segments]
@@ -228,7 +228,8 @@ pub struct Flags {
     pub max_value_bytes: u64,
     /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
     ///
-    /// The default refers to the machine's memory, or to the cgroup's limit if that is lower.
+    /// The memory is the lowest of the machine's memory, the cgroup's limit and ulimit -d or -v. The index stops growing
+    /// earlier if a voter runs short of memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_MAX_INDEX_BYTES")]
     pub max_index_bytes: Option<u64>,
     /// Maximum number of client connections

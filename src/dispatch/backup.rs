@@ -118,11 +118,16 @@ impl BackupStream {
     /// Reports an error of the reader, and returns what the client is told.
     fn report_failure(&self, error: &Error) -> Fault {
         log::error!(target: "backup_failed", "a backup failed: {error}");
-        if let Error::Corrupt { .. } = error {
-            (self.on_corruption)(error);
-        }
-        let remedy =
-            "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
+        let remedy = match error {
+            Error::Corrupt { .. } => {
+                (self.on_corruption)(error);
+                "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again"
+            }
+            Error::Io { source, .. } if source.kind() == std::io::ErrorKind::OutOfMemory => {
+                "try again when fewer keys change, or give the node more memory"
+            }
+            _ => "try again",
+        };
         Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
     }
 }

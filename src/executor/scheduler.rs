@@ -15,6 +15,7 @@ use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::replica::waiting::LEADERSHIP_LOST;
+use crate::runtime::memory;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
 use crate::service::session::SharedState;
 use crate::storage::index::prefixes::Prefixes;
@@ -27,7 +28,7 @@ const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
 /// A batch ends when its replies have this many bytes.
 const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
-const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
+const IN_FLIGHT_BYTES_MAX: u64 = 32 << 20;
 /// A command that has waited for more than this many different keys in a row is starved. So is one that has run until
 /// the end of its batch before it met a busy key, and one that depends on a range that is contested. It runs
 /// first, once no group is in flight.
@@ -329,7 +330,7 @@ impl<J: Job> Scheduler<J> {
             self.turns.push_front(client);
         }
         let mut batch = BatchState::new(start.level);
-        while self.bytes < IN_FLIGHT_BYTES_MAX
+        while (self.bytes as u64) < memory::scaled(IN_FLIGHT_BYTES_MAX)
             && !batch.is_full(node)
             && let Some(client) = self.turns.pop_front()
         {

@@ -3,7 +3,7 @@
 
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::stop::Stop;
-use crate::runtime::memory::{self, Claim};
+use crate::runtime::memory::{self, COMMAND_BYTES_MIN};
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
 use crate::service::session::SharedState;
 use std::cell::Cell;
@@ -12,10 +12,6 @@ use std::time::Duration;
 /// The clock is read once for this many steps. A step is a visit of a key or an element, or a copy of some bytes.
 const STEPS_PER_CHECK: usize = 1_024;
 const BYTES_PER_STEP: usize = 1 << 10;
-
-/// A run may take this much in any shortage, so that the scripts of queue workers go on. The garbage of earlier
-/// scripts counts against it.
-const GUARANTEED_BYTES: usize = 8 << 20;
 
 const IN_STEPS: &str = "or work in steps: use smaller ranges, or SCAN, HSCAN, SSCAN and ZSCAN";
 
@@ -100,10 +96,9 @@ impl Meter {
         self.held = self.held.saturating_sub(bytes);
     }
 
-    /// Returns the bytes that the run may take in all. They never exceed the memory that is still free, because the
-    /// run's entry or reply is another copy.
+    /// Returns the bytes that the run may take in all.
     fn allowance(&self) -> usize {
-        let affordable = memory::free(Claim::Client).max(GUARANTEED_BYTES);
+        let affordable = memory::for_command();
         self.is_node_short.set(affordable < self.memory_limit);
         affordable.min(self.memory_limit)
     }
@@ -113,7 +108,7 @@ impl Meter {
     }
 
     fn check_room(&self, bytes: usize) -> Result<(), Stop> {
-        let is_guaranteed = bytes.saturating_add(self.held + self.working) <= self.memory_limit.min(GUARANTEED_BYTES);
+        let is_guaranteed = bytes.saturating_add(self.held + self.working) <= self.memory_limit.min(COMMAND_BYTES_MIN);
         if is_guaranteed || bytes <= self.memory_left() { Ok(()) } else { Err(self.out_of_memory()) }
     }
 

@@ -19,6 +19,9 @@ use std::time::{Duration, Instant};
 
 /// A buffer of up to this size is allocated without asking.
 pub(crate) const SMALL_BYTES: usize = 1 << 20;
+/// A command may take this much in any shortage, so that the scripts of queue workers go on. The garbage of earlier
+/// scripts counts against it.
+pub(crate) const COMMAND_BYTES_MIN: usize = 8 << 20;
 /// A shortage that outlasts this wait is not caused by other buffers. Links between nodes survive such a pause.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -157,6 +160,12 @@ pub(crate) fn balance(claim: Claim) -> i64 {
 /// Like [`balance`], but not negative.
 pub(crate) fn free(claim: Claim) -> usize {
     usize::try_from(balance(claim).max(0)).unwrap_or(usize::MAX)
+}
+
+/// Returns the bytes that the executor's current command may take in all. They never exceed the memory that is still
+/// free, because the command's entry or reply is another copy.
+pub(crate) fn for_command() -> usize {
+    free(Claim::Client).max(COMMAND_BYTES_MIN)
 }
 
 /// Returns the bytes that each budget of clients keeps in any shortage, so that small requests go on.

@@ -188,7 +188,7 @@ pub(super) fn index(node: &Observed<'_>) -> Diagnosis {
 pub(super) fn rate_index(used: u64, limit: u64) -> Diagnosis {
     let percent = high_percent(used, limit)?;
     let size = HumanBytes(limit);
-    let remedy = "Delete keys, or restart it with a higher --max-index-bytes and the memory for that.";
+    let remedy = "Delete keys, or give all voters more memory and raise any --max-index-bytes.";
     Some(if used >= limit {
         (
             Critical,
@@ -239,7 +239,7 @@ pub(super) fn memory(node: &Observed<'_>) -> Diagnosis {
     let percent = high_percent(node.trends.memory_in_use, node.trends.memory_limit)?;
     let urgency = if percent >= 100 { Critical } else { Warning };
     let limit = HumanBytes(node.trends.memory_limit);
-    let remedy = "Give it more memory, or delete keys and restart it.";
+    let remedy = "Give it more memory, or delete keys.";
     Some((
         urgency,
         format!("It uses {percent} % of its {limit} of memory, above which it is throttled or killed. {remedy}"),

@@ -14,6 +14,7 @@ use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::Stop;
 use crate::runtime::allocator::release_free_memory;
+use crate::runtime::memory::scaled;
 use crate::service::fault::Fault;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
 use crate::service::reply::Reply;
@@ -33,7 +34,7 @@ const IDLE_BYTES_MAX: usize = 3 * COMPILED_BYTES_MAX;
 /// If more memory than this is in use after a script, garbage is collected immediately.
 const KEPT_MAX: usize = 4 << 20;
 /// The memory of a script that has used more than this goes back to the operating system.
-const RESIDENT_BYTES_MAX: usize = 128 << 20;
+const RESIDENT_BYTES_MAX: u64 = 128 << 20;
 /// The chunk name of a script, as it appears in messages.
 const NAME: &str = "@user_script";
 
@@ -150,7 +151,9 @@ impl LuaEngine {
         if let Some(key) = compiled.get(&script.sha) {
             return self.lua.registry_value(key).map_err(|error| not_compiled(&error));
         }
-        if self.compiled_bytes.get() > COMPILED_BYTES_MAX || compiled.len() >= CACHED_SCRIPTS_MAX {
+        if self.compiled_bytes.get() > COMPILED_BYTES_MAX.min(scaled(RESIDENT_BYTES_MAX) as usize)
+            || compiled.len() >= CACHED_SCRIPTS_MAX
+        {
             compiled.clear();
             self.lua.expire_registry_values();
             self.compiled_bytes.set(0);
@@ -218,7 +221,7 @@ impl LuaEngine {
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             collect_garbage(&self.lua);
         }
-        if was_refused_memory || self.watchdog.peak_bytes() > RESIDENT_BYTES_MAX {
+        if was_refused_memory || self.watchdog.peak_bytes() as u64 > scaled(RESIDENT_BYTES_MAX) {
             self.release_memory();
         }
         if let Some(halt) = commands.halt {

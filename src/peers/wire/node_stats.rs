@@ -20,6 +20,7 @@
 //! | 2 | tag 1 of the newest stats from the receiver, and how long the sender has held them; this gives the round-trip time |
 //! | 3 | the URL of the sender's admin port, as text; absent if it has none that others can reach |
 //! | 4 | the causes of the sender's critical problems, as text, separated by commas; absent up to 0.2.0 |
+//! | 5 | the size of the index that the sender's memory can hold, in 8 bytes; absent up to 0.3.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -37,6 +38,7 @@ const SENT: u16 = 1;
 const ECHO: u16 = 2;
 const ADMIN_URL: u16 = 3;
 const CRITICAL: u16 = 4;
+const INDEX_CAPACITY: u16 = 5;
 
 /// What a node reports besides its [`NodeStats`], whose fields are frozen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,6 +47,8 @@ pub(crate) struct StatsExtras {
     pub(crate) admin_url: Option<Arc<str>>,
     /// The causes of its critical problems; `None` if its release does not report them.
     pub(crate) critical: Option<Vec<String>>,
+    /// The size of the index that its memory can hold.
+    pub(crate) index_capacity: Option<u64>,
 }
 
 /// What a node reports about itself.
@@ -175,6 +179,7 @@ impl NodeStats {
                     let causes = String::from_utf8_lossy(item.rest());
                     extras.critical = Some(causes.split_terminator(',').take(CAUSES_MAX).map(str::to_owned).collect());
                 }
+                INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
                 _ => {}
             }
             Ok(())
@@ -192,6 +197,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(causes) = &extras.critical {
             put_item(head, CRITICAL, causes.join(",").as_bytes());
+        }
+        if let Some(bytes) = extras.index_capacity {
+            put_item(head, INDEX_CAPACITY, &bytes.to_le_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))

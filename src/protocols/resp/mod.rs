@@ -62,6 +62,7 @@ use crate::runtime::crash;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
+use crate::service::input_budget::check_argument_count;
 use crate::service::limits::{LEVEL_2_ARGUMENTS_MAX, LONG_TIMEOUT_MS};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -273,6 +274,7 @@ impl Protocol for Resp {
             _ if args.len() > LEVEL_2_ARGUMENTS_MAX && !Feature::LargeEntries.is_available_at(context.level) => {
                 Err(Stop::Abort(TOO_MANY_ARGUMENTS.into()))
             }
+            _ if let Err(fault) = check_argument_count(args.len()) => Err(Stop::Abort(fault)),
             Some(command) => self.call(command, args, context),
             None => match session::find(&args[0], self.state.sentinel.is_some()) {
                 Some(row) if row.name == "quit" => return Decoded::Last(self.state.format(), Reply::OK, bytes),

@@ -41,9 +41,12 @@ impl<C: Clone> Replica<C> {
         self.stage(records);
     }
 
-    /// Whether large entries fill the memory because they arrive faster than this node applies them.
+    /// Whether entries fill the memory because they arrive faster than this node applies them.
     fn must_apply_first(&self) -> bool {
-        self.applier.large_bytes() > self.limits.stage_bytes && self.applier.applied() < self.node.commit()
+        let large_bytes = self.applier.large_bytes();
+        // Small entries take about twice the lower bound that the applier reports.
+        let small_bytes = 2 * (self.applier.pending_bytes() - large_bytes);
+        large_bytes + small_bytes > self.limits.stage_bytes && self.applier.applied() < self.node.commit()
     }
 
     /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it.

@@ -80,6 +80,7 @@ impl HintBuilder {
     }
 
     /// Sorts items by key, and the states of one key from old to new. The padded keys share their first `depth` bytes.
+    #[expect(clippy::big_endian_bytes, reason = "such a number sorts like its bytes")]
     fn radix_sort(&self, items: &mut [SortItem], depth: usize) {
         let mut longest = 0;
         for item in &mut *items {

@@ -38,6 +38,8 @@ pub(crate) struct Node {
     pub(crate) open_files: Option<u32>,
     /// Limit on the threads of its user, if it is lowered.
     pub(crate) threads: Option<u32>,
+    /// Limit on its memory, with the option letter of `ulimit`.
+    pub(crate) memory_kib: Option<(char, u32)>,
     /// The TLS settings of its clients, if it uses TLS.
     pub(crate) tls: Option<Tls>,
     /// The root secret, with which clients log in.
@@ -69,6 +71,7 @@ impl Node {
             environment: Vec::new(),
             open_files: None,
             threads: None,
+            memory_kib: None,
             tls: None,
             root: None,
             binary: PathBuf::from(env!("CARGO_BIN_EXE_apexkv")),
@@ -124,7 +127,8 @@ impl Node {
         // Shells disagree on the option letter.
         let threads =
             self.threads.map(|limit| format!("{{ ulimit -u {limit} 2>/dev/null || ulimit -p {limit}; }} && "));
-        let limits: String = files.into_iter().chain(threads).collect();
+        let memory = self.memory_kib.map(|(option, limit)| format!("ulimit -{option} {limit} && "));
+        let limits: String = files.into_iter().chain(threads).chain(memory).collect();
         let mut command = if limits.is_empty() {
             Command::new(&self.binary)
         } else {

@@ -33,6 +33,7 @@ use apexkv::storage::compaction::snapshot::{SnapshotMaker, SnapshotWriter};
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
 use apexkv::storage::files::cluster_id;
 use apexkv::storage::files::membership::{LEVEL_MAX, MembershipEntry};
+use apexkv::storage::files::sizing::Sizing;
 use apexkv::storage::files::slots::SlotFile;
 use apexkv::storage::index::store::Store;
 use apexkv::storage::log::jobs::Discarded;
@@ -345,6 +346,10 @@ pub(crate) fn start(
         Some(_) => directory.take_marks(),
         None => return Err(Error::Directory("the bootstrap record is gone".into())),
     };
+    if (plan.seed + node as u64).is_multiple_of(5) {
+        // A small node: its data files end after a few dozen keys, and its log retains about 200 entries.
+        directory.sizing = Sizing { memory_bytes: 64 << 10, has_fixed_segments: true };
+    }
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
     let known_members = KnownMembers::new(bootstrap, directory.seen()?);
     let opened = match directory.open_log(&options)? {

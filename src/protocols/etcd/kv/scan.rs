@@ -3,6 +3,7 @@
 use super::context::{Context, Failure};
 use crate::error::Error;
 use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::memory;
 use crate::service::format::unreadable;
 use crate::service::limits::Limits;
 use crate::service::memory::Reservation;
@@ -141,7 +142,8 @@ impl<'a> Scanner<'a> {
             deadline: Some(Instant::now() + limits.command_time),
             unclocked: 0,
             reservation: None,
-            memory_max: limits.command_memory,
+            // The encoded reply is a second copy.
+            memory_max: limits.command_memory.min(memory::for_command() / 2),
             held: 0,
         }
     }
