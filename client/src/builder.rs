@@ -138,8 +138,8 @@ impl Builder {
     /// Connects and waits for the response to the login, because until then the node treats requests as
     /// unauthenticated.
     ///
-    /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node
-    /// rejects a client certificate only after the client has started sending. Either would otherwise leave the write
+    /// Without a login, `pings` asks for a PING instead. The kernel accepts connections for a hung process, and a node
+    /// rejects a client certificate only after the client has started sending. Either would otherwise leave a write
     /// with an unknown outcome.
     pub(crate) fn open(&self, endpoint: &str, pings: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         // Limit the handshake, so that a hung node leaves time to try the others.

@@ -15,6 +15,8 @@ const ROUND_TRIPS_PER_ELECTION: u32 = 4;
 struct MeasuredLink {
     samples: VecDeque<u32>,
     is_down: bool,
+    /// The peer has timed out as the leader, and has sent nothing since.
+    is_silent: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -27,9 +29,16 @@ impl RoundTrips {
         }
     }
 
-    /// Returns `None` if the link to `peer` is down, or not measured yet.
+    pub(super) fn set_silent(&mut self, peer: NodeId, is_silent: bool) {
+        if let Some(link) = self.0.get_mut(&peer) {
+            link.is_silent = is_silent;
+        }
+    }
+
+    /// Returns `None` if the link to `peer` is down, silent, or not measured yet.
     fn to(&self, peer: NodeId) -> Option<u32> {
-        let link = self.0.get(&peer).filter(|link| !link.is_down && link.samples.len() >= SAMPLES_MIN)?;
+        let link =
+            self.0.get(&peer).filter(|link| !link.is_down && !link.is_silent && link.samples.len() >= SAMPLES_MIN)?;
         link.samples.iter().copied().min()
     }
 

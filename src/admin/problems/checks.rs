@@ -33,6 +33,8 @@ const AMPLE_FREE_BYTES: u64 = 1 << 30;
 const CONNECT_SECONDS: u64 = 3;
 /// Even repeated elections are over after this many seconds.
 const ELECTION_SECONDS: u64 = 10;
+/// So many terms in a row without a commit are no accident.
+const FRUITLESS_TERMS: u64 = 3;
 
 /// The numbers are the values of the metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -161,7 +163,7 @@ pub(super) fn majority(node: &Observed<'_>) -> Diagnosis {
 pub(super) fn leader(node: &Observed<'_>) -> Diagnosis {
     // A node with a full disk learns of no commits even under a good leader.
     let awaits_commit = node.position.commit == node.trends.commit && node.position.no_room.is_none();
-    if awaits_commit && node.trends.fruitless_terms.is_lasting() {
+    if awaits_commit && node.trends.fruitless_terms >= FRUITLESS_TERMS {
         let text = "Elections keep repeating, and no leader lasts long enough to commit. Check the links and disks \
                     with `apexkv doctor`; if they are slow, raise --election-timeout on all nodes.";
         return Some((Critical, text.to_owned()));

@@ -12,8 +12,9 @@ pub(crate) struct Trends {
     pub(super) leaderless_seconds: u64,
     /// The same, but not counting the time before a lost majority returned.
     pub(super) election_seconds: u64,
-    /// The terms that have begun since the commit index last advanced.
-    pub(super) fruitless_terms: RecentRises,
+    /// How often the term has risen since the commit index last advanced.
+    pub(super) fruitless_terms: u64,
+    pub(super) term: u64,
     pub(super) commit: u64,
     /// For how long it has known a leader, but has had no forwarding link to it.
     pub(super) unlinked_seconds: u64,
@@ -46,10 +47,13 @@ impl Trends {
         self.leaderless_seconds = if second.is_leaderless { self.leaderless_seconds + 1 } else { 0 };
         let could_elect = second.is_leaderless && !second.lacks_majority;
         self.election_seconds = if could_elect { self.election_seconds + 1 } else { 0 };
-        self.fruitless_terms.sample(second.term);
+        if second.term != self.term {
+            self.term = second.term;
+            self.fruitless_terms += 1;
+        }
         if second.commit != self.commit {
             self.commit = second.commit;
-            self.fruitless_terms.seconds = 0;
+            self.fruitless_terms = 0;
         }
         self.unlinked_seconds = if second.is_unlinked { self.unlinked_seconds + 1 } else { 0 };
         self.refused_connections.sample(metrics.connections_turned_away.get());

@@ -116,6 +116,16 @@ fn a_near_majority_keeps_its_timeout_until_it_needs_the_distant_voter() {
 }
 
 #[test]
+fn a_silent_leader_no_longer_counts_in_the_nearest_majority() {
+    let (mut world, first, far) = one_distant_follower();
+    let near = 3 - first.leader - far;
+    world.inject(Fault::Pause { node: first.leader, time: FOREVER });
+    world.run_until(world.now + SECOND);
+    assert_eq!(core(&world, near).patience(), 2_000);
+    assert_eq!(elect(&mut world, first.term).term, first.term + 1);
+}
+
+#[test]
 fn leadership_is_transferred_to_a_distant_voter_under_load() {
     let (mut world, first, far) = one_distant_follower();
     world.members[first.leader].process.as_mut().expect("it runs").replica.begin_handover(Some(number_of(far)));
