@@ -19,7 +19,10 @@ const SIGNALS: [libc::c_int; 3] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGILL];
 /// The report may need a lock that the crashed thread holds, so the handler gives up after this many milliseconds.
 const REPORT_MS_MAX: u32 = 500;
 
-/// Computes the fingerprint of some work, or 0 to blame nothing. It runs in the signal handler, so it must neither
+/// The fingerprint that is never reported.
+pub(crate) const NO_BLAME: u64 = 0;
+
+/// Computes the fingerprint of some work, or [`NO_BLAME`]. It runs in the signal handler, so it must neither
 /// allocate nor lock.
 type Identify<'a> = &'a dyn Fn() -> u64;
 

@@ -93,6 +93,9 @@ impl Bans {
     /// Fails if the request is banned. Logs the first refusal, without the arguments, which may be secret.
     #[cold]
     pub(crate) fn check(&self, label: RequestLabel<'_>, fingerprint: u64) -> Result<(), Fault> {
+        if !self.has_any() {
+            return Ok(());
+        }
         let mut bans = self.by_fingerprint.lock();
         let Some(ban) = bans.get_mut(&fingerprint) else { return Ok(()) };
         if !ban.is_logged {

@@ -166,8 +166,8 @@ impl Resp {
             crash::inject(args.get(1));
             (row.run)(&mut self.state, context, args)
         };
-        // After a refused MULTI, the commands of the transaction would run one by one.
-        let answer = if ends_transaction || row.name == "multi" {
+        // A refusal of MULTI, WATCH or SELECT would change the meaning of the commands after it. All clients need PING.
+        let answer = if ends_transaction || matches!(row.name, "multi" | "watch" | "select" | "ping") {
             run()
         } else {
             context.shared.bans.guard(label, &fingerprint, run).map_err(Stop::Abort)?

@@ -14,6 +14,7 @@ use crate::protocols::etcd::service::remote::{RemoteAttempt, RemoteStep};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
+use crate::runtime::crash;
 use crate::runtime::promise::Waker;
 use crate::service::bans::RequestLabel;
 use crate::service::limits::ETCD_CALL_OVERHEAD;
@@ -97,7 +98,9 @@ impl Unary {
             return Err(Status::TOO_MANY_REQUESTS);
         }
         let label = RequestLabel { permissions: &principal.permissions(), command: method.name() };
-        let fingerprint = label.fingerprint(0, [&message[..]]);
+        // A ban of an innocent renewal would delete the keys of its lease.
+        let fingerprint =
+            if method == Method::LeaseKeepAlive { crash::NO_BLAME } else { label.fingerprint(0, [&message[..]]) };
         let decode = || Operation::decode(method, &message, &node.shared.limits);
         let operation = node.shared.bans.guard(label, &|| fingerprint, decode).map_err(Status::banned)??;
         memory.resize(memory.bytes() + operation.list_bytes());
