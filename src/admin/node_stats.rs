@@ -13,6 +13,7 @@ use crate::peers::wire::node_stats::{NodeStats, StatsExtras, TROUBLE_MAX};
 use crate::protocols::etcd::compact_revision;
 use crate::raft::{NodeId, RoleName};
 use crate::replica::headroom::DiskSpace;
+use crate::runtime::memory;
 use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
@@ -116,7 +117,7 @@ impl StatsBoard {
     fn watch_space_until(&self, end: Instant) {
         loop {
             self.publish_majority_space();
-            self.publish_peers_index_capacity();
+            self.publish_peers_memory();
             self.publish_compact_revision();
             if let Some(member) = self.status.member.get() {
                 archivers::publish(&member.store, member.cluster);
@@ -176,12 +177,14 @@ impl StatsBoard {
         member.shared.space.set_majority(DiskSpace::of_majority(disks.collect()));
     }
 
-    /// A follower cannot refuse entries, so the leader must not take more keys than any voter can hold.
-    fn publish_peers_index_capacity(&self) {
+    /// A follower cannot refuse entries, so the leader takes only keys and entries that every voter can hold.
+    fn publish_peers_memory(&self) {
         let Some(member) = self.status.member.get() else { return };
         let counts =
             |seen: &MemberStats| seen.is_voter && seen.node != member.peers.own() && seen.age < CAPACITY_STALE_AFTER;
-        let least = self.member_stats().into_iter().filter(counts).filter_map(|seen| seen.extras.index_capacity).min();
+        let voters: Vec<MemberStats> = self.member_stats().into_iter().filter(counts).collect();
+        memory::set_peers_size(voters.iter().filter_map(|seen| seen.extras.memory_bytes).min().unwrap_or(u64::MAX));
+        let least = voters.iter().filter_map(|seen| seen.extras.index_capacity).min();
         member.shared.space.peers_index_capacity.0.store(least.unwrap_or(u64::MAX), Relaxed);
     }
 
@@ -198,6 +201,7 @@ impl StatsBoard {
         let own = Arc::new(self.sample(samples, problems));
         let extras = Arc::new(StatsExtras {
             admin_url: self.status.admin_url.clone(),
+            memory_bytes: Some(memory::size()),
             index_capacity: self
                 .status
                 .member

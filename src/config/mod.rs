@@ -228,7 +228,7 @@ pub struct Flags {
     pub max_value_bytes: u64,
     /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
     ///
-    /// The memory is the lowest of the machine's memory, the cgroup's limit and ulimit -d or -v. The index stops growing
+    /// The default refers to the machine's memory, or to the cgroup's limit if that is lower. The index stops growing
     /// earlier if a voter runs short of memory.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_MAX_INDEX_BYTES")]
     pub max_index_bytes: Option<u64>,

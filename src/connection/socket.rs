@@ -1,5 +1,6 @@
 //! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
+use crate::runtime::memory;
 use crate::service::session::SocketAddresses;
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -27,6 +28,13 @@ impl ClientSocket {
             .with_interval(Duration::from_secs(10))
             .with_retries(3);
         stream.set_nodelay(true)?;
+        // A cgroup also counts the unsent bytes of sockets, which no budget sees.
+        const UNSENT_BYTES: u64 = 2 << 20;
+        let unsent_bytes = memory::scaled(UNSENT_BYTES);
+        if unsent_bytes < UNSENT_BYTES {
+            // Ignore errors: some sandboxes lack this option.
+            let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes as u32);
+        }
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         Ok(ClientSocket { address: stream.peer_addr()?.ip(), stream })
     }

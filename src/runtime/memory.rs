@@ -14,7 +14,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// A buffer of up to this size is allocated without asking.
@@ -36,6 +36,8 @@ const UNLIMITED: i64 = i64::MAX / 4;
 static LIMITS: LazyLock<MemorySizes> = LazyLock::new(MemorySizes::limits);
 /// Stays open, so that a measurement needs no free descriptor.
 static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
+/// The least [`size`] of the other voters.
+static PEERS_SIZE: AtomicU64 = AtomicU64::new(u64::MAX);
 static IS_ENFORCED: AtomicBool = AtomicBool::new(false);
 /// The last measurement: the distance to the nearest limit, and the time by [`coarse_ms`].
 static UNUSED_BYTES: AtomicI64 = AtomicI64::new(UNLIMITED);
@@ -108,6 +110,15 @@ pub(crate) fn size() -> u64 {
 /// Returns the lower of `ulimit -d` and `ulimit -v`.
 pub(crate) fn ulimit() -> u64 {
     LIMITS.data.min(LIMITS.address_space)
+}
+
+/// Returns the least [`size`] of this node and the voters. Entries must fit all of them.
+pub(crate) fn smallest_size() -> u64 {
+    size().min(PEERS_SIZE.load(Relaxed))
+}
+
+pub(crate) fn set_peers_size(bytes: u64) {
+    PEERS_SIZE.store(bytes, Relaxed);
 }
 
 /// Returns the size of a queue that may hold `bytes` on a node with ample memory.

@@ -96,8 +96,13 @@ impl CapacityEstimator {
         } else if estimate <= index && self.size_at_shortage.is_none() {
             self.size_at_shortage = Some(index);
         }
+        let mut capacity = self.size_at_shortage.unwrap_or(estimate);
+        if index > estimate + self.margin / 4 {
+            // The new keys do not fit into the gaps of the deleted keys.
+            capacity = capacity.min(index);
+        }
         // Whatever else fills the memory, a nearly empty node takes writes.
-        self.size_at_shortage.unwrap_or(estimate).max(self.margin / 8) as u64
+        capacity.max(self.margin / 8) as u64
     }
 }
 

@@ -1,7 +1,7 @@
 //! SCAN cursors. Redis clients expect a number, but a scan continues after a key, so this table maps one to the other.
 //! All connections share it, because a client library may send each SCAN on a different connection.
 
-use crate::service::limits::{CURSORS_BYTES_MAX, CURSORS_MAX};
+use crate::service::limits::{CURSORS_BYTES_MAX, CURSORS_MAX, cache_bytes};
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 
@@ -42,7 +42,7 @@ impl Cursors {
         table.keys.insert(cursor, key.into());
         table.order.push_back(cursor);
         table.bytes += key.len();
-        while table.keys.len() > CURSORS_MAX || table.bytes > CURSORS_BYTES_MAX {
+        while table.keys.len() > CURSORS_MAX || table.bytes > cache_bytes(CURSORS_BYTES_MAX) {
             let Some(first) = table.used.pop_front().or_else(|| table.order.pop_front()) else { break };
             table.remove(first);
         }

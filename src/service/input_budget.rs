@@ -15,18 +15,19 @@ use std::time::Instant;
 
 /// Buffers up to this size are not charged to the budget.
 pub(crate) const FREE_BYTES: usize = 64 << 10;
-/// A request exists so many times on its way: as input, as a record or a forwarded batch, and on a link.
-const COPIES: usize = 3;
+/// A request exists so many times on its way: as input, as a copy for the next leader, as a record or a forwarded
+/// batch, and on a link.
+const COPIES: usize = 4;
 
 /// Whether the node has the memory to process `wanted` bytes of requests, of which `held` have been received.
 fn is_affordable(held: usize, wanted: usize) -> bool {
-    wanted <= memory::SMALL_BYTES || COPIES * wanted <= held + memory::free(Claim::Buffer)
+    wanted <= memory::SMALL_BYTES || COPIES * wanted <= held + memory::free(Claim::Client)
 }
 
 /// Refuses a request whose many arguments would take more memory than the node has free.
 pub(crate) fn check_argument_count(count: usize) -> Result<(), Fault> {
     let bytes = count * ARGUMENT_OVERHEAD;
-    if bytes <= memory::SMALL_BYTES || bytes <= memory::free(Claim::Buffer) {
+    if bytes <= memory::SMALL_BYTES || bytes <= memory::free(Claim::Client) {
         return Ok(());
     }
     Err("the node has too little free memory for so many arguments; split the request, or add memory".into())
@@ -164,17 +165,26 @@ impl InputBudget {
     /// Grants memory to waiting frames in id order, and stops at the first that does not fit. The oldest incomplete
     /// frame may exceed the budget, provided that the others are within it.
     fn serve(&self, frames: &mut Frames) {
-        while let Some(first) = frames.waiting.first_entry() {
-            let WaitingFrame { held, wanted, .. } = *first.get();
+        while let Some((&frame, &WaitingFrame { held, wanted, .. })) = frames.waiting.first_key_value() {
             let others = self.used.load(Relaxed) - held;
-            let is_oldest = frames.incomplete.first() == Some(first.key());
-            let may_exceed = is_oldest && others <= self.bytes && is_affordable(held, wanted);
-            if !may_exceed && !self.fits(others + wanted) {
+            let is_oldest = frames.incomplete.first() == Some(&frame);
+            let may_exceed = || is_oldest && others <= self.bytes && self.affords_oldest(frames, held, wanted);
+            if !self.fits(others + wanted) && !may_exceed() {
                 return;
             }
             self.used.store(others + wanted, Relaxed);
-            first.remove().thread.unpark();
+            frames.waiting.remove(&frame).expect("the frame waits").thread.unpark();
         }
+    }
+
+    /// Whether the oldest frame fits into the free memory, beside the requests that may be copied at any moment.
+    fn affords_oldest(&self, frames: &Frames, held: usize, wanted: usize) -> bool {
+        if wanted <= memory::SMALL_BYTES {
+            return true;
+        }
+        let waiting: usize = frames.waiting.values().map(|frame| frame.held).sum();
+        let advancing = self.used.load(Relaxed).saturating_sub(waiting);
+        is_affordable(advancing + held, advancing + wanted)
     }
 }
 

@@ -36,10 +36,15 @@ pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// it has listed, and its origin.
 const ENTRY_BYTES_MAX: usize = MAX_LARGE_BODY - (64 << 10);
 
-/// Returns [`ENTRY_BYTES_MAX`], or less on a small node. Hints, backups and catch-up read whole entries, also when the
+/// Returns [`ENTRY_BYTES_MAX`], or less if a node is small. Hints, backups and catch-up read whole entries, also when the
 /// index has filled the rest of the memory.
 pub(crate) fn entry_bytes_max() -> usize {
-    (memory::size() / 8).min(ENTRY_BYTES_MAX as u64) as usize
+    (memory::smallest_size() / 8).min(ENTRY_BYTES_MAX as u64) as usize
+}
+
+/// Returns the size of a cache that holds `bytes_max` on a node with ample memory.
+pub(super) fn cache_bytes(bytes_max: usize) -> usize {
+    (memory::size() / 64).min(bytes_max as u64) as usize
 }
 
 /// Keys that are looked up or listed under one lock of the index. At feature level 1, also all keys that it may read.

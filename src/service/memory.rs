@@ -22,6 +22,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// Redis lets a subscriber fall 32 MiB behind, and messages take up to twice their length in memory.
 const MESSAGE_BYTES_MIN: usize = 64 << 20;
+/// A shortage of the node does not refuse a reservation of this size, such as the one of a blocked worker.
+const SPARED_BYTES: usize = 16 << 10;
 
 /// The shares.
 #[derive(Clone, Debug)]
@@ -127,7 +129,8 @@ impl Reservation {
     /// Adds `bytes` if they fit into the share, and returns whether they did.
     pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
         self.resize(self.bytes + bytes);
-        let fits = !self.share.is_exhausted();
+        let is_spared = self.bytes <= SPARED_BYTES && self.share.used.load(Relaxed) <= self.share.limit;
+        let fits = is_spared || !self.share.is_exhausted();
         if !fits {
             self.resize(self.bytes - bytes);
         }

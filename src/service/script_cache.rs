@@ -1,6 +1,6 @@
 //! Lua scripts, and the cache from which EVALSHA takes them.
 
-use crate::service::limits::{CACHED_SCRIPTS_BYTES_MAX, CACHED_SCRIPTS_MAX};
+use crate::service::limits::{CACHED_SCRIPTS_BYTES_MAX, CACHED_SCRIPTS_MAX, cache_bytes};
 use apexkv_client::text::hex;
 use parking_lot::Mutex;
 use sha1::{Digest, Sha1};
@@ -80,7 +80,7 @@ impl ScriptCache {
         if replaced.is_none() {
             *bytes += script.text.len();
         }
-        while scripts.len() > CACHED_SCRIPTS_MAX || *bytes > CACHED_SCRIPTS_BYTES_MAX {
+        while scripts.len() > CACHED_SCRIPTS_MAX || *bytes > cache_bytes(CACHED_SCRIPTS_BYTES_MAX) {
             let oldest = scripts.iter().min_by_key(|(_, (_, used))| *used).map(|(sha, _)| sha.clone());
             let Some((gone, _)) = oldest.and_then(|sha| scripts.remove(&sha)) else { return };
             *bytes -= gone.text.len();

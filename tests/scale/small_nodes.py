@@ -82,6 +82,7 @@ class SmallCluster(ApexKV):
         expect(REFUSED.search(error), f"a producer got: {error}")
 
     def fill(self) -> None:
+        ask(self.ports[self.follower()], command("SET long", LONGEST_VALUE))
         self.add_until_refused()
         self.filled_items = self.count()
 
@@ -118,7 +119,6 @@ class SmallCluster(ApexKV):
     def merge(self) -> None:
         port = self.leader_port()
         churn = command("SET churn", b"x" * (MIB // 4)) * 4
-        self.scratch.wait_for("room for a long value", lambda: ask(port, command("SET long", LONGEST_VALUE)))
         for _ in range(CHURN_MIB):
             self.scratch.wait_for("writes to resume", lambda: ask(port, churn))
         self.scratch.wait_for("merges", lambda: all(self.metric(node, "merges_total") for node in NODES))
@@ -163,7 +163,7 @@ def run_case(arguments: argparse.Namespace, limit: str, mib: int, kind: str) -> 
         scratch = stack.enter_context(scratch_in(arguments.scratch_in))
         cluster = SmallCluster(scratch, arguments.new.resolve(), confinements, FILLINGS[kind])
         stack.enter_context(repeating(lambda: cluster.sample(LIMITED_FIELDS[limit]), SAMPLE_SECONDS))
-        steps = [cluster.fill, cluster.hungry_scripts, cluster.large_requests, cluster.drain_a_part, cluster.merge]
+        steps = [cluster.large_requests, cluster.fill, cluster.hungry_scripts, cluster.large_requests, cluster.drain_a_part, cluster.merge]
         steps += [cluster.refill, cluster.back_up, cluster.replace_a_node, cluster.restart]
         for step in steps:
             cluster.peak_bytes = 0

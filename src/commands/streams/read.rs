@@ -8,6 +8,7 @@ use crate::commands::streams::layout::{Label, Pending};
 use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, entry_bytes_max};
 use crate::service::reply::Reply;
@@ -186,6 +187,8 @@ struct DeliveryRoom {
 impl DeliveryRoom {
     /// What a pending entry takes in the log at most, besides three copies of the names of its group and consumer.
     const PENDING_BYTES: usize = 180;
+    /// A delivery needs so many times as much free memory.
+    const MEMORY_FACTOR: usize = 8;
 
     fn new(txn: &Txn<'_>, count: u64, group: &[u8], consumer: &[u8]) -> Result<DeliveryRoom, Stop> {
         let mut entries = DELIVERED_ENTRIES_MAX;
@@ -193,7 +196,8 @@ impl DeliveryRoom {
             return Ok(DeliveryRoom { entries, bytes: DELIVERED_BYTES_MAX });
         }
         if txn.has_feature(Feature::LargeEntries)? {
-            let fitting = entry_bytes_max() / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
+            let log_bytes = entry_bytes_max().min(memory::for_command() / Self::MEMORY_FACTOR);
+            let fitting = log_bytes / (Self::PENDING_BYTES + 3 * (group.len() + consumer.len()));
             entries = (fitting as u64).clamp(entries, COUNTED_DELIVERIES_MAX);
         }
         Ok(DeliveryRoom { entries, bytes: usize::MAX })

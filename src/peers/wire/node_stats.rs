@@ -21,6 +21,7 @@
 //! | 3 | the URL of the sender's admin port, as text; absent if it has none that others can reach |
 //! | 4 | the causes of the sender's critical problems, as text, separated by commas; absent up to 0.2.0 |
 //! | 5 | the size of the index that the sender's memory can hold, in 8 bytes; absent up to 0.3.0 |
+//! | 6 | the limit on the sender's memory, in 8 bytes; absent up to 0.3.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
@@ -39,6 +40,7 @@ const ECHO: u16 = 2;
 const ADMIN_URL: u16 = 3;
 const CRITICAL: u16 = 4;
 const INDEX_CAPACITY: u16 = 5;
+const MEMORY_BYTES: u16 = 6;
 
 /// What a node reports besides its [`NodeStats`], whose fields are frozen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,6 +51,8 @@ pub(crate) struct StatsExtras {
     pub(crate) critical: Option<Vec<String>>,
     /// The size of the index that its memory can hold.
     pub(crate) index_capacity: Option<u64>,
+    /// The limit on its memory.
+    pub(crate) memory_bytes: Option<u64>,
 }
 
 /// What a node reports about itself.
@@ -180,6 +184,7 @@ impl NodeStats {
                     extras.critical = Some(causes.split_terminator(',').take(CAUSES_MAX).map(str::to_owned).collect());
                 }
                 INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
+                MEMORY_BYTES => extras.memory_bytes = Some(item.u64()?),
                 _ => {}
             }
             Ok(())
@@ -200,6 +205,9 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(bytes) = extras.index_capacity {
             put_item(head, INDEX_CAPACITY, &bytes.to_le_bytes());
+        }
+        if let Some(bytes) = extras.memory_bytes {
+            put_item(head, MEMORY_BYTES, &bytes.to_le_bytes());
         }
     };
     frame::write(out, head, |_| Ok(()))

@@ -7,7 +7,8 @@ use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
 /// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
 const LAGGING_FACTOR: u64 = 4;
-/// For a follower that receives a snapshot, the log may exceed its number of entries by this factor.
+/// For a follower that receives a snapshot, the log may exceed its number of entries by this factor, and further as
+/// long as the memory has room for keys.
 const PINNED_FACTOR: u64 = 4;
 /// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a
 /// regular segment.
@@ -167,7 +168,10 @@ impl<C: Clone> Replica<C> {
         if self.maintenance.reclaiming_space {
             retain = retain.min(self.log.least_retained());
         }
-        let first_in_memory = self.pinned_log().clamp(self.first_affordable(PINNED_FACTOR), self.first_affordable(1));
+        let mut first_in_memory = self.pinned_log().min(self.first_affordable(1));
+        if self.applier.index_bytes() >= self.limits.index_bytes {
+            first_in_memory = first_in_memory.max(self.first_affordable(PINNED_FACTOR));
+        }
         let forced = self.log.next_retirement(0, first_in_memory.max(self.maintenance.corrupt_through + 1));
         if let Some(retirement) = forced.or_else(|| self.log.next_retirement(retain, needed)) {
             self.maintenance.retiring = true;

@@ -208,6 +208,9 @@ fn the_log_retains_no_more_entries_than_the_memory_allows() {
     let last = leading.until_offered();
     leading.write(20 << 20);
     leading.pass(2_000);
+    assert!(leading.first() <= last + 1, "the log stays pinned while memory is left");
+    leading.node.replica.limits.index_bytes = 0;
+    leading.pass(2_000);
     assert!(leading.first() > last + 1, "a snapshot pins the log without end");
     let entries = leading.node.replica.position().last.index - leading.first();
     let share = sizing.retained_entries_max();

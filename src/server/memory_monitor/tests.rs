@@ -30,3 +30,11 @@ fn deletes_make_room_although_no_memory_becomes_free() {
 fn an_empty_index_always_has_room() {
     assert_eq!(lasting(&mut CapacityEstimator::new(64), 0, -30), 8);
 }
+
+#[test]
+fn keys_that_cannot_reuse_the_memory_of_deleted_keys_are_stopped() {
+    let mut estimator = CapacityEstimator::new(64);
+    assert_eq!(lasting(&mut estimator, 140, 0), 140);
+    assert_eq!(lasting(&mut estimator, 70, 0), 140);
+    assert_eq!(estimator.sample(87, -17), 87);
+}
