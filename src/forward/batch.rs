@@ -11,6 +11,7 @@ use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, l
 use crate::forward::outcomes::{Fate, Knowledge};
 use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
+use crate::runtime::memory::{self, Claim};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
 use crate::service::pubsub::MessagePath;
@@ -32,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The first pause of a batch that waits for the log. After a crash, the next leader commits within milliseconds.
 const LOG_POLL_MIN: Duration = Duration::from_millis(1);
 /// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that,
-/// the connection must be closed, and many libraries then resend the write.
+/// the connection must be closed, and many libraries then resend the write. A node that is short of memory takes that risk.
 const COLLECTED_BYTES: usize = 4 << 20;
 
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
@@ -359,7 +360,8 @@ impl BatchReplies {
         let was_executed = envelope.summary.status != Status::NotLeader;
         if was_executed {
             state.progress = Some(Instant::now());
-            let collects = if self.requests[next].writes() { COLLECTED_BYTES } else { CHUNK_BYTES };
+            let may_collect = !is_last && self.requests[next].writes() && memory::free(Claim::Client) > 0;
+            let collects = if may_collect { COLLECTED_BYTES } else { CHUNK_BYTES };
             if is_last || state.is_streaming || state.partial.len() + part.len() >= collects {
                 // This request has run, so earlier ones cannot be resent without breaking the order.
                 self.answer_until(state, next, out);

@@ -93,6 +93,15 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
+/// Returns a lower bound of the free bytes within the C library's heap. It is as slow as [`release_free_memory`].
+pub(crate) fn free_heap_bytes() -> u32 {
+    // SAFETY: the call takes the allocator's locks, and returns only numbers.
+    #[cfg(target_env = "gnu")]
+    return unsafe { libc::mallinfo() }.fordblks as u32;
+    #[cfg(not(target_env = "gnu"))]
+    0
+}
+
 /// Returns freed memory to the operating system. Call it rarely: it can take tens of milliseconds.
 pub(crate) fn release_free_memory() {
     if memory::ulimit() >= MIMALLOC_ULIMIT_MIN {

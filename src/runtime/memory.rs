@@ -30,6 +30,8 @@ const AMPLE_BYTES: u64 = 4 << 30;
 /// The margin is an eighth of the memory, and room for two copies of the longest default value.
 const MARGIN_BASE: u64 = 32 << 20;
 const MARGIN_MAX: u64 = 512 << 20;
+/// The kernel's stack and records for a thread, which a cgroup counts too.
+const THREAD_KERNEL_BYTES: u64 = 28 << 10;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
 const UNLIMITED: i64 = i64::MAX / 4;
 
@@ -81,13 +83,14 @@ impl MemorySizes {
 
     /// Reads the text of `/proc/self/status`. Some sandboxes omit fields.
     fn parse(status: &str) -> Option<MemorySizes> {
-        let bytes = |name: &str| {
+        let number = |name: &str| -> Option<u64> {
             let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-            let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
-            Some(kilobytes << 10)
+            line.split_whitespace().next()?.parse().ok()
         };
+        let bytes = |name: &str| Some(number(name)? << 10);
+        let kernel_bytes = bytes("VmPTE:").unwrap_or(0) + number("Threads:").unwrap_or(0) * THREAD_KERNEL_BYTES;
         Some(MemorySizes {
-            resident: bytes("RssAnon:")? + bytes("VmPTE:").unwrap_or(0),
+            resident: bytes("RssAnon:")? + kernel_bytes,
             data: bytes("VmData:").unwrap_or(0),
             address_space: bytes("VmSize:").unwrap_or(0),
         })
@@ -187,6 +190,11 @@ pub(crate) fn floor() -> usize {
 /// Whether a budget that holds `bytes` for clients must stop growing.
 pub(crate) fn must_yield(bytes: usize) -> bool {
     bytes > SMALL_BYTES && bytes > floor() && free(Claim::Client) == 0
+}
+
+/// Whether work that was admitted before a shortage has taken the process well beyond the claim of clients.
+pub(crate) fn is_overdrawn() -> bool {
+    balance(Claim::Client) < -(floor() as i64)
 }
 
 /// Whether a file of `length` bytes can be mapped without taking address space that the heap may need.

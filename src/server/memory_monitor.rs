@@ -3,7 +3,7 @@
 //! for workers.
 
 use crate::error::Result;
-use crate::runtime::allocator::release_free_memory;
+use crate::runtime::allocator::{free_heap_bytes, release_free_memory};
 use crate::runtime::memory::{self, Claim};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crate::service::session::SharedState;
@@ -34,18 +34,20 @@ pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit
         let size = memory::size().min(i64::MAX as u64) as i64;
         let margin = memory::margin() as i64;
         let mut estimator = CapacityEstimator::new(margin);
-        let mut trimmer = Trimmer { last: Instant::now(), pause: TRIM_PAUSE };
+        let mut trimmer = Trimmer { last: Instant::now(), pause: TRIM_PAUSE, reusable: 0, index: 0 };
         while let Some(store) = store.upgrade() {
             let index = store.index_bytes() as i64;
             let history = store.history().bytes() as i64;
             // Deletes add to the history, and are never refused.
             let history_to_come = (history_limit.min(memory::size() / 8) as i64 - history).max(0);
             let free = memory::balance(Claim::Index);
-            let capacity = estimator.sample(index, free - history_to_come);
+            // The gaps in the heap may be too small for the index, so they must not stand in for the whole margin.
+            let reusable = trimmer.reusable_bytes(index).min(margin / 2);
+            let capacity = estimator.sample(index, free + reusable - history_to_come);
             shared.space.own_index_capacity.0.store(capacity, Relaxed);
             let in_use = size - margin - free;
             if in_use - index - history > UNTRIMMED_BYTES_MAX {
-                trimmer.trim_if_due(free < margin);
+                trimmer.trim_if_due(free < margin, index);
             }
             std::thread::sleep(SAMPLE_INTERVAL);
         }
@@ -56,14 +58,27 @@ pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit
 struct Trimmer {
     last: Instant,
     pause: Duration,
+    /// The free bytes within the heap after the last trim, if they still count against the limit, as under `ulimit`.
+    reusable: i64,
+    /// The size of the index at the last trim.
+    index: i64,
 }
 
 impl Trimmer {
-    fn trim_if_due(&mut self, is_short: bool) {
+    fn reusable_bytes(&self, index: i64) -> i64 {
+        let growth = (index - self.index).max(0);
+        (self.reusable - growth).max(0)
+    }
+
+    fn trim_if_due(&mut self, is_short: bool, index: i64) {
         let pause = if is_short { self.pause / TRIM_HURRY } else { self.pause };
         if self.last.elapsed() >= pause {
             self.last = Instant::now();
             release_free_memory();
+            if memory::size() == memory::ulimit() {
+                self.reusable = free_heap_bytes().into();
+                self.index = index;
+            }
             self.pause = TRIM_PAUSE.max(TRIM_PAUSE_FACTOR * self.last.elapsed());
         }
     }

@@ -10,6 +10,7 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
+use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
 use crate::service::chunks::Streamer;
@@ -559,6 +560,19 @@ impl ReplyQueue {
         }
     }
 
+    /// Closes a blocked client whose replies pile up while the node's memory runs out. Hundreds of clients can do that
+    /// within one round of the flusher.
+    #[cold]
+    fn evict_if_overdrawn(&self, state: &mut QueueState) {
+        let has_grown = !state.slots.is_closed() && state.slots.unsent() > state.charged;
+        let has_socket = self.sink.descriptor().is_some();
+        if has_grown && has_socket && state.share(&self.outlet.memory).is_exhausted() && memory::is_overdrawn() {
+            log::info!(target: "client_cut", "{self:?}: closed, the node has no memory left for its unread replies");
+            self.outlet.metrics.connections_cut.increment();
+            self.close_locked(state);
+        }
+    }
+
     /// Runs after each change: sends ready replies unless the sink is blocked, and wakes the client's thread if its
     /// wait is over.
     fn after_change(self: &Arc<Self>, state: &mut QueueState) {
@@ -572,6 +586,9 @@ impl ReplyQueue {
         if state.blocked.is_some() && !state.watched {
             state.watched = true;
             self.outlet.flusher.watch(Arc::clone(self) as Arc<dyn BlockedClient>);
+        }
+        if state.blocked.is_some() {
+            self.evict_if_overdrawn(state);
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
         state.charge(&self.outlet.memory, unsent);

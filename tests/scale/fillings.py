@@ -5,12 +5,14 @@ import contextlib
 import http.client
 import json
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from processes import HOST
 from resp import command, script
 
 ETCD_TXN_PUTS = 125
+ETCD_CLIENTS = 8
 
 
 @dataclass
@@ -40,7 +42,7 @@ def etcd_key(number: int) -> bytes:
     return b"/registry/configmaps/some-namespace/some-configmap-%013d" % number
 
 
-def etcd_puts(port: int, numbers: range) -> str | None:
+def etcd_transactions(port: int, numbers: range) -> str | None:
     """Returns the first error."""
     value = base64.b64encode(VALUE).decode()
     with contextlib.closing(http.client.HTTPConnection(HOST, port, timeout=60)) as connection:
@@ -53,6 +55,13 @@ def etcd_puts(port: int, numbers: range) -> str | None:
             if reply.status != 200:
                 return text
     return None
+
+
+def etcd_puts(port: int, numbers: range) -> str | None:
+    """Returns the error of any of the clients."""
+    with ThreadPoolExecutor(ETCD_CLIENTS) as pool:
+        errors = pool.map(lambda client: etcd_transactions(port, numbers[client::ETCD_CLIENTS]), range(ETCD_CLIENTS))
+        return next(filter(None, errors), None)
 
 
 def delete(numbers: range) -> bytes:

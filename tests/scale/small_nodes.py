@@ -11,6 +11,7 @@ import itertools
 import re
 import shlex
 import shutil
+import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -29,6 +30,8 @@ STEP = 4_000
 LONGEST_VALUE = b"x" * 16 * MIB
 # More than the log retains, so that old segments are merged and a new node needs a snapshot.
 CHURN_MIB = 300
+SLOW_READERS = 400
+STALL_SECONDS = 1
 REFUSED = re.compile("^-OOM |database space exceeded")
 
 
@@ -83,6 +86,7 @@ class SmallCluster(ApexKV):
 
     def fill(self) -> None:
         ask(self.ports[self.follower()], command("SET long", LONGEST_VALUE))
+        ask(self.leader_port(), command("SET medium", LONGEST_VALUE[:MIB]))
         self.add_until_refused()
         self.filled_items = self.count()
 
@@ -104,6 +108,21 @@ class SmallCluster(ApexKV):
             for port, request in itertools.product(self.ports, requests):
                 pool.submit(send, port, request)
         ask(self.leader_port(), command("DEL large"))
+
+    def slow_readers(self) -> None:
+        """Each asks for many long replies, reads one byte, and stalls."""
+        for node in (self.follower(), self.leader()):
+            with contextlib.ExitStack() as stack:
+                address = (HOST, self.ports[node])
+                readers = [stack.enter_context(socket.create_connection(address, 60)) for _ in range(SLOW_READERS)]
+                for reader in readers:
+                    with contextlib.suppress(ConnectionError):
+                        reader.sendall(command("GET medium") * 20)
+                for reader in readers:
+                    with contextlib.suppress(ConnectionError):
+                        reader.recv(1)
+                time.sleep(STALL_SECONDS)
+            self.scratch.wait_for("reads to resume", self.count)
 
     def drain_a_part(self) -> None:
         """Removes every second item of the oldest third, or as many from the front, so that merges have items to move."""
@@ -141,7 +160,7 @@ class SmallCluster(ApexKV):
         self.nodes[node].kill()
         shutil.rmtree(self.folders[node])
         self.nodes[node].start()
-        output([*self.client, "member", "replace", self.peers[node]])
+        output([*self.client, "--timeout", "300s", "member", "replace", self.peers[node]])
         self.wait_until_caught_up()
         expect(any(self.metric(node, 'snapshot_bytes_total{direction="out"}') for node in NODES), "no snapshot was sent")
 
@@ -163,8 +182,8 @@ def run_case(arguments: argparse.Namespace, limit: str, mib: int, kind: str) -> 
         scratch = stack.enter_context(scratch_in(arguments.scratch_in))
         cluster = SmallCluster(scratch, arguments.new.resolve(), confinements, FILLINGS[kind])
         stack.enter_context(repeating(lambda: cluster.sample(LIMITED_FIELDS[limit]), SAMPLE_SECONDS))
-        steps = [cluster.large_requests, cluster.fill, cluster.hungry_scripts, cluster.large_requests, cluster.drain_a_part, cluster.merge]
-        steps += [cluster.refill, cluster.back_up, cluster.replace_a_node, cluster.restart]
+        steps = [cluster.large_requests, cluster.fill, cluster.hungry_scripts, cluster.large_requests, cluster.slow_readers]
+        steps += [cluster.drain_a_part, cluster.merge, cluster.refill, cluster.back_up, cluster.replace_a_node, cluster.restart]
         for step in steps:
             cluster.peak_bytes = 0
             started = time.monotonic()
