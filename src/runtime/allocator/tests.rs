@@ -2,7 +2,7 @@ use super::*;
 
 /// Resizes a block of `from` bytes on another thread, and checks its contents and its allocator.
 fn resize(from: usize, to: usize, is_maker_fast: bool, is_resizer_fast: bool) {
-    let layout = |size| Layout::from_size_align(size, 16).unwrap();
+    let layout = |size| Layout::from_size_align(size, 16).expect("a valid layout");
     FAVOURS_SPEED.set(is_maker_fast);
     // SAFETY: the size is not zero.
     let block = unsafe { Allocator.alloc(layout(from)) };
@@ -21,7 +21,7 @@ fn resize(from: usize, to: usize, is_maker_fast: bool, is_resizer_fast: bool) {
             Allocator.dealloc(moved, layout(to));
         }
     });
-    resizer.join().unwrap();
+    resizer.join().expect("the block is intact");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 use super::*;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 
@@ -9,16 +10,17 @@ const CHILD: &str = "APEXKV_TEST_CRASHING_CHILD";
 #[test]
 fn a_crash_blames_the_work_in_progress_and_ends_the_process() {
     if std::env::var_os(CHILD).is_some() {
-        set_dumpable_behavior(DumpableBehavior::NotDumpable).unwrap();
-        install(|fingerprint| println!("blamed {fingerprint}")).unwrap();
+        set_dumpable_behavior(DumpableBehavior::NotDumpable).expect("no core file");
+        install(|fingerprint| writeln!(std::io::stdout(), "blamed {fingerprint}").expect("the pipe"))
+            .expect("the handler");
         blaming(&|| 1, || {
             blaming(&|| 2, || ());
             std::process::abort();
         });
     }
-    let name = thread::current().name().unwrap().to_owned();
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    let output = command.args([&name, "--exact", "--nocapture"]).env(CHILD, "1").output().unwrap();
+    let name = thread::current().name().expect("the name of the test").to_owned();
+    let mut command = Command::new(std::env::current_exe().expect("its program"));
+    let output = command.args([&name, "--exact", "--nocapture"]).env(CHILD, "1").output().expect("the child runs");
     assert_eq!(output.status.signal(), Some(libc::SIGABRT), "{output:?}");
     assert!(String::from_utf8_lossy(&output.stdout).contains("blamed 1"), "{output:?}");
 }

@@ -3,7 +3,7 @@
 
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_kit::redis::{Redis, Reply};
-use apexkv_kit::wait::wait_until;
+use apexkv_kit::wait_until;
 
 const LIMIT_KIB: u32 = 192 << 10;
 /// Long keys fill the index with few writes.

@@ -30,7 +30,7 @@ fn stats() -> NodeStats {
 #[test]
 fn the_extras_are_further_tags() {
     let critical = |causes: Vec<String>| StatsExtras { critical: Some(causes), ..StatsExtras::default() };
-    let cases: [(StatsExtras, &[u8]); 4] = [
+    let cases: [(StatsExtras, &[u8]); 6] = [
         (StatsExtras::default(), b""),
         (StatsExtras { admin_url: Some("https://a:1".into()), ..StatsExtras::default() }, b"\x03\0\x0b\0https://a:1"),
         (StatsExtras { memory_bytes: Some(9), ..StatsExtras::default() }, b"\x06\0\x08\0\x09\0\0\0\0\0\0\0"),
