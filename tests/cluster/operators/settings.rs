@@ -48,7 +48,7 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
         ),
         (
             "segment-bytes",
-            "# segment-bytes # default: 64MiB, less on a small disk",
+            "# segment-bytes # default: 64MiB, less with a small disk or little memory",
             ("\"2MiB\"", "\"2MiB\""),
             ("4MiB", "\"4MiB\""),
             ("8MiB", "\"8MiB\""),
