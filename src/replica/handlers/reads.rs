@@ -41,6 +41,8 @@ impl<C: Clone> Replica<C> {
     /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
     pub(crate) fn answer_upgrade_requests(&mut self) {
         let Some(queue) = &self.read_queue else { return };
+        // The upgrade may have been committed in this very turn. A client that hears of it must find its features.
+        queue.set_level(self.level());
         for answer in queue.take_upgrade_requests() {
             let verdict = self.execute_upgrade();
             // Ignore errors: the client has disconnected.

@@ -5,7 +5,10 @@ use crate::raft::{ConfigChangeError, Settings};
 use crate::replica::controller::SupportedLevels;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::controller::upgrade::ClusterOrigin;
+use crate::replica::event::Event;
 use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
+use crate::replica::reads::ReadIndexQueue;
+use crate::runtime::mailbox::bounded;
 use crate::storage::files::membership::Membership;
 use std::sync::Arc;
 
@@ -179,4 +182,18 @@ fn a_leader_that_steps_down_remembers_that_its_cluster_is_new() {
     assert!(!leading.node.replica.is_leader(), "no other node answers");
     leading.node.replica.run_controller();
     assert_eq!(leading.node.replica.controller.origin, ClusterOrigin::New(3));
+}
+
+#[test]
+fn client_threads_see_the_level_as_soon_as_the_upgrade_is_reported() {
+    let (mut leading, levels) = used_cluster();
+    levels.set(THIRD, 3);
+    upgrade(&mut leading);
+    leading.pass(50);
+    let queue = Arc::new(ReadIndexQueue::new());
+    let (answer, verdict) = bounded(1);
+    queue.request_upgrade(answer);
+    leading.node.replica.handle(Event::Reads(Arc::clone(&queue)));
+    assert!(matches!(verdict.try_recv(), Ok(Ok(CommandVerdict::Done(_)))));
+    assert_eq!(queue.level(), 3);
 }
