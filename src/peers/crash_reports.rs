@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// A link that stays busy for this many milliseconds gets no report, so that the other links still do.
 const BUSY_MS_MAX: u32 = 100;
-/// The time for a peer to read a report that has arrived.
-const READING_TIME: Duration = Duration::from_millis(50);
+/// The time for a peer to read a report that has arrived. A CPU limit pauses a container for up to 100 ms.
+const READING_TIME: Duration = Duration::from_millis(200);
 
 /// Sends the report, and waits until the peers should have read it: the client retries once this process has ended.
 pub(super) fn send(shared: &PeerContext, fingerprint: u64) {

@@ -22,6 +22,7 @@ fn crashable_nodes() -> Etcd {
         node.environment.push(("APEXKV_TEST_CRASHES".to_owned(), "1".into()));
     }
     let etcd = etcd.start();
+    etcd.cluster.wait_all_upgraded();
     wait_linked(&etcd);
     etcd
 }
