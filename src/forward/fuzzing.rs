@@ -1,6 +1,8 @@
 //! The fuzz target of forwarding links; see `tests/fuzz/internal.rs`.
 
 use crate::dispatch::node::NodeContext;
+use crate::dispatch::pipeline::{Pipeline, Scope};
+use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::call::{CallRequest, ForwardedCall};
 use crate::forward::frames::HEADER_BYTES;
 use crate::forward::inbound::{DecodeBatch, ForwardServer};
@@ -11,7 +13,7 @@ use crate::raft::NodeId;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::Flusher;
 use crate::service::memory::{ClientMemory, Share};
-use crate::service::reply_queue::Outlet;
+use crate::service::reply_queue::{Outlet, ReplyQueue};
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::Put;
@@ -26,6 +28,7 @@ use std::time::Duration;
 const PEER: NodeId = NodeId(1);
 /// The bytes of a link must fit into the buffer of its socket.
 const INPUT_BYTES_MAX: usize = 8 << 10;
+const BATCH: &[u8] = b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n";
 
 struct NoCluster;
 
@@ -77,15 +80,21 @@ fn chunks(mut list: &[u8]) -> Vec<u8> {
     [&wire, list].concat()
 }
 
-/// Runs the follower's side of a link, with a call in lane 1 and a read that wait for their replies.
-fn follow(stream: &Arc<Stream>) -> io::Error {
+/// Runs the follower's side of a link, with a call in lane 1, a batch in lane 2 and a read that wait for their replies.
+fn follow(stream: &Arc<Stream>, decode: DecodeBatch) -> io::Error {
     let node = node();
     let principal = Principal::new(&node.users, ClientIdentity::Anonymous);
-    let link = Arc::new(Outbound::new(PEER, node, Arc::default(), Arc::new(Mutex::new(Outcomes::new(1)))));
+    let link = Arc::new(Outbound::new(PEER, Arc::clone(&node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1)))));
     let request = CallRequest { context: 0, bytes: b"", writes: false, collected_max: 64 };
     let memory = Share::new(1 << 20, Arc::default()).reservation();
     let wake = Arc::new(|| ()) as _;
     let call = ForwardedCall::send(Arc::clone(&link), 1, request, &principal, Duration::from_secs(1), memory, &wake);
+    let requests = decode(BATCH, 0, &node.shared);
+    assert!(requests.len() == 2 && requests.iter().all(|request| request.done().is_none()), "the batch is valid");
+    let mut pipeline = Pipeline::new(Arc::clone(&node), ReplyQueue::detached(&node.outlet), Scope::Forwardable);
+    let history = BatchHistory::default();
+    let _batch =
+        ForwardedBatch::send(Arc::clone(&link), 1, &mut pipeline, &requests, &principal, history, &|_, _, _| ());
     let _read = link.read_points.join();
     let cause = link.run(1, stream);
     assert!(call.expect("the link was open").poll_end().is_some(), "a call outlasts its link");
@@ -106,7 +115,7 @@ pub(crate) fn frames(input: &[u8], decode: DecodeBatch) -> bool {
         let server = SERVER.get_or_init(|| ForwardServer::new(node(), Arc::default(), decode, Box::new(Vec::clear)));
         server.serve(rand::random(), PEER, &stream)
     } else {
-        follow(&stream)
+        follow(&stream, decode)
     };
     cause.kind() == io::ErrorKind::UnexpectedEof
 }
