@@ -14,6 +14,7 @@ pub fn main() -> i32 {
     if let Some(code) = tools::run_if_named() {
         return code;
     }
+    allocator::limit_stack_cache();
     let outcome = run();
     log_output::drain();
     let Err(error) = outcome else { return 0 };

@@ -9,6 +9,9 @@ use crate::runtime::memory;
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::env;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 /// No block of mimalloc is larger.
 const SMALL_BYTES_MAX: usize = 8 << 10;
@@ -43,6 +46,39 @@ pub(crate) fn configure() {
             }
         }
     }
+}
+
+/// Under a low `ulimit`, starts this program again so that glibc unmaps the stacks of ended threads. By default it keeps
+/// 40 MiB of them, which would take the margin for good. It reads that setting only from the environment of a new program.
+pub(crate) fn limit_stack_cache() {
+    const VARIABLE: &str = "GLIBC_TUNABLES";
+    const SETTING: &str = "glibc.pthread.stack_cache_size";
+    const CACHE_BYTES: u32 = 1 << 20;
+    const AMPLE_ULIMIT: u64 = 2 << 30;
+    let inherited = env::var(VARIABLE).unwrap_or_default();
+    if !cfg!(target_env = "gnu")
+        || memory::ulimit() >= AMPLE_ULIMIT
+        || !may_start_again()
+        || inherited.contains(SETTING)
+    {
+        return;
+    }
+    let mut arguments = env::args_os();
+    let (Ok(program), Some(name)) = (env::current_exe(), arguments.next()) else { return };
+    let settings = format!("{SETTING}={CACHE_BYTES}:{inherited}");
+    // Ignore errors: the node also works with the larger cache.
+    let _ = Command::new(program).arg0(name).args(arguments).env(VARIABLE, settings.trim_end_matches(':')).exec();
+    // The attempt has reset this signal, which Rust programs ignore.
+    // SAFETY: the call takes only numbers.
+    unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
+}
+
+/// glibc hides its settings from a program with file capabilities, which would start itself for ever. A program that
+/// was an argument of the loader would start only the loader.
+fn may_start_again() -> bool {
+    // SAFETY: these calls take and return only numbers.
+    let (secure, loader_address) = unsafe { (libc::getauxval(libc::AT_SECURE), libc::getauxval(libc::AT_BASE)) };
+    secure == 0 && (loader_address != 0 || cfg!(target_feature = "crt-static"))
 }
 
 /// The global allocator of the `apexkv` binary.

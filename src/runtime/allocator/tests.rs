@@ -35,3 +35,13 @@ fn a_block_keeps_its_bytes_across_threads_and_allocators() {
         }
     }
 }
+
+/// Lets `make sanitize` see the calls into the C library.
+#[test]
+fn tuning_and_measuring_the_heap_leaves_its_blocks_intact() {
+    let block = vec![7_u8; 1 << 16];
+    configure();
+    free_heap_bytes();
+    release_free_memory();
+    assert!(std::hint::black_box(block).iter().all(|byte| *byte == 7));
+}
