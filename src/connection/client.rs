@@ -12,6 +12,7 @@ use crate::forward::outbound::Outbound;
 use crate::keyspace::command::flags::{LONG, TAKES};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{ReplyFormat, ReplySummary};
+use crate::service::input_budget::may_forward;
 use crate::service::limits::BULK_BYTES;
 use crate::service::pubsub::{Leader, Subscriptions};
 use crate::service::reply::Reply;
@@ -38,8 +39,8 @@ const FORWARD_TIME_MIN: Duration = Duration::from_millis(50);
 /// After a read that this follower could not answer, so many batches go straight to the leader. More may follow.
 const BATCHES_TO_FORWARD: u8 = 8;
 
-const CONGESTED: &str =
-    "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
+const CONGESTED: &str = "this node, the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, \
+     try again";
 
 /// How a protocol's requests reach another node. A protocol whose clients follow redirects needs no method.
 pub(crate) trait Forwarding {
@@ -346,6 +347,7 @@ impl ConnectedClient {
                     Err(Interrupt::NotLeading) if is_forwardable => {}
                     Err(Interrupt::NotLeading) => break,
                 },
+                Route::Link(..) if !may_forward(first.memory()) => self.history.is_congested = true,
                 Route::Link(link, term) => {
                     if !first.writes()
                         && let Err(fault) = self.pipeline.wait_for_memory(first.timeout_ms)?

@@ -28,12 +28,9 @@ impl ClientSocket {
             .with_interval(Duration::from_secs(10))
             .with_retries(3);
         stream.set_nodelay(true)?;
-        // A cgroup also counts the unsent bytes of sockets, which no budget sees.
-        const UNSENT_BYTES: u64 = 2 << 20;
-        let unsent_bytes = memory::scaled(UNSENT_BYTES);
-        if unsent_bytes < UNSENT_BYTES {
+        if let Some(unsent_bytes) = memory::socket_unsent_max() {
             // Ignore errors: some sandboxes lack this option.
-            let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes as u32);
+            let _ = SockRef::from(&stream).set_tcp_notsent_lowat(unsent_bytes);
         }
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         Ok(ClientSocket { address: stream.peer_addr()?.ip(), stream })

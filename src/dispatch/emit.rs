@@ -2,6 +2,7 @@
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
+use crate::runtime::memory::{exceeds_reply_buffer, reply_buffer};
 use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -10,7 +11,7 @@ use crate::service::streamed::{Streamed, is_read_slowly};
 use crate::service::values::Values;
 use std::time::Instant;
 
-/// Replies are passed to the queue once they reach this size. Larger replies are passed in chunks of this size.
+/// Replies are passed to the queue once they pass this size. Larger replies are passed in chunks of this size.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Fills reserved slots, in order.
@@ -30,7 +31,7 @@ impl<'a> Emitter<'a> {
 
     /// Adds a reply to a slot.
     pub(super) fn reply(&mut self, slot: SlotId, format: ReplyFormat, reply: &Reply<'_>) -> Result<(), Closed> {
-        if self.bytes + self.current.bytes.len() >= CHUNK_BYTES {
+        if exceeds_reply_buffer(self.bytes + self.current.bytes.len(), CHUNK_BYTES) {
             self.flush(slot)?;
         }
         match self.current.push_stored(format, reply, self.values) {
@@ -78,7 +79,7 @@ impl<'a> Emitter<'a> {
                 self.pipeline.replies.evict_slow_reader();
                 return Err(Closed);
             }
-            if !streamer.copy(&mut streamed, &mut self.current.bytes, CHUNK_BYTES) {
+            if !streamer.copy(&mut streamed, &mut self.current.bytes, reply_buffer(CHUNK_BYTES)) {
                 self.pipeline.replies.close();
                 return Err(Closed);
             }

@@ -9,6 +9,7 @@ use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
+use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
 use crate::service::long_work::LONG_WORK;
@@ -231,7 +232,11 @@ impl Pipeline {
 
     /// Waits until the client has read most of its replies.
     pub(crate) fn wait_for_client(&mut self) -> Result<(), Closed> {
-        self.pause(Wait::UnsentBelow(self.node.shared.limits.unsent_bytes))
+        // A link accepts the whole credit of every batch, however slowly it sends.
+        while memory::is_short() && self.replies.is_link_congested() {
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        self.pause(Wait::UnsentBelow(memory::reply_buffer(self.node.shared.limits.unsent_bytes)))
     }
 
     /// Returns the number under which the request `at` places after the next one can be returned.

@@ -26,7 +26,7 @@ use std::sync::Arc;
 /// A batch ends when its records have this many bytes: the log takes or refuses all of them together.
 const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
 /// A batch ends when its replies have this many bytes.
-const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
+const BATCH_REPLY_BYTES_MAX: u64 = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: u64 = 32 << 20;
 /// A command that has waited for more than this many different keys in a row is starved. So is one that has run until
@@ -166,7 +166,8 @@ impl<J: Job> BatchState<J> {
     }
 
     fn is_full(&self, node: &dyn BatchSource) -> bool {
-        let is_large = self.cells.bytes >= BATCH_BYTES_MAX || self.reply_bytes >= BATCH_REPLY_BYTES_MAX;
+        let is_large =
+            self.cells.bytes >= BATCH_BYTES_MAX || self.reply_bytes as u64 >= memory::scaled(BATCH_REPLY_BYTES_MAX);
         self.is_closed || is_large || self.users.len() >= USERS_PER_ENTRY_MAX || (self.has_run && node.is_late())
     }
 }

@@ -14,6 +14,7 @@ use crate::replica::event::Slot as SlotId;
 use crate::runtime::memory::{self, Claim};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
+use crate::service::input_budget::may_forward;
 use crate::service::pubsub::MessagePath;
 use crate::service::reply_queue::{Closed, ReplyQueue};
 use crate::service::session::SharedState;
@@ -48,7 +49,7 @@ pub(crate) struct BatchHistory {
     pub(crate) has_gap: bool,
     /// Set while the leader returns parts of batches. Sending the whole rest each time would be quadratic.
     requests_max: Option<usize>,
-    /// The last batch ended as [`BatchEnd::Congested`].
+    /// The last batch ended as [`BatchEnd::Congested`], or this node had no memory to send it.
     pub(crate) is_congested: bool,
     /// The moving average of its batches' latency.
     pub(crate) latency: Duration,
@@ -100,7 +101,8 @@ impl ForwardedBatch {
             if request.done().is_none() {
                 let is_full =
                     payload.len() >= BATCH_BYTES || history.requests_max.is_some_and(|max| taken.len() >= max);
-                if is_full || request.format.tag != context || request.timeout_ms != timeout_ms {
+                let lacks_memory = !taken.is_empty() && !may_forward(request.memory());
+                if is_full || lacks_memory || request.format.tag != context || request.timeout_ms != timeout_ms {
                     break;
                 }
                 encode(request, header.has_scripts, &mut payload);
@@ -360,13 +362,12 @@ impl BatchReplies {
         let was_executed = envelope.summary.status != Status::NotLeader;
         if was_executed {
             state.progress = Some(Instant::now());
-            let may_collect = !is_last && self.requests[next].writes() && memory::free(Claim::Client) > 0;
-            let collects = if may_collect { COLLECTED_BYTES } else { CHUNK_BYTES };
-            if is_last || state.is_streaming || state.partial.len() + part.len() >= collects {
+            if is_last || state.is_streaming || state.partial.len() + part.len() >= collected_max(&self.requests[next])
+            {
                 // This request has run, so earlier ones cannot be resent without breaking the order.
                 self.answer_until(state, next, out);
                 let before = out.bytes.len();
-                out.bytes.append(&mut state.partial);
+                out.bytes.extend(std::mem::take(&mut state.partial));
                 out.bytes.extend_from_slice(part);
                 state.is_streaming = !is_last;
                 if is_last {
@@ -422,6 +423,17 @@ impl BatchReplies {
         }
         self.queue.with(|slots| slots.fill(self.slot, out));
         Ok(may_still_run)
+    }
+}
+
+/// Returns how much of a request's reply is buffered before the client gets its first byte.
+fn collected_max(request: &Request<'_>) -> usize {
+    if memory::free(Claim::Client) == 0 {
+        memory::reply_buffer(CHUNK_BYTES)
+    } else if request.writes() {
+        COLLECTED_BYTES
+    } else {
+        CHUNK_BYTES
     }
 }
 
@@ -484,7 +496,8 @@ impl Recipient for BatchReplies {
             } else {
                 slots.fill_part(self.slot, out)
             }
-            slots.satisfies(Wait::UnsentBelow(self.unsent_bytes + CREDIT_BYTES))
+            state.is_complete
+                || slots.satisfies(Wait::UnsentBelow(memory::reply_buffer(self.unsent_bytes + CREDIT_BYTES)))
         });
         if state.is_complete {
             state.inquiry = None;

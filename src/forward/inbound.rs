@@ -312,6 +312,10 @@ impl ReplySink for BatchSink {
         Ok((taken.len(), !taken.is_empty()))
     }
 
+    fn is_link_congested(&self) -> bool {
+        self.link.outbox.backlog(self.id) > 0
+    }
+
     fn close(&self) {
         if !self.is_cancelled.load(SeqCst) {
             self.link.outbox.send(FrameKind::Evicted, self.id, &[]);

@@ -13,7 +13,7 @@ use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
-use crate::runtime::memory::{self, Claim};
+use crate::runtime::memory;
 use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crossbeam_channel::Sender;
@@ -90,8 +90,8 @@ impl Port {
         let descriptors = self.descriptors.saturating_sub(wakes);
         let count = self.connections.count();
         // Clients on this machine may take more, so that an operator can still connect.
-        let claim = if address.is_loopback() { Claim::Buffer } else { Claim::Client };
-        let lacks_memory = memory::must_yield(count * CONNECTION_STACK) && memory::free(claim) < memory::floor();
+        let is_spared = address.is_loopback() && !memory::is_overdrawn();
+        let lacks_memory = memory::must_yield(count * CONNECTION_STACK) && !is_spared;
         let affordable = if lacks_memory { count } else { usize::MAX };
         let rules = SlotPolicy {
             slots: limits.connections_max.min(descriptors).min(affordable),

@@ -25,6 +25,8 @@ pub(crate) const COMMAND_BYTES_MIN: usize = 8 << 20;
 /// A shortage that outlasts this wait is not caused by other buffers. Links between nodes survive such a pause.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The size of each buffer for a client's replies while memory [is short](is_short).
+const SHORT_REPLY_BUFFER_BYTES: usize = 8 << 10;
 /// A node with less memory has smaller queues; see [`scaled`].
 const AMPLE_BYTES: u64 = 4 << 30;
 /// The margin is an eighth of the memory, and room for two copies of the longest default value.
@@ -32,6 +34,9 @@ const MARGIN_BASE: u64 = 32 << 20;
 const MARGIN_MAX: u64 = 512 << 20;
 /// The kernel's stack and records for a thread, which a cgroup counts too.
 const THREAD_KERNEL_BYTES: u64 = 28 << 10;
+/// The unsent bytes in a client's socket, before [scaling](scaled). The kernel adds up to one segment to them.
+const SOCKET_UNSENT_BYTES: u64 = 512 << 10;
+const SOCKET_SEGMENT_BYTES: u64 = 64 << 10;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
 const UNLIMITED: i64 = i64::MAX / 4;
 
@@ -40,6 +45,8 @@ static LIMITS: LazyLock<MemorySizes> = LazyLock::new(MemorySizes::limits);
 static STATUS: LazyLock<Mutex<Option<File>>> = LazyLock::new(|| Mutex::new(File::open("/proc/self/status").ok()));
 /// The least [`size`] of the other voters.
 static PEERS_SIZE: AtomicU64 = AtomicU64::new(u64::MAX);
+/// An estimate of the kernel's memory for full sockets. A cgroup counts it, but the status of the process does not.
+static SOCKET_BYTES: AtomicU64 = AtomicU64::new(0);
 static IS_ENFORCED: AtomicBool = AtomicBool::new(false);
 /// The last measurement: the distance to the nearest limit, and the time by [`coarse_ms`].
 static UNUSED_BYTES: AtomicI64 = AtomicI64::new(UNLIMITED);
@@ -110,6 +117,11 @@ pub(crate) fn size() -> u64 {
     LIMITS.resident.min(ulimit())
 }
 
+/// Returns the memory of this process that the kernel cannot reclaim without swap.
+pub(crate) fn resident_bytes() -> Option<u64> {
+    MemorySizes::in_use(STATUS.lock().as_ref()).map(|used| used.resident)
+}
+
 /// Returns the lower of `ulimit -d` and `ulimit -v`.
 pub(crate) fn ulimit() -> u64 {
     LIMITS.data.min(LIMITS.address_space)
@@ -129,6 +141,17 @@ pub(crate) fn scaled(bytes: u64) -> u64 {
     bytes * size().min(AMPLE_BYTES) / AMPLE_BYTES
 }
 
+/// Returns how many unsent bytes a client's socket should hold, unless the node has ample memory.
+pub(crate) fn socket_unsent_max() -> Option<u32> {
+    (size() < AMPLE_BYTES).then(|| scaled(SOCKET_UNSENT_BYTES) as u32)
+}
+
+/// Records how many sockets of clients accept no more bytes.
+pub(crate) fn set_full_sockets(count: usize) {
+    let bytes = count as u64 * (scaled(SOCKET_UNSENT_BYTES) + SOCKET_SEGMENT_BYTES);
+    SOCKET_BYTES.store(bytes, Relaxed);
+}
+
 pub(crate) fn margin() -> u64 {
     (size() / 8 + MARGIN_BASE).min(size() / 4).min(MARGIN_MAX)
 }
@@ -146,7 +169,8 @@ fn coarse_ms() -> i64 {
 }
 
 fn measure(status: Option<&File>) {
-    if let Some(used) = MemorySizes::in_use(status) {
+    if let Some(mut used) = MemorySizes::in_use(status) {
+        used.resident += SOCKET_BYTES.load(Relaxed);
         UNUSED_BYTES.store(used.distance_to(*LIMITS), Relaxed);
     }
     MEASURED_MS.store(coarse_ms(), Relaxed);
@@ -192,6 +216,23 @@ pub(crate) fn must_yield(bytes: usize) -> bool {
     bytes > SMALL_BYTES && bytes > floor() && free(Claim::Client) == 0
 }
 
+/// Whether the process is further into the margin than a full index alone takes it.
+pub(crate) fn is_short() -> bool {
+    balance(Claim::Index) < -(margin() as i64 / 8)
+}
+
+/// Returns the present size of a buffer for one client's replies. Hundreds of clients can be admitted before any of
+/// them fills its buffers, and the margin cannot hold all those at their `usual_bytes`.
+pub(crate) fn reply_buffer(usual_bytes: usize) -> usize {
+    if is_short() { usual_bytes.min(SHORT_REPLY_BUFFER_BYTES) } else { usual_bytes }
+}
+
+/// Whether `bytes` exceed the [`reply_buffer`]. Short replies cost no measurement.
+#[inline]
+pub(crate) fn exceeds_reply_buffer(bytes: usize, usual_bytes: usize) -> bool {
+    bytes > SHORT_REPLY_BUFFER_BYTES && bytes > reply_buffer(usual_bytes)
+}
+
 /// Whether work that was admitted before a shortage has taken the process well beyond the claim of clients.
 pub(crate) fn is_overdrawn() -> bool {
     balance(Claim::Client) < -(floor() as i64)
@@ -207,7 +248,7 @@ pub(crate) fn may_map(length: u64) -> bool {
 }
 
 /// Makes room for `additional` bytes in a buffer. While memory is short, large buffers wait for each other, at most for
-/// [`WAIT_MAX`]. Fails only if the system refuses the allocation.
+/// [`WAIT_MAX`]. Fails only if the buffer would then come close to the limit itself.
 pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()> {
     let length = buffer.len();
     if additional <= SMALL_BYTES || additional <= buffer.capacity() - length {
@@ -222,6 +263,10 @@ pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()>
         let turn = RESERVING.lock();
         measure(STATUS.lock().as_ref());
         if free(Claim::Buffer) >= additional || Instant::now() >= deadline {
+            // A cgroup would grant the allocation, and then kill the process.
+            if UNUSED_BYTES.load(Relaxed) < (additional + 2 * floor()) as i64 {
+                return Err(Errno::NOMEM.into());
+            }
             buffer.try_reserve_exact(additional).map_err(|_| Errno::NOMEM)?;
             // The next measurement sees only pages that were written to.
             buffer.resize(length + additional, 0);
@@ -231,6 +276,15 @@ pub(crate) fn reserve(buffer: &mut Vec<u8>, additional: usize) -> io::Result<()>
         drop(turn);
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// Like [`reserve`], for work that has no way to fail. It waits until other buffers are freed.
+pub(crate) fn reserve_or_wait(buffer: &mut Vec<u8>, additional: usize) {
+    // During recovery and in tools, no other buffer will be freed.
+    while reserve(buffer, additional).is_err() && IS_ENFORCED.load(Relaxed) {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    buffer.reserve(additional);
 }
 
 #[cfg(test)]

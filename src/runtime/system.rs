@@ -61,14 +61,6 @@ pub(crate) fn memory_max() -> u64 {
     memory_max_bytes(Path::new("/"))
 }
 
-/// Returns the memory of this process that the kernel cannot reclaim without swap, in bytes.
-pub(crate) fn memory_in_use() -> Option<u64> {
-    let status = text(Path::new("/proc/self/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-    let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kilobytes << 10)
-}
-
 /// Returns the memory budget for the requests, replies and sessions of all clients.
 pub(crate) fn client_bytes() -> usize {
     (memory() / 4).min(CLIENT_BYTES_MAX) as usize

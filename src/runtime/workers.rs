@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// A worker exits after being idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// While memory is short, further workers exit as soon as they are idle.
+const THREADS_KEPT_IN_SHORTAGE: usize = 16;
 
 pub(crate) trait WorkerTask: Send + 'static {
     fn run(self);
@@ -82,8 +84,10 @@ impl<T: WorkerTask> WorkerPool<T> {
                 self.wake_one(&mut state);
                 MutexGuard::unlocked(&mut state, || task.run());
             }
-            let wait = self.wake.wait_for(&mut state, IDLE_TIMEOUT);
-            if wait.timed_out() && state.tasks.is_empty() {
+            // Workers take turns, so even light traffic keeps all of them from timing out.
+            let is_surplus = state.threads > THREADS_KEPT_IN_SHORTAGE && memory::is_short();
+            let may_exit = is_surplus || self.wake.wait_for(&mut state, IDLE_TIMEOUT).timed_out();
+            if may_exit && state.tasks.is_empty() {
                 state.threads -= 1;
                 return;
             }

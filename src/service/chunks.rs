@@ -1,6 +1,7 @@
 //! Large replies for threads that must not wait for a disk. They ask for one chunk at a time, and a pool copies it.
 
 use crate::error::OnCorruption;
+use crate::runtime::memory::reply_buffer;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::excess::ExcessMemory;
@@ -120,8 +121,9 @@ impl PooledChunks {
         self.copying = Some(Arc::clone(&promise));
         let streamer = self.streamer.clone();
         let copy = move || {
-            let mut bytes = Vec::with_capacity(REPLY_CHUNK_BYTES);
-            let is_intact = streamer.copy(&mut rest, &mut bytes, REPLY_CHUNK_BYTES);
+            let length = reply_buffer(REPLY_CHUNK_BYTES);
+            let mut bytes = Vec::with_capacity(length);
+            let is_intact = streamer.copy(&mut rest, &mut bytes, length);
             let chunk = if is_intact { NextChunk::Ready(bytes) } else { NextChunk::Failed };
             promise.fulfil(CopiedChunk { chunk, rest });
         };

@@ -2,6 +2,7 @@
 //! share: reading stored values, leaving them out of large replies, and counting statuses. It does no network I/O.
 
 use crate::error::Error;
+use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
 use crate::service::chunks::{ReplyChunks, Streamer};
 use crate::service::fault::Fault;
@@ -164,7 +165,8 @@ impl<'a> ReplyWriter<'a> {
     }
 
     fn copies(&self, length: usize) -> bool {
-        length < PINNED_BYTES_MIN || self.bytes.len() - self.start + length <= INLINE_BYTES_MAX + 64
+        length < PINNED_BYTES_MIN
+            || !exceeds_reply_buffer(self.bytes.len() - self.start + length, INLINE_BYTES_MAX + 64)
     }
 
     /// Returns the length of the reply from `position` on, including streamed values.

@@ -24,6 +24,12 @@ fn is_affordable(held: usize, wanted: usize) -> bool {
     wanted <= memory::SMALL_BYTES || COPIES * wanted <= held + memory::free(Claim::Client)
 }
 
+/// Whether the node has the memory to forward a request of `bytes` now. Other work may have taken that memory since the
+/// request arrived.
+pub(crate) fn may_forward(bytes: usize) -> bool {
+    bytes <= memory::SMALL_BYTES || (COPIES - 1) * bytes <= memory::free(Claim::Buffer)
+}
+
 /// Refuses a request whose many arguments would take more memory than the node has free.
 pub(crate) fn check_argument_count(count: usize) -> Result<(), Fault> {
     let bytes = count * ARGUMENT_OVERHEAD;

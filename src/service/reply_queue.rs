@@ -48,6 +48,11 @@ pub(crate) trait ReplySink: Send + Sync {
         0
     }
 
+    /// Whether accepted bytes wait for their turn on a link to another node. That ends without the client's help.
+    fn is_link_congested(&self) -> bool {
+        false
+    }
+
     /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`],
     /// and never counts as stalled.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
@@ -203,6 +208,11 @@ impl ReplyQueue {
     /// See [`ReplySink::has_hung_up`].
     pub(crate) fn has_hung_up(self: &Arc<Self>) -> bool {
         self.with(|_| self.sink.has_hung_up())
+    }
+
+    /// See [`ReplySink::is_link_congested`].
+    pub(crate) fn is_link_congested(self: &Arc<Self>) -> bool {
+        self.with(|_| self.sink.is_link_congested())
     }
 
     /// Answers some slots, in any order; each slot exactly once. Never blocks, so the Raft thread may call it.

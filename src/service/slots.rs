@@ -3,6 +3,7 @@
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
+use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
@@ -22,7 +23,7 @@ use std::time::Instant;
 
 /// A larger buffer is freed once it has been sent.
 const KEEP_BYTES: usize = 256 << 10;
-/// The buffer is compacted once it starts with this many sent bytes.
+/// The buffer is compacted once it starts with more sent bytes.
 const COMPACT_BYTES: usize = 64 << 10;
 
 /// The memory charged for a pending request in addition to its bytes. With it, the limits on bytes also bound the
@@ -428,10 +429,10 @@ impl ReplySlots {
             self.sent = 0;
             self.sends_first = false;
             bytes.clear();
-            if bytes.capacity() > KEEP_BYTES {
+            if exceeds_reply_buffer(bytes.capacity(), KEEP_BYTES) {
                 *bytes = Vec::new();
             }
-        } else if self.sent >= COMPACT_BYTES && self.sent * 2 > bytes.len() {
+        } else if exceeds_reply_buffer(self.sent, COMPACT_BYTES) && self.sent * 2 > bytes.len() {
             bytes.drain(..self.sent);
             for (at, _) in &mut self.buffer.large {
                 *at -= self.sent;

@@ -31,6 +31,8 @@ LONGEST_VALUE = b"x" * 16 * MIB
 # More than the log retains, so that old segments are merged and a new node needs a snapshot.
 CHURN_MIB = 300
 SLOW_READERS = 400
+# Their replies are streamed from the disk, copied whole, and made by the executor.
+STALLED_REQUESTS = (command("GET medium") * 20, command("GETRANGE medium 0 59999") * 100, command("GETEX medium") * 20)
 STALL_SECONDS = 1
 REFUSED = re.compile("^-OOM |database space exceeded")
 
@@ -68,7 +70,7 @@ class SmallCluster(ApexKV):
             return float(connection.getresponse().read().decode().split(f"\napexkv_{name} ")[1].split()[0])
 
     def wait_until_caught_up(self) -> None:
-        applied = node_status(self, self.leader())["applied_index"]
+        applied = self.scratch.wait_for("the leader", lambda: node_status(self, self.leader())["applied_index"])
         self.scratch.wait_for("all nodes", lambda: all(node_status(self, node)["applied_index"] >= applied for node in NODES))
 
     def add_until_refused(self) -> None:
@@ -111,13 +113,14 @@ class SmallCluster(ApexKV):
 
     def slow_readers(self) -> None:
         """Each asks for many long replies, reads one byte, and stalls."""
-        for node in (self.follower(), self.leader()):
+        nodes = (self.follower(), self.leader())
+        for request, node in itertools.product(STALLED_REQUESTS, nodes):
             with contextlib.ExitStack() as stack:
                 address = (HOST, self.ports[node])
                 readers = [stack.enter_context(socket.create_connection(address, 60)) for _ in range(SLOW_READERS)]
                 for reader in readers:
                     with contextlib.suppress(ConnectionError):
-                        reader.sendall(command("GET medium") * 20)
+                        reader.sendall(request)
                 for reader in readers:
                     with contextlib.suppress(ConnectionError):
                         reader.recv(1)
@@ -164,6 +167,14 @@ class SmallCluster(ApexKV):
         self.wait_until_caught_up()
         expect(any(self.metric(node, 'snapshot_bytes_total{direction="out"}') for node in NODES), "no snapshot was sent")
 
+    def fail_over(self) -> None:
+        leader = self.nodes[self.leader()]
+        port = self.ports[self.follower()]
+        leader.kill()
+        self.scratch.wait_for("a new leader", lambda: ask(port, command("DEL missing")))
+        leader.start()
+        self.wait_until_caught_up()
+
     def restart(self) -> None:
         for node in self.nodes:
             node.kill()
@@ -183,7 +194,8 @@ def run_case(arguments: argparse.Namespace, limit: str, mib: int, kind: str) -> 
         cluster = SmallCluster(scratch, arguments.new.resolve(), confinements, FILLINGS[kind])
         stack.enter_context(repeating(lambda: cluster.sample(LIMITED_FIELDS[limit]), SAMPLE_SECONDS))
         steps = [cluster.large_requests, cluster.fill, cluster.hungry_scripts, cluster.large_requests, cluster.slow_readers]
-        steps += [cluster.drain_a_part, cluster.merge, cluster.refill, cluster.back_up, cluster.replace_a_node, cluster.restart]
+        steps += [cluster.drain_a_part, cluster.merge, cluster.refill, cluster.back_up]
+        steps += [cluster.replace_a_node, cluster.fail_over, cluster.restart]
         for step in steps:
             cluster.peak_bytes = 0
             started = time.monotonic()

@@ -1,5 +1,6 @@
 //! What the checks know about the last seconds. It is sampled once per second.
 
+use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
 
@@ -69,7 +70,7 @@ impl Trends {
                 rises.seconds = 0;
             }
         }
-        self.memory_in_use = system::memory_in_use().unwrap_or(0);
+        self.memory_in_use = memory::resident_bytes().unwrap_or(0);
         self.memory_limit = system::memory();
         self
     }

@@ -1,11 +1,14 @@
 //! Collects the keys of a hint. They are held only in the hint's encoding, so building a hint takes little more than
 //! twice its size in memory.
 
+use crate::runtime::memory::{self, SMALL_BYTES};
 use crate::storage::files::hint::{self, HintKey, HintKeys, HintLog, key_at};
 use crate::storage::files::segment::SegmentHeader;
 
 /// At least this many bytes are collected before superseded keys are dropped.
 const UNSORTED_BYTES_MIN: usize = 16 << 20;
+/// The encoding of a key is at most this much longer than its name.
+const KEY_FIELDS_BYTES_MAX: usize = 40;
 /// Keys that share a prefix of this length are compared in full.
 const RADIX_BYTES_MAX: usize = 64;
 
@@ -31,6 +34,10 @@ impl HintBuilder {
     pub(in crate::storage) fn push(&mut self, key: HintKey<'_>) {
         if self.encoded.len() >= UNSORTED_BYTES_MIN.max(2 * self.sorted_bytes) {
             self.sort();
+        }
+        let length = self.encoded.len();
+        if length >= SMALL_BYTES && self.encoded.capacity() - length < KEY_FIELDS_BYTES_MAX + key.key.len() {
+            memory::reserve_or_wait(&mut self.encoded, SMALL_BYTES + length / 4);
         }
         key.encode(&mut self.encoded);
     }
@@ -64,13 +71,14 @@ impl HintBuilder {
             return;
         }
         self.encoded.shrink_to_fit();
+        let mut sorted = Vec::new();
+        memory::reserve_or_wait(&mut sorted, self.encoded.len());
         let mut keys = HintKeys { bytes: &self.encoded, at: 0 };
         let mut items = Vec::with_capacity(keys.clone().count());
         while let Some((position, _)) = keys.next_placed() {
             items.push(SortItem { digit: [0; 8], position });
         }
         self.radix_sort(&mut items, 0);
-        let mut sorted = Vec::with_capacity(self.encoded.len());
         let mut has_dropped_keys = self.has_dropped_keys;
         for states in items.chunk_by(|a, b| a.digit == b.digit && self.key(a).key == self.key(b).key) {
             has_dropped_keys |= states.len() > 1;

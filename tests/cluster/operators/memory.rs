@@ -57,11 +57,15 @@ fn a_node_without_address_space_refuses_producers_serves_the_rest_and_starts_aga
 }
 
 #[test]
-fn a_leader_takes_no_more_keys_than_its_smallest_voter_can_hold() {
+fn a_leader_takes_no_more_than_its_smallest_voter_can_hold() {
     let mut cluster = with_small_node(2, 'd');
     cluster.transfer_to(1);
     wait_until("the limit of the follower", || cluster.nodes[1].metric("index_limit_bytes") >> 10 < LIMIT_KIB.into());
-    fill(&mut cluster.nodes[1].redis());
+    let mut client = cluster.nodes[1].redis();
+    let value = "x".repeat(13 << 20);
+    let refused = client.call(&["MSET", "first", &value, "second", &value]).expect("a reply");
+    assert!(matches!(&refused, Reply::Error(text) if text.contains("may take 24 MiB")), "{refused:?}");
+    fill(&mut client);
     cluster.wait_caught_up(1);
     assert!(cluster.nodes[0].is_running());
 }
