@@ -11,7 +11,7 @@ use crate::keyspace::command::flags::{POINT, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
 use std::ops::{Range, RangeInclusive};

@@ -11,7 +11,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRAPS, WRITE};
 use crate::keyspace::command::{Command, KeySpec, has_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;

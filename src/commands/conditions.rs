@@ -6,7 +6,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{DIRECT, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use twox_hash::XxHash3_64;
 
 const DIGEST_DIGITS: usize = 16;

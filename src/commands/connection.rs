@@ -8,7 +8,7 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::limits::READ_KEYS_MAX;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;

@@ -4,7 +4,7 @@ use crate::commands::members::split_member;
 use crate::commands::streams::contents::{self as stream, StreamItem};
 use crate::keyspace::collection::inline_pairs;
 use crate::service::fault::Fault;
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use crate::storage::index::pinned::{PinnedIndex, PinnedScan, TooManyChanges};

@@ -5,7 +5,7 @@ use crate::commands::numbers::integer;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use apexkv_client::protocol::TXN_LIFE_MAX;
 use apexkv_client::user::Need;
 use std::ops::RangeInclusive;

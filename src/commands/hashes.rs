@@ -9,7 +9,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
 pub(super) static TABLE: &[Command] = &[

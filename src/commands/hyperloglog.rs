@@ -6,7 +6,7 @@ use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use apexkv_client::user::Need;
 
 pub(super) static TABLE: &[Command] = &[

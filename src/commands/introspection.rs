@@ -8,7 +8,7 @@ use crate::keyspace::command::flags::READ;
 use crate::keyspace::command::{Command, Subcommands, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::limits::MEMORY_SAMPLES_MAX;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::value_type::ValueType;
 

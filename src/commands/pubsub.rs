@@ -5,7 +5,7 @@ use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::CHANNEL_BYTES_MAX;
 use crate::service::pubsub::{SubscriptionKind, shard_channel};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use apexkv_client::user::Need;
 
 fn check_name(name: &[u8]) -> Result<(), Fault> {

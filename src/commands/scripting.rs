@@ -8,8 +8,8 @@ use crate::keyspace::command::{Call, Command, KeySpec, flags, has_arity, wrong_a
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_BYTES_MAX;
-use crate::service::reply::Reply;
-use crate::service::script_cache::{Script, ScriptCache};
+use crate::service::replies::reply::Reply;
+use crate::service::scripts::script_cache::{Script, ScriptCache};
 use std::sync::Arc;
 use std::time::Instant;
 

@@ -11,7 +11,7 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::value_type::ValueType;
 use std::collections::BTreeMap;

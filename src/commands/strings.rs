@@ -9,7 +9,7 @@ use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::OPERATIONS_MAX;
-use crate::service::reply::{Reply, WriteResult};
+use crate::service::replies::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -5,7 +5,7 @@ use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, NewValue, Stop, T
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::session::SharedState;
 use crate::storage::files::feature::Feature;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use crate::dispatch::node::NodeContext;
 use crate::net::sockets::NonBlocking;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
-use crate::service::reply_queue::{ReplyQueue, ReplySink};
+use crate::service::replies::reply_queue::{ReplyQueue, ReplySink};
 use crate::service::users::caller::Caller;
 use apexkv_client::tls::session::TlsSession;
 use parking_lot::Mutex;

@@ -5,7 +5,7 @@
 use crate::connection::handle::Transport;
 use crate::connection::socket::ClientSocket;
 use crate::connection::tls::Decryptor;
-use crate::service::input_budget::{FREE_BYTES, FrameId, InputBudget};
+use crate::service::budgets::input_budget::{FREE_BYTES, FrameId, InputBudget};
 use rustix::io::Errno;
 use std::sync::Arc;
 use std::time::Instant;

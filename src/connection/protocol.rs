@@ -8,15 +8,15 @@ use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::runtime::metrics::Metrics;
-use crate::service::cluster::NodeView;
-use crate::service::format::ReplyFormat;
-use crate::service::memory::Share;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::budgets::memory::Share;
+use crate::service::cluster::node_view::NodeView;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
+use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::users::caller::Caller;
-use crate::service::values::Values;
 use std::time::Duration;
 
 /// The result of decoding the start of the received bytes. Each `usize` is the number of bytes consumed.

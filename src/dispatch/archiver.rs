@@ -2,8 +2,8 @@
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::permissions::Permissions;
-use crate::service::archivers::{self, ArchivePosition};
-use crate::service::clock::unix_ms;
+use crate::service::cluster::archivers::{self, ArchivePosition};
+use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::service::limits::ARCHIVES_MAX;
 use crate::service::users::identity::DEFAULT;

@@ -6,7 +6,7 @@ use crate::raft::EntryId;
 use crate::replica::event::Event;
 use crate::replica::reads::PinRequest;
 use crate::runtime::mailbox::bounded;
-use crate::service::clock::unix_ms;
+use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::service::limits::BACKUPS_MAX;
 use crate::storage::compaction::backup::{NoChanges, StateAt, StateReader};

@@ -3,12 +3,12 @@
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
 use crate::runtime::memory::{exceeds_reply_buffer, reply_buffer};
-use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
-use crate::service::slots::Wait;
-use crate::service::streamed::{Streamed, is_read_slowly};
-use crate::service::values::Values;
+use crate::service::replies::format::{Encoded, ReplyFormat};
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
+use crate::service::replies::slots::Wait;
+use crate::service::replies::streamed::{Streamed, is_read_slowly};
+use crate::service::replies::values::Values;
 use std::time::Instant;
 
 /// Replies are passed to the queue once they pass this size. Larger replies are passed in chunks of this size.

@@ -12,7 +12,7 @@ use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Messag
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, PUBLISH, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
+use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

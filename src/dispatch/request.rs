@@ -3,8 +3,8 @@
 use crate::executor::inbox::ClientWork;
 use crate::keyspace::command::{Call, flags};
 use crate::keyspace::multi::{Multi, QueuedCommand};
-use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::reply::Reply;
+use crate::service::replies::format::{Encoded, ReplyFormat};
+use crate::service::replies::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
 use std::sync::Arc;
 

@@ -8,7 +8,7 @@ use crate::keyspace::command::flags::{BLIND, LOGIN, POINT, READ, STALE};
 use crate::keyspace::txn::Stop;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::users::caller::Principal;
 use apexkv_client::user::Need;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor
 //! commands keep conflicting on it, or on a range that contains it. So do the jobs of the other executor thread.
 
-use crate::service::long_work::ExecutorKind;
+use crate::service::scripts::long_work::ExecutorKind;
 use crate::storage::files::record::{operations, view};
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::prefixes::Prefixes;

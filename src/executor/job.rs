@@ -6,7 +6,7 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
-use crate::service::running_script::Killers;
+use crate::service::scripts::running_script::Killers;
 
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
 pub(crate) trait Job {

@@ -2,7 +2,7 @@
 
 use crate::keyspace::cpu_budget::WALL_CLOCK_FACTOR;
 use crate::replica::event::Slot;
-use crate::service::long_work::ExecutorKind;
+use crate::service::scripts::long_work::ExecutorKind;
 use crate::service::session::SharedState;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -12,11 +12,11 @@ use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, l
 use crate::forward::outcomes::{Fate, Knowledge};
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
-use crate::service::chunks::{NextChunk, ReplyChunks};
-use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
-use crate::service::memory::Reservation;
-use crate::service::reply_queue::ReplyQueue;
-use crate::service::slots::ReplySlot;
+use crate::service::budgets::memory::Reservation;
+use crate::service::replies::chunks::{NextChunk, ReplyChunks};
+use crate::service::replies::format::{Encoded, ReplyEnvelope, ReplySummary};
+use crate::service::replies::reply_queue::ReplyQueue;
+use crate::service::replies::slots::ReplySlot;
 use crate::service::users::caller::Principal;
 use crate::storage::files::fields::Malformed;
 use crate::storage::files::origin::RequestId;

@@ -20,7 +20,7 @@ use crate::replica::position::PublishedPosition;
 use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
-use crate::service::reply_queue::{Closed, ReplyQueue, ReplySink};
+use crate::service::replies::reply_queue::{Closed, ReplyQueue, ReplySink};
 use crate::service::session::SharedState;
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;

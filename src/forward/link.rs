@@ -5,8 +5,8 @@ use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES, 
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
 use crate::runtime::threads::{join_thread, spawn};
-use crate::service::flusher::timespec;
-use crate::service::input_budget::InputBudget;
+use crate::service::budgets::input_budget::InputBudget;
+use crate::service::replies::flusher::timespec;
 use crate::storage::files::fields::Malformed;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::borrow::Cow;

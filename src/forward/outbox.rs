@@ -4,8 +4,8 @@
 
 use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, SUBSCRIPTIONS_LANE};
 use crate::net::stream::Stream;
-use crate::service::memory::ClientMemory;
-use crate::service::message_holders::MessageHolder;
+use crate::service::budgets::memory::ClientMemory;
+use crate::service::budgets::message_holders::MessageHolder;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 //!
 //! A reply from the log is never ahead of a read at the leader, which announces no commit that it has not applied.
 
-use crate::service::reply::WriteResult;
+use crate::service::replies::reply::WriteResult;
 use crate::storage::files::origin::{OriginValue, RequestId};
 use crate::storage::index::own_origins::{AppliedOrigin, EntryEffect, OriginReport};
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 
 use crate::connection::socket::ClientSocket;
 use crate::frontend::protocols::{HEAD_BYTES, Listener, refusal};
-use crate::service::flusher::timespec;
 use crate::service::limits::Limits;
+use crate::service::replies::flusher::timespec;
 use crossbeam_channel::Receiver;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;

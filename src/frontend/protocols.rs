@@ -9,9 +9,9 @@ use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::etcd;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
-use crate::service::cluster::{RedisPersona, SentinelPort};
+use crate::service::cluster::node_view::{RedisPersona, SentinelPort};
+use crate::service::replies::values::Values;
 use crate::service::session::ClientSession;
-use crate::service::values::Values;
 use std::sync::Arc;
 
 /// Only the requests of Redis clients are forwarded in batches.

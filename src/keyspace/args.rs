@@ -1,7 +1,7 @@
 //! The arguments of a request, as ranges of its bytes. They borrow the receive buffer unless the request has to wait.
 
 use crate::service::fault::Fault;
-use crate::service::script_cache::Script;
+use crate::service::scripts::script_cache::Script;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::ops::{Deref, Index, Range};

@@ -4,7 +4,7 @@ use crate::keyspace::cells::CellState;
 use crate::keyspace::elements::Elements;
 use crate::keyspace::entry::KeyEntry;
 use crate::keyspace::stop::Stop;
-use crate::service::senders::{CommandGrowth, ConnectionId, Sender, Senders};
+use crate::service::budgets::senders::{CommandGrowth, ConnectionId, Sender, Senders};
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
 use std::collections::{BTreeMap, BTreeSet};

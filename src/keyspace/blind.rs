@@ -7,9 +7,9 @@ use crate::keyspace::txn::{AtomicWrite, CommandResult, KeyspaceView, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::LeaderTimeSample;
-use crate::service::clock::PublishedTime;
+use crate::service::cluster::clock::PublishedTime;
 use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
-use crate::service::reply::{Guards, WriteReply};
+use crate::service::replies::reply::{Guards, WriteReply};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
 

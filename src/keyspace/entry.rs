@@ -2,7 +2,7 @@
 
 use crate::keyspace::stop::Stop;
 use crate::service::fault::Fault;
-use crate::service::reply::{Reply, StoredValue};
+use crate::service::replies::reply::{Reply, StoredValue};
 use crate::storage::files::reserved::database_key;
 use crate::storage::files::value_type::ValueKind;
 use crate::storage::index::state::Located;
@@ -21,7 +21,7 @@ pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 /// An existing key. Its value is read only on demand.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyEntry {
-    /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
+    /// [`PENDING_VERSION`](crate::service::replies::reply::PENDING_VERSION) if it is not applied yet.
     pub(crate) version: u64,
     /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use
     /// `Txn::deadline`.

@@ -3,7 +3,7 @@
 
 use crate::keyspace::session::SessionWrite;
 use crate::replica::time::LeaderTimeSample;
-use crate::service::reply::Guards;
+use crate::service::replies::reply::Guards;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::files::reserved::{IdKey, lease_in, lease_key, session_key};
 use smallvec::SmallVec;

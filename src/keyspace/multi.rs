@@ -3,9 +3,9 @@
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
-use crate::service::memory::Reservation;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// A command in a transaction.
 #[derive(Clone, Debug)]

@@ -17,13 +17,13 @@ use crate::keyspace::txn::{
     AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
 };
 use crate::replica::time::LeaderTimeSample;
+use crate::service::budgets::senders::{ConnectionId, Senders};
 use crate::service::fault::FaultKind;
 use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX};
 use crate::service::pubsub::{ChannelMessage, MessagePath};
-use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
-use crate::service::senders::{ConnectionId, Senders};
+use crate::service::replies::reply::{PENDING_VERSION, StoredValue, WriteResult};
+use crate::service::replies::values::Values;
 use crate::service::session::{CollectionIds, SharedState};
-use crate::service::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, Op, Operation};

@@ -1,11 +1,11 @@
 //! Makes a reply outlast its command: its stored values are either copied, or verified and pinned.
 
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::fields::split_fields;
-use crate::service::format::{pin_fields, reply_too_long, unreadable};
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX};
-use crate::service::reply::{Reply, StoredShape, StoredValue};
-use crate::service::streamed::PINNED_BYTES_MIN;
+use crate::service::replies::fields::split_fields;
+use crate::service::replies::format::{pin_fields, reply_too_long, unreadable};
+use crate::service::replies::reply::{Reply, StoredShape, StoredValue};
+use crate::service::replies::streamed::PINNED_BYTES_MIN;
 
 impl Txn<'_> {
     /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.

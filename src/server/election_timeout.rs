@@ -1,7 +1,7 @@
 //! Tells the request path and the operator when a busy machine or a slow link has stretched the election timeout.
 
 use crate::replica::Replica;
-use crate::service::clock::PublishedTime;
+use crate::service::cluster::clock::PublishedTime;
 
 #[derive(Default)]
 pub(super) struct TimeoutReporter {

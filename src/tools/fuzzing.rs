@@ -7,7 +7,7 @@ use super::times::until;
 use crate::error::{Error, Result};
 use crate::protocols::export::ExportReader;
 use crate::replica::time::LeaderTimeSample;
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::disk::real::RealDisk;
 use crate::storage::index::pinned::PinnedIndex;
 use apexkv_client::protocol::BACKUP_PART_BYTES;

@@ -1,8 +1,8 @@
 //! One watch: its position, and the step from there to its next message. Between two steps it pins no file.
 
+use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
-use crate::service::format::unreadable;
-use crate::service::memory::Reservation;
+use crate::service::replies::format::unreadable;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::RangeAt;
 use crate::storage::index::state::Located;

@@ -1,8 +1,8 @@
 //! A real store with watches, without threads, for tests.
 
 use crate::raft::{EntryId, HardState};
-use crate::service::memory::Share;
-use crate::service::values::Values;
+use crate::service::budgets::memory::Share;
+use crate::service::replies::values::Values;
 use crate::storage::Options;
 use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::record::{self, Operation};

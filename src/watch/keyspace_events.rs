@@ -20,7 +20,7 @@ use crate::runtime::threads::{join_thread, spawn};
 use crate::service::limits::CHANNEL_BYTES_MAX;
 use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING, KEYEVENT, KEYSPACE, channel};
 use crate::service::pubsub::{ChannelMessage, Channels};
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::reserved::{setting_key, split_database};
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history::Change;

@@ -1,7 +1,7 @@
 //! What a watcher asks for, and the messages that it is sent. Messages hold copies of the values, so they pin no file.
 
+use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
-use crate::service::memory::Reservation;
 use crate::storage::index::history_range::KeyRange;
 use apexkv_client::user::Need;
 

@@ -2,10 +2,10 @@
 //! All times are milliseconds of one monotonic clock.
 
 use crate::runtime::metrics::Counter;
+use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::fault::Fault;
 use crate::service::limits::WATCHES_PER_CONNECTION_MAX;
-use crate::service::memory::{Reservation, Share};
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::registry::{Backlog, Mailbox, Registry, SlotId, Watcher};
 use crate::watch::wait_queues::WaitQueues;

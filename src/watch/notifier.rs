@@ -3,7 +3,7 @@
 
 use crate::error::Result;
 use crate::runtime::threads::{join_thread, spawn};
-use crate::service::clock::machine_time;
+use crate::service::cluster::clock::machine_time;
 use crate::watch::node::Watches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

@@ -1,6 +1,6 @@
 //! Finds the next events of a watch in the history, in whole revisions. The cursors of both watch protocols use it.
 
-use crate::service::memory::Reservation;
+use crate::service::budgets::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::state::Located;

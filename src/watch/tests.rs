@@ -1,8 +1,8 @@
 //! Tests of watches on a real store, without threads.
 
 use crate::runtime::fixture::{rounds, seed};
+use crate::service::budgets::memory::Reservation;
 use crate::service::fault::FaultKind;
-use crate::service::memory::Reservation;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::user_key;
 use crate::storage::files::value_type::ValueType;

@@ -1,9 +1,9 @@
 //! A reply takes memory for its items, not for their bytes.
 
 use super::node::MemoryNode;
+use crate::service::budgets::memory::ClientMemory;
 use crate::service::limits::Limits;
-use crate::service::memory::ClientMemory;
-use crate::service::script_cache::Script;
+use crate::service::scripts::script_cache::Script;
 use apexkv_kit::TIMEOUT;
 use apexkv_kit::redis::{Redis, Reply, open_socket};
 

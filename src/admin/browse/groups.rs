@@ -3,7 +3,7 @@
 use crate::admin::browse::reader::Reader;
 use crate::admin::browse::text::escape_start;
 use crate::service::limits::{BROWSE_ITEMS_MAX, BROWSE_NAME_BYTES_MAX, BROWSE_SHOWN_KEYS_MAX};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use serde_json::{Value, json};
 
 /// Returns null if the groups cannot be read now.

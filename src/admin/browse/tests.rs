@@ -1,10 +1,10 @@
 use super::*;
 use crate::admin::browse::text::escape;
 use crate::replica::age::{LEADS, NO_STATE, UNKNOWN_AGE};
-use crate::service::clock::machine_time;
+use crate::service::cluster::clock::machine_time;
 use crate::service::limits::{BROWSE_LIVE_VALUE_BYTES, BROWSE_ROWS_MAX, BROWSE_STRING_BYTES, BROWSE_VISITS_MAX};
+use crate::service::replies::values::Values;
 use crate::service::users::Users;
-use crate::service::values::Values;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::files::reserved::{LEASED, NEVER, database_key, lease_key, user_key};
 use crate::storage::fixture;

@@ -20,7 +20,7 @@ use crate::keyspace::collection::Element;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::ops::Range;
 
 const SIDES: [&str; 2] = ["LEFT", "RIGHT"];

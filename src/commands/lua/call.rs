@@ -11,7 +11,7 @@ use crate::commands::numbers::double_text;
 use crate::keyspace::args::{Args, Spans};
 use crate::keyspace::txn::Stop;
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use mlua::{Lua, Table, ffi};
 use std::cell::Cell;
 use std::ffi::c_int;

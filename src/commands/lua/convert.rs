@@ -5,7 +5,7 @@ use crate::commands::lua::memory::{self, collect_garbage, no_memory};
 use crate::commands::lua::watchdog::Watchdog;
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_DEPTH_MAX;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
 
 /// The memory of a value in a reply, besides its bytes.

@@ -5,8 +5,8 @@ use crate::commands::lua::host::FixedHost;
 use crate::commands::lua::watchdog::HookSchedule;
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::service::reply::Reply;
-use crate::service::script_cache::Script;
+use crate::service::replies::reply::Reply;
+use crate::service::scripts::script_cache::Script;
 use std::sync::Arc;
 use std::time::Duration;
 

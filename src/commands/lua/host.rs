@@ -2,7 +2,7 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::Stop;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// The surroundings of one script run.
 pub(crate) trait ScriptHost {

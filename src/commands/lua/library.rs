@@ -6,7 +6,7 @@
 
 use crate::commands::lua::frame::{Frame, Library};
 use crate::commands::lua::memory;
-use crate::service::script_cache::sha1hex;
+use crate::service::scripts::script_cache::sha1hex;
 use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::Cell;
 use std::fmt;

@@ -10,7 +10,7 @@ use crate::commands::errors::error_line;
 use crate::commands::lua::memory::NO_MEMORY;
 use crate::commands::lua::watchdog::{STOPPED, Watchdog};
 use crate::commands::numbers::double_text;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use mlua::{Lua, Table, ffi};
 use std::ffi::{CStr, c_int};
 

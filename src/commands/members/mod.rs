@@ -16,7 +16,7 @@ pub(super) mod scan;
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ use crate::commands::members::{Member, Members};
 use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
 /// The option that adds the payloads to a reply, and the function that converts one.

@@ -9,9 +9,9 @@ use crate::commands::keys::{key_pattern, scan_count};
 use crate::commands::members::{HASH_BYTES, Member, Members, TAG};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{Stop, Txn};
-use crate::service::glob::Glob;
 use crate::service::limits::READ_KEYS_MAX;
-use crate::service::reply::Reply;
+use crate::service::reads::glob::Glob;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
 /// Matching costs about as much as an access to an element when the lengths of the name and the pattern have this

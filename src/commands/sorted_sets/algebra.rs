@@ -7,7 +7,7 @@ use crate::commands::numbers::{at_least, integer, parse_double};
 use crate::commands::sorted_sets::sorted_set::{Scored, SortedSet, members_reply, score_of};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::collections::BTreeMap;
 

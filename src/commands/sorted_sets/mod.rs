@@ -31,7 +31,7 @@ use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
 const ENDS: [&str; 2] = ["MIN", "MAX"];

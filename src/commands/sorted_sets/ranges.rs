@@ -7,7 +7,7 @@ use crate::commands::sorted_sets::sorted_set::{Ranked, SortedSet};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::ops::Range;
 
 /// What the bounds of a range refer to.

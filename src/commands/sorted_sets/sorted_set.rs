@@ -11,7 +11,7 @@ use crate::commands::arguments::End;
 use crate::commands::members::{Member, MemberKey, Members, NAME_PREFIX_BYTES, is_long, malformed};
 use crate::keyspace::collection::is_copying_cheaper;
 use crate::keyspace::txn::{Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::cmp::Ordering;
 use std::ops::Range;

@@ -10,7 +10,7 @@ use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::{APPROXIMATE_TRIM_MAX, APPROXIMATE_TRIM_MAX_AT_LEVEL_2};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::feature::Feature;
 
 /// Trimming with `~` removes multiples of this many entries, like Redis's nodes. So most calls of XADD need not look

@@ -7,8 +7,8 @@ use crate::keyspace::args::Args;
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::polls::ConsumerId;
-use crate::service::reply::Reply;
+use crate::service::reads::polls::ConsumerId;
+use crate::service::replies::reply::Reply;
 use std::ops::{Range, RangeInclusive};
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -1,7 +1,7 @@
 //! The ids of entries, and how arguments name them.
 
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::fmt;
 use std::ops::RangeInclusive;
 

@@ -9,7 +9,7 @@ use crate::commands::streams::stream::{Entry, Extent, Stream, UNLIMITED, entries
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 pub(super) const SUBCOMMANDS: Subcommands = &[("consumers", 4), ("groups", 3), ("help", 2), ("stream", -3)];
 const HELP: [&str; 5] = [

@@ -20,7 +20,7 @@
 use crate::commands::streams::id::StreamId;
 use crate::keyspace::txn::Stop;
 use crate::service::fault::Fault;
-use crate::service::fields::split_fields;
+use crate::service::replies::fields::split_fields;
 use sha2::{Digest, Sha256};
 
 pub(in crate::commands) const ENTRIES: &[u8] = b"e";

@@ -9,7 +9,7 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 pub(super) const SUBCOMMANDS: Subcommands =
     &[("create", -5), ("createconsumer", 5), ("delconsumer", 5), ("destroy", 4), ("help", 2), ("setid", -5)];

@@ -9,7 +9,7 @@ use crate::commands::streams::stream::{Entry, Stream, now_ms};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// XAUTOCLAIM examines at most this many times COUNT pending entries.
 const ATTEMPTS_PER_CLAIM: u64 = 10;

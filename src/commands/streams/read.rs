@@ -11,7 +11,7 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::limits::{COUNTED_DELIVERIES_MAX, DELIVERED_BYTES_MAX, DELIVERED_ENTRIES_MAX, entry_bytes_max};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::feature::Feature;
 use std::ops::Range;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, id_in, id_key};
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 use std::ops::{Range, RangeInclusive};
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -8,7 +8,7 @@ use crate::keyspace::command::flags::BLIND;
 use crate::protocols::native::Native;
 use crate::protocols::resp::{Resp, RespOptions};
 use crate::runtime::metrics::Metrics;
-use crate::service::cluster::NodeView;
+use crate::service::cluster::node_view::NodeView;
 use crate::service::users::caller::Caller;
 
 /// The result of decoding some bytes of the native protocol.

@@ -1,11 +1,11 @@
 //! Client limits, and the cluster information that appears in replies.
 
 use crate::replica::admission::AdmissionControl;
-use crate::service::input_budget::InputBudget;
+use crate::service::budgets::input_budget::InputBudget;
+use crate::service::budgets::memory::{ClientMemory, Share};
 use crate::service::limits::Limits;
-use crate::service::memory::{ClientMemory, Share};
 use crate::service::pubsub::Channels;
-use crate::service::script_cache::ScriptCache;
+use crate::service::scripts::script_cache::ScriptCache;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use parking_lot::Mutex;
@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-pub use crate::service::clock::{PublishedTime, machine_clock, machine_time};
-pub use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
+pub use crate::service::cluster::clock::{PublishedTime, machine_clock, machine_time};
+pub use crate::service::cluster::node_view::{NodeInfo, NodeView, SentinelPort};
 
 /// The limit of [`ClientLimits::queued`].
 const SESSION_BYTES_MAX: usize = 512 << 20;

@@ -21,7 +21,7 @@ pub mod allowance {
 
 /// The script cache for EVALSHA.
 pub mod known {
-    pub use crate::service::script_cache::ScriptCache as Scripts;
+    pub use crate::service::scripts::script_cache::ScriptCache as Scripts;
 }
 
 use crate::compat::evaluator::job::CommandJob;

@@ -9,7 +9,7 @@ use crate::replica::outcome::Value;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::reply::PENDING_VERSION;
+use crate::service::replies::reply::PENDING_VERSION;
 use crate::storage::files::record::MAX_BODY;
 use apexkv_client::user::Need;
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,11 +10,11 @@ use crate::keyspace::txn::Stop;
 use crate::replica::outcome::Value;
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use crate::service::script_cache::{Script, sha1hex};
+pub use crate::service::scripts::script_cache::{Script, sha1hex};
 
 /// A length of scripts that every release accepts. Compilation cannot be interrupted, and its time can be quadratic.
 pub const SCRIPT_BYTES_MAX: usize = 64 << 10;

@@ -5,7 +5,7 @@ use crate::executor::scheduler::BatchSource;
 use crate::keyspace::overlay;
 use crate::keyspace::txn::{EntryValue, KeyEntry, Stop};
 use crate::service::fault::Fault;
-use crate::service::reply;
+use crate::service::replies::reply;
 use crate::storage::files::value_type::ValueKind;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::executor::contested::{Contested, ContestedRanges, Rival};
-use crate::service::long_work::ExecutorKind;
+use crate::service::scripts::long_work::ExecutorKind;
 use std::collections::BTreeSet;
 
 fn leader() -> Leader {

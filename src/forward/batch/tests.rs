@@ -5,9 +5,9 @@ use crate::dispatch::request::Action;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Call, Command, KeySpec};
-use crate::service::format::ReplyFormat;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::fixture::queue;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::fixture::queue;
 
 static GET: Command = Command::new("get", 1, KeySpec::None, READ, |_, _| Ok(Reply::Nil));
 static SET: Command = Command::new("set", 1, KeySpec::None, WRITE, |_, _| Ok(Reply::Nil));

@@ -1,5 +1,5 @@
 use super::*;
-use crate::service::memory::Share;
+use crate::service::budgets::memory::Share;
 use apexkv_client::protocol::Status;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 

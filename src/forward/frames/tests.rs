@@ -1,6 +1,6 @@
 use super::*;
 use crate::runtime::fixture;
-use crate::service::format::{ReplyEnvelope, ReplySummary};
+use crate::service::replies::format::{ReplyEnvelope, ReplySummary};
 use apexkv_client::protocol::Status;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,7 +1,7 @@
 //! Telling a partition from an election and from a lost majority.
 
 use super::*;
-use crate::service::topology::NodeHealth;
+use crate::service::cluster::topology::NodeHealth;
 
 #[test]
 fn a_node_withdraws_only_if_the_others_may_have_a_leader() {

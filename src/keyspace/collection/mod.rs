@@ -18,7 +18,7 @@ use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
 use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX, entry_bytes_max};
-use crate::service::reply::StoredValue;
+use crate::service::replies::reply::StoredValue;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};

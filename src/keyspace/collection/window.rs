@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::elements::Element;
 use crate::keyspace::entry::EntryValue;
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::state::Located;

@@ -10,7 +10,7 @@ mod prefix_sums;
 use crate::keyspace::elements::delta::{BLOCK_MAX, Delta, ElementChange};
 use crate::keyspace::entry::{EntryValue, Key};
 use crate::keyspace::stop::Stop;
-use crate::service::reply::{Reply, StoredValue};
+use crate::service::replies::reply::{Reply, StoredValue};
 use crate::storage::files::reserved::{IdKey, element_prefix};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::state::Located;

@@ -3,8 +3,8 @@
 
 use super::status::Status;
 use crate::runtime::promise::Waker;
-use crate::service::chunks::ReplyChunks;
-use crate::service::standing::Standing;
+use crate::service::cluster::standing::Standing;
+use crate::service::replies::chunks::ReplyChunks;
 use std::sync::LazyLock;
 use std::time::Instant;
 

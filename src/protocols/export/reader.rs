@@ -4,7 +4,7 @@ use crate::commands::contents::{Contents, ExportedItem, PinnedData, too_many_cha
 use crate::protocols::export::lines::{self, KeyFields};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::reserved::{
     DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database,
 };

@@ -7,8 +7,8 @@ use crate::dispatch::blocking::{Blocking, Failure};
 use crate::dispatch::node::NodeContext;
 use crate::protocols::native::backup::OpenBackup;
 use crate::raft::EntryId;
-use crate::service::archivers::ArchivePosition;
-use crate::service::clock::unix_ms;
+use crate::service::cluster::archivers::ArchivePosition;
+use crate::service::cluster::clock::unix_ms;
 use crate::service::fault::Fault;
 use crate::storage::compaction::backup::NoChanges;
 use apexkv_client::protocol::archive::{

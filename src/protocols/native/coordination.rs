@@ -9,8 +9,8 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::protocols::native::commands::{in_session, version_or_conflict};
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
 use crate::storage::files::reserved::LEASED;
 use apexkv_client::protocol::coordination::{
     LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, SESSION_OPEN, SESSION_QUERY,

@@ -2,8 +2,8 @@
 //! lengths.
 
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{ReplyFormat, ReplyWriter};
-use crate::service::reply::Reply;
+use crate::service::replies::format::{ReplyFormat, ReplyWriter};
+use crate::service::replies::reply::Reply;
 use crate::storage::files::fields::Put;
 use apexkv_client::protocol::coordination::{GONE, REPEATED};
 use apexkv_client::protocol::{EXTENDED, EXTENDED_RESPONSE_HEADER, RESPONSE_HEADER, Status};

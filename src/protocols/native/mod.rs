@@ -37,10 +37,10 @@ use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::runtime::crash;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
-use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
 use apexkv_client::user::Need;
 use std::time::Duration;
 

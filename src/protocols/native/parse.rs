@@ -21,7 +21,7 @@ use crate::runtime::crash;
 use crate::service::bans::RequestLabel;
 use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::is_reserved;

@@ -9,7 +9,7 @@ use crate::protocols::native::commands::{VALUE, in_session};
 use crate::replica::event::TransactionReads;
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
-use crate::service::reply::{Reply, WriteResult};
+use crate::service::replies::reply::{Reply, WriteResult};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{LEASED, is_reserved};

@@ -8,7 +8,7 @@ use crate::keyspace::txn::{CommandResult, Txn};
 use crate::protocols::native::commands::{KEY, VALUE, in_session};
 use crate::replica::outcome::ComputeError;
 use crate::service::fault::Fault;
-use crate::service::reply::{PENDING_VERSION, Reply};
+use crate::service::replies::reply::{PENDING_VERSION, Reply};
 use apexkv_client::protocol::{Status, TXN_LIFE_MAX};
 use apexkv_client::user::Need;
 

@@ -12,7 +12,7 @@ use crate::protocols::resp::tracking::{NO_CHOICE, Tracking, TrackingOptions};
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Caller;
 use crate::service::users::identity::DEFAULT;

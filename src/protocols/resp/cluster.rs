@@ -7,11 +7,11 @@ use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::command_table::Description;
 use crate::protocols::resp::unknown::bad_subcommand;
-use crate::service::cluster::NodeView;
+use crate::service::cluster::node_view::NodeView;
+use crate::service::cluster::standing::Standing;
+use crate::service::cluster::topology::{NodeHealth, Topology, host_and_port};
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::reply::Reply;
-use crate::service::standing::Standing;
-use crate::service::topology::{NodeHealth, Topology, host_and_port};
+use crate::service::replies::reply::Reply;
 use sha1::{Digest, Sha1};
 
 const SLOTS: u16 = 16_384;

@@ -10,9 +10,9 @@ use crate::protocols::resp::command_docs;
 use crate::protocols::resp::encode;
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
-use crate::service::glob::Glob;
 use crate::service::limits::{DESCRIBED_COMMANDS_MAX, KEY_PATTERN_BYTES_MAX};
-use crate::service::reply::Reply;
+use crate::service::reads::glob::Glob;
+use crate::service::replies::reply::Reply;
 
 const HELP: [&str; 7] = [
     "COMMAND <subcommand> [<arg> ...]. Without one, it describes all commands. Subcommands are:",

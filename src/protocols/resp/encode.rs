@@ -4,9 +4,9 @@ use crate::commands::errors::error_line;
 use crate::commands::numbers::double_text;
 use crate::replica::outcome::Cause;
 use crate::service::fault::FaultKind;
-use crate::service::fields::split_fields;
-use crate::service::format::{FieldsFormat, ReplyFormat, ReplyWriter};
-use crate::service::reply::Reply;
+use crate::service::replies::fields::split_fields;
+use crate::service::replies::format::{FieldsFormat, ReplyFormat, ReplyWriter};
+use crate::service::replies::reply::Reply;
 use apexkv_client::protocol::Status;
 
 /// Errors are truncated to this length, because some repeat what the client sent.

@@ -4,10 +4,10 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::protocols::resp::node::RespNode;
 use crate::runtime::metrics::MetricValue;
-use crate::service::cluster::{NodeInfo, RedisPersona};
-use crate::service::reply::Reply;
+use crate::service::cluster::node_view::{NodeInfo, RedisPersona};
+use crate::service::cluster::topology::host_and_port;
+use crate::service::replies::reply::Reply;
 use crate::service::session::SocketAddresses;
-use crate::service::topology::host_and_port;
 use crate::storage::index::store::DatabaseStats;
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -12,8 +12,8 @@ use crate::keyspace::multi::QueuedCommand;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::state::{LocalCommand, RespState};
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
 use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Status;
 

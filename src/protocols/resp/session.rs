@@ -15,7 +15,7 @@ use crate::protocols::resp::{
 };
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// The command needs no login.
 pub(super) const NO_LOGIN: u8 = 1;

@@ -8,7 +8,7 @@ use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::state::{RespState, require_admin};
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::runtime::slow::{self, SlowEntry, SlowRequestKind};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
 

@@ -15,8 +15,8 @@ use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::state::{LocalCommand, ReplicaWait, RespState};
 use crate::service::fault::Fault;
 use crate::service::limits::timeout_ms;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
 use apexkv_client::protocol::Status;
 use std::time::{Duration, Instant};
 

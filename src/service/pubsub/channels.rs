@@ -1,15 +1,15 @@
 //! The subscribers of each channel, on this node and on others.
 
 use crate::raft::NodeId;
-use crate::service::format::ReplyFormat;
-use crate::service::glob::Glob;
 use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::pubsub::keyspace::are_events_enabled;
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
 use crate::service::pubsub::patterns::{PatternTail, visit_candidates};
 use crate::service::pubsub::shard::shard_name;
-use crate::service::values::Values;
+use crate::service::reads::glob::Glob;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::values::Values;
 use crate::storage::index::messages::MessageEntry;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;

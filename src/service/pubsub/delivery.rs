@@ -1,12 +1,12 @@
 //! Sends messages to the subscribers on this node. The messages for one subscriber share a system call.
 
-use crate::service::format::ReplyFormat;
 use crate::service::pubsub::feed::Subscriber;
 use crate::service::pubsub::keyspace::{may_match_events, need_to_receive};
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::pubsub::shard::shard_name;
-use crate::service::reply::Reply;
-use crate::service::unsent_messages::SharedMessage;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::unsent_messages::SharedMessage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

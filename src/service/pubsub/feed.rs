@@ -9,7 +9,7 @@
 //! and clients check their state again only when they reconnect.
 
 use crate::raft::NodeId;
-use crate::service::reply_queue::ReplyQueue;
+use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::users::caller::Caller;
 use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;

@@ -2,10 +2,10 @@
 //! `__keyevent@DB__:EVENT`, whose message is the key. Any other message needs permission to read its channel; these
 //! need permission to read the key.
 
-use crate::service::glob::literal_prefix;
 use crate::service::pubsub::shard::shard_name;
+use crate::service::reads::glob::literal_prefix;
+use crate::service::replies::values::Values;
 use crate::service::tracking::INVALIDATIONS_CHANNEL;
-use crate::service::values::Values;
 use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
 

@@ -1,7 +1,7 @@
 //! Whether messages take the log or the feed. The two are not ordered with each other, so a subscription belongs to one
 //! path, and a switch closes its connection.
 
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::setting_key;
 use std::sync::LazyLock;

@@ -1,7 +1,7 @@
 //! Finds the patterns that match a channel. Programs have tens of thousands, nearly all of the form `prefix*`, so a
 //! message visits only those whose literal prefix fits, and only the rest of a pattern is compiled.
 
-use crate::service::glob::{Glob, SPECIAL_BYTES, literal_prefix};
+use crate::service::reads::glob::{Glob, SPECIAL_BYTES, literal_prefix};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
 

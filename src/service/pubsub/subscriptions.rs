@@ -1,9 +1,8 @@
 //! The subscriptions of one connection, and their limits.
 
+use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
-use crate::service::format::ReplyFormat;
 use crate::service::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTION_OVERHEAD};
-use crate::service::memory::Reservation;
 use crate::service::pubsub::channels::{Channels, TopicKind};
 use crate::service::pubsub::delivery::LocalSubscription;
 use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
@@ -11,6 +10,7 @@ use crate::service::pubsub::keyspace::may_match_events;
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::pubsub::patterns::PatternTail;
 use crate::service::pubsub::shard::{shard_channel, shard_name};
+use crate::service::replies::format::ReplyFormat;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,12 +3,12 @@
 use super::keyspace::EVENTS_SETTING;
 use super::*;
 use crate::raft::NodeId;
-use crate::service::format::ReplyFormat;
-use crate::service::memory::Share;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::ReplyQueue;
-use crate::service::reply_queue::fixture::{Collected, queue};
-use crate::service::values::Values;
+use crate::service::budgets::memory::Share;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::ReplyQueue;
+use crate::service::replies::reply_queue::fixture::{Collected, queue};
+use crate::service::replies::values::Values;
 use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::reserved::setting_key;
 use crate::storage::fixture;

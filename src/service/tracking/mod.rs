@@ -13,8 +13,8 @@
 
 mod table;
 
+use crate::service::budgets::memory::Share;
 use crate::service::fault::Fault;
-use crate::service::memory::Share;
 use crate::service::tracking::table::TrackingTable;
 use crate::storage::index::store::Store;
 use parking_lot::Mutex;

@@ -1,8 +1,8 @@
 //! Which clients cache which keys, and the changes that they have not been told yet.
 
 use crate::replica::permissions::Permissions;
+use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::fault::Fault;
-use crate::service::memory::{Reservation, Share};
 use crate::storage::files::reserved::split_database;
 use crate::storage::index::history::Change;
 use crate::storage::index::store::Store;

@@ -3,7 +3,7 @@
 
 use apexkv::replica::outcome::Outcome;
 use apexkv::service::fault::{Fault, FaultKind};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::reply::Reply;
 use apexkv::storage::files::record::{Operation, encode_operations};
 use apexkv::storage::files::reserved::{lease_key, session_key};
 use apexkv_client::protocol::Status;

@@ -3,7 +3,7 @@
 //! expiry.
 
 use apexkv::service::fault::{Fault, FaultKind};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::reply::Reply;
 use apexkv::storage::files::fields::Put;
 use apexkv_client::protocol::coordination::{LEASE_TTL_MIN, LEASED};
 use apexkv_client::protocol::{Command, Extension, Status};

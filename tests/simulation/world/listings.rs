@@ -6,7 +6,7 @@ use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::keyspace::txn::{Stop, Txn};
 use apexkv::service::fault::{Fault, FaultKind};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::oracles::listings::{COUNTED, DATABASE, FLUSHED};
 use crate::simulation::world::World;

@@ -7,7 +7,7 @@ use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::keyspace::txn::Stop;
 use apexkv::service::fault::{Fault, FaultKind};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::oracles::queues::{DATABASE, JOURNAL, LISTS, ListCommand};
 use crate::simulation::world::operations::writer_of;

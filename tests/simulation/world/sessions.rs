@@ -3,7 +3,7 @@
 
 use apexkv::keyspace::session::SessionWrite;
 use apexkv::service::fault::{Fault, FaultKind};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::reply::Reply;
 use apexkv_client::protocol::coordination::{SESSION, SESSION_FENCE};
 use apexkv_client::protocol::{Command, Extension, Status};
 

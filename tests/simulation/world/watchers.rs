@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use apexkv::replica::age::age_at;
+use apexkv::service::budgets::memory::Share;
 use apexkv::service::fault::FaultKind;
-use apexkv::service::memory::Share;
-use apexkv::service::values::Values;
+use apexkv::service::replies::values::Values;
 use apexkv::storage::index::history_range::KeyRange;
 use apexkv::storage::index::store::Store;
 use apexkv::watch::message::{Body, Failure, WatchItem, WatchMessage, WatchRequest};

@@ -7,8 +7,8 @@ use super::*;
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::limits::CACHED_SCRIPTS_MAX;
-use crate::service::reply::Reply;
-use crate::service::script_cache::Script;
+use crate::service::replies::reply::Reply;
+use crate::service::scripts::script_cache::Script;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::executor::thread::StoreSource;
-use crate::service::long_work::LONG_WORK;
-use crate::service::running_script::PendingKill;
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
+use crate::service::scripts::long_work::LONG_WORK;
+use crate::service::scripts::running_script::PendingKill;
 use crate::storage::fixture;
 use std::cell::RefCell;
 use std::rc::Rc;

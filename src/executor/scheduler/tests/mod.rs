@@ -11,7 +11,7 @@ use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
-use crate::service::reply::StoredValue;
+use crate::service::replies::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::RequestId;
 use crate::storage::files::record::bound_index;

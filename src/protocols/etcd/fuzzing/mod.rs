@@ -15,7 +15,7 @@ use super::status::Status;
 use super::transport::fixture::frames::{PREFACE, take_frame};
 use super::transport::fixture::{MemoryConnection, is_released};
 use super::watch::fixture::CheckedStream;
-use crate::service::memory::ClientMemory;
+use crate::service::budgets::memory::ClientMemory;
 use crate::storage::files::membership::LEVEL_MAX;
 use crate::storage::fixture;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 
 use super::scan::data_loss;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::values::Values;
+use crate::service::replies::values::Values;
 use crate::storage::files::reserved::setting_key;
 use std::sync::LazyLock;
 

@@ -2,9 +2,9 @@
 
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::protocols::etcd::status::Status;
-use crate::service::chunks::Streamer;
-use crate::service::memory::Share;
-use crate::service::values::Values;
+use crate::service::budgets::memory::Share;
+use crate::service::replies::chunks::Streamer;
+use crate::service::replies::values::Values;
 use std::time::Instant;
 
 /// What a reply is built with.

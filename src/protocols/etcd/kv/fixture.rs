@@ -6,7 +6,7 @@ use crate::executor::inbox;
 use crate::executor::job::ScheduledJob;
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::runtime::mailbox;
-use crate::service::memory::Share;
+use crate::service::budgets::memory::Share;
 use crate::service::users::Users;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::record::Operation;

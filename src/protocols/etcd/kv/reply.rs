@@ -12,8 +12,8 @@ use crate::protocols::etcd::messages::{
 };
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::ETCD_REPLY_BYTES_MAX;
-use crate::service::streamed::{Gap, PINNED_BYTES_MIN, Streamed};
-use crate::service::values::Values;
+use crate::service::replies::streamed::{Gap, PINNED_BYTES_MIN, Streamed};
+use crate::service::replies::values::Values;
 use crate::storage::index::state::Located;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};

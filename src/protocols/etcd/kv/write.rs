@@ -18,7 +18,7 @@ use crate::runtime::crash;
 use crate::runtime::mailbox::Sender;
 use crate::runtime::memory;
 use crate::service::fault::Fault;
-use crate::service::slots::REQUEST_OVERHEAD;
+use crate::service::replies::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::RequestId;

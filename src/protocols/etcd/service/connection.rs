@@ -11,7 +11,7 @@ use crate::protocols::etcd::service::{cluster, concurrency, snapshot, token};
 use crate::protocols::etcd::status::Status;
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
-use crate::service::standing::Standing;
+use crate::service::cluster::standing::Standing;
 use crate::service::users::caller::{Caller, Principal};
 use crate::watch::notifier::refresh;
 use std::net::IpAddr;

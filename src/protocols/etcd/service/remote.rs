@@ -7,7 +7,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
-use crate::service::chunks::ReplyChunks;
+use crate::service::replies::chunks::ReplyChunks;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 

@@ -6,7 +6,7 @@
 
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::format::ReplySummary;
+use crate::service::replies::format::ReplySummary;
 use apexkv_client::protocol::Status as Summary;
 
 /// The methods that are forwarded. Their positions are their numbers on the link, so further ones go to the end.

@@ -14,11 +14,11 @@ use super::wakeups::ExchangeId;
 use crate::protocols::etcd::call::{Head, Method, ReplyMessage, Step};
 use crate::protocols::etcd::messages::JsonReply;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::chunks::{NextChunk, ReplyChunks};
-use crate::service::input_budget::FREE_BYTES;
+use crate::service::budgets::input_budget::FREE_BYTES;
+use crate::service::budgets::memory::Reservation;
+use crate::service::cluster::standing::Standing;
 use crate::service::limits::{Limits, REQUEST_EXTRA_BYTES};
-use crate::service::memory::Reservation;
-use crate::service::standing::Standing;
+use crate::service::replies::chunks::{NextChunk, ReplyChunks};
 use serde_json::json;
 use std::time::{Duration, Instant};
 

@@ -9,9 +9,9 @@ use crate::protocols::etcd::call::{Call, Head, Method, ReplyMessage, Service, St
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::Status;
 use crate::runtime::wake::Wake;
+use crate::service::budgets::memory::ClientMemory;
+use crate::service::cluster::standing::Standing;
 use crate::service::limits::{ETCD_CALLS_MAX, ETCD_STREAMING_CALLS_MAX, Limits};
-use crate::service::memory::ClientMemory;
-use crate::service::standing::Standing;
 use crate::service::users::caller::Caller;
 use std::cell::{RefCell, RefMut};
 use std::collections::VecDeque;

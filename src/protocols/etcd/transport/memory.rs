@@ -7,9 +7,9 @@
 //!   for that holds none of this share, and one that has its reservation waits for nothing but its client. So partial
 //!   messages cannot deadlock.
 
-use crate::service::input_budget::{FREE_BYTES, InputBudget};
+use crate::service::budgets::input_budget::{FREE_BYTES, InputBudget};
+use crate::service::budgets::memory::{ClientMemory, Reservation};
 use crate::service::limits::Limits;
-use crate::service::memory::{ClientMemory, Reservation};
 use crate::service::users::caller::Caller;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -9,7 +9,7 @@ use super::head::RequestHead;
 use super::routes::Route;
 use crate::protocols::etcd::call::{Library, Method, Service};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::standing::Standing;
+use crate::service::cluster::standing::Standing;
 use std::time::{Duration, Instant};
 
 /// Half of the second that Kubernetes gives a probe.

@@ -3,7 +3,7 @@
 use crate::protocols::etcd::kv::key_value;
 use crate::protocols::etcd::messages::{Event, EventType, FilterType, KeyValue, WatchCreateRequest};
 use crate::protocols::etcd::status::Status;
-use crate::service::memory::Reservation;
+use crate::service::budgets::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::node::Watches;

@@ -4,8 +4,8 @@
 use super::stream::{Next, Viewer, WatchStream};
 use crate::protocols::etcd::messages::{ResponseHeader, WatchResponse};
 use crate::protocols::etcd::status::Status;
-use crate::service::memory::Share;
-use crate::service::values::Values;
+use crate::service::budgets::memory::Share;
+use crate::service::replies::values::Values;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::store::Store;
 use crate::watch::node::{WatchLimits, Watches};

@@ -11,7 +11,7 @@ use crate::protocols::etcd::messages::{
 };
 use crate::protocols::etcd::status::{Code, Status};
 use crate::runtime::crash;
-use crate::service::memory::Reservation;
+use crate::service::budgets::memory::Reservation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::node::Watches;

@@ -1,6 +1,6 @@
 use super::*;
-use crate::service::memory::Share;
-use crate::service::reply_queue::fixture::NoCluster;
+use crate::service::budgets::memory::Share;
+use crate::service::replies::reply_queue::fixture::NoCluster;
 use crate::service::session::SharedState;
 use apexkv_client::protocol::{Extension, encode_extended_request, encode_request};
 use proptest::prelude::*;

@@ -1,7 +1,7 @@
 //! When a watcher counts as blocked, and so may be evicted.
 
 use super::*;
-use crate::service::reply_queue::fixture::{FORMAT, queue};
+use crate::service::replies::reply_queue::fixture::{FORMAT, queue};
 
 /// Returns a watcher with a message that was queued at `queued_at`, of which its client has just read one byte.
 fn slow_reader(queued_at: u64) -> Signals {

@@ -35,8 +35,8 @@ use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome}
 use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper};
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::Closed;
 use crate::storage::files::reserved::database_key;
 use crate::watch::notifier::refresh;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use crate::keyspace::command::Call;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::service::limits::timeout_ms;
-use crate::service::reply_queue::ReplyQueue;
+use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::session::ClientSession;
 use crate::service::users::caller::{Caller, Principal};
 use apexkv_client::protocol::Status;

@@ -3,7 +3,7 @@
 mod syntax;
 
 use crate::protocols::resp::command_docs::syntax::{Argument, arguments_field};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use std::sync::LazyLock;
 
 /// The documentation of a command or a subcommand.

@@ -8,7 +8,7 @@
 //! | `(a\|b c)` | alternatives in a group |
 //! | `a...` | one or more |
 
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// The names of the values of each type. Any other value is a string.
 const TYPES: [(&str, &str); 6] = [

@@ -4,7 +4,7 @@ use super::syntax::{Argument, ONE_OF, parse};
 use super::{DOCUMENTS, Document};
 use crate::commands;
 use crate::protocols::resp::session::descriptions;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 
 /// Returns the fewest words that an argument takes, and whether it can take more.
 fn words(argument: &Argument) -> (usize, bool) {

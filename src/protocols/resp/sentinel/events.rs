@@ -1,6 +1,6 @@
 //! The events for subscribers of the Sentinel port: the leader has changed, or a replica is down or back up.
 
-use crate::service::topology::{Topology, host_and_port};
+use crate::service::cluster::topology::{Topology, host_and_port};
 use std::collections::BTreeSet;
 
 /// What one client was last told about the cluster.

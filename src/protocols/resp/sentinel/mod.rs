@@ -9,12 +9,12 @@ use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::VERSION;
 use crate::protocols::resp::sentinel::events::KnownTopology;
 use crate::raft::quorum;
-use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
+use crate::service::cluster::node_view::{NodeInfo, NodeView, SentinelPort};
+use crate::service::cluster::topology::{DOWN_AFTER, NodeHealth, Topology, host_and_port};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{ChannelMessage, Channels};
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::session::SharedState;
-use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology, host_and_port};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::protocols::resp::parse::request_of;
-use crate::service::memory::ClientMemory;
+use crate::service::budgets::memory::ClientMemory;
 
 /// Queues `count` copies of a command, on a node with `total` bytes for clients.
 fn queue(total: usize, count: usize, args: &[&[u8]]) -> Result<(), Stop> {

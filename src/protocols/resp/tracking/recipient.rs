@@ -3,7 +3,7 @@
 use crate::protocols::resp::encode;
 use crate::protocols::resp::node::ClientRecord;
 use crate::replica::permissions::Permissions;
-use crate::service::reply::Reply;
+use crate::service::replies::reply::Reply;
 use crate::service::tracking::{CacheOwner, INVALIDATIONS_CHANNEL, KeyName};
 use apexkv_client::user::Need;
 use std::sync::{Arc, Weak};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::service::reply_queue::fixture::queue;
+use crate::service::replies::reply_queue::fixture::queue;
 
 const OLD: Leader = Leader { node: Some(NodeId(1)), term: 5, known_sequence: 0 };
 

@@ -1,6 +1,6 @@
 use super::*;
-use crate::service::memory::{ClientMemory, Share};
-use crate::service::reply_queue::fixture::{FORMAT, queue};
+use crate::service::budgets::memory::{ClientMemory, Share};
+use crate::service::replies::reply_queue::fixture::{FORMAT, queue};
 
 fn connection(channels: &Arc<Channels>, id: u64, share: &Share) -> Subscriptions {
     let subscriber = Subscriber { replies: queue(id).0, caller: Some(Arc::default()) };

@@ -5,8 +5,8 @@ use apexkv::keyspace::args::Args;
 use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::service::fault::FaultKind;
-use apexkv::service::format::{ReplyFormat, ReplyWriter};
-use apexkv::service::reply::Reply;
+use apexkv::service::replies::format::{ReplyFormat, ReplyWriter};
+use apexkv::service::replies::reply::Reply;
 use apexkv_client::protocol::Status;
 
 use crate::simulation::oracles::pipelines::{DATABASE, OwnKeys, PipelineCommand, decimal};

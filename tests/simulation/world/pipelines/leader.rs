@@ -13,7 +13,7 @@ use apexkv::keyspace::command::flags::{BLIND, WRITE};
 use apexkv::replica::event::{self, ClientBatch, Event, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
-use apexkv::service::reply::{Reply, WriteResult};
+use apexkv::service::replies::reply::{Reply, WriteResult};
 use apexkv::storage::files::membership::LEVEL_MAX;
 use apexkv::storage::files::origin::{RequestId, fence_record};
 use apexkv::storage::files::record::bind_term;

@@ -3,9 +3,9 @@
 use super::*;
 use crate::replica::listed::void_if_stale;
 use crate::replica::permissions::{Permissions, UserRecord};
-use crate::service::chunks::fixture::{collect, streamer};
+use crate::service::budgets::memory::Share;
 use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX};
-use crate::service::memory::Share;
+use crate::service::replies::chunks::fixture::{collect, streamer};
 use crate::storage::files::record;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};

@@ -7,8 +7,8 @@ use crate::executor::job::ScheduledJob;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::protocols::etcd::kv::fixture::TERM;
-use crate::service::reply::Reply;
-use crate::service::reply_queue::fixture::queue;
+use crate::service::replies::reply::Reply;
+use crate::service::replies::reply_queue::fixture::queue;
 
 fn put(value: &str) -> Request {
     Request::RequestPut(PutRequest { key: "k".into(), value: value.into(), ..Default::default() })

@@ -4,7 +4,7 @@ use super::client::WINDOW;
 use super::*;
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::runtime::metrics::MetricValue;
-use crate::service::chunks::fixture::scripted;
+use crate::service::replies::chunks::fixture::scripted;
 
 #[test]
 fn calls_are_answered_in_any_order_however_their_bytes_arrive() {

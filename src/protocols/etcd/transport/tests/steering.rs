@@ -2,7 +2,7 @@
 
 use super::super::steering::{HANDSHAKE_DELAY, HANDSHAKE_POLL, NOT_SENT, REFUSAL_DELAY};
 use super::*;
-use crate::service::standing::Standing;
+use crate::service::cluster::standing::Standing;
 
 const GO: (&str, &str) = ("user-agent", "grpc-proxy grpc-go/1.72.1");
 const JAVA: (&str, &str) = ("user-agent", "grpc-java-netty/1.60.0");

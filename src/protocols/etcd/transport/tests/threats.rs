@@ -2,7 +2,7 @@
 
 use super::client::WINDOW;
 use super::*;
-use crate::service::input_budget::FREE_BYTES;
+use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::limits::*;
 use crate::service::users::Users;
 use crate::service::users::caller::Caller;

@@ -1,7 +1,7 @@
 //! The protocol-independent result of a request.
 
 use crate::service::fault::Fault;
-use crate::service::fields::PinnedFields;
+use crate::service::replies::fields::PinnedFields;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;

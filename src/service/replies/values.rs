@@ -1,8 +1,8 @@
 //! Read access to the store for requests. Corrupt values are reported, and never served.
 
 use crate::error::{OnCorruption, Result};
-use crate::service::clock::PublishedTime;
-use crate::service::streamed::copy_whole;
+use crate::service::cluster::clock::PublishedTime;
+use crate::service::replies::streamed::copy_whole;
 use crate::storage::files::value_type::Counters;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::{Checked, Store};

@@ -2,8 +2,8 @@
 //! reads until its client is evicted. So that share is charged with only a part of it. The *excess* of all unsent
 //! replies is held to `--command-memory` instead.
 
+use crate::service::budgets::memory::{Reservation, Share};
 use crate::service::fault::Fault;
-use crate::service::memory::{Reservation, Share};
 
 /// One reply takes at most this part of the output share.
 const OUTPUT_PART: usize = 8;
@@ -15,11 +15,11 @@ pub(crate) const UNSENT_BYTES_MAX: usize = 4 << 20;
 pub(crate) struct ExcessMemory {
     share: Share,
     /// The bytes of a reply that are no excess.
-    pub(super) charged_max: usize,
+    pub(in crate::service) charged_max: usize,
 }
 
 impl ExcessMemory {
-    pub(super) fn new(share: Share, output: &Share) -> ExcessMemory {
+    pub(in crate::service) fn new(share: Share, output: &Share) -> ExcessMemory {
         ExcessMemory { share, charged_max: UNSENT_BYTES_MAX.max(output.limit() / OUTPUT_PART) }
     }
 
@@ -35,13 +35,13 @@ impl ExcessMemory {
     }
 
     /// Reserves the excess of a reply of `bytes`.
-    pub(super) fn hold(&self, bytes: usize) -> Reservation {
+    pub(in crate::service) fn hold(&self, bytes: usize) -> Reservation {
         let mut reservation = self.share.reservation();
         reservation.resize(bytes.saturating_sub(self.charged_max));
         reservation
     }
 
-    pub(super) fn is_short(&self) -> bool {
+    pub(in crate::service) fn is_short(&self) -> bool {
         self.share.is_above(2)
     }
 }

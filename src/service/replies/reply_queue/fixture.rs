@@ -1,11 +1,11 @@
 //! A reply queue for unit tests.
 
 use crate::raft::NodeId;
-use crate::service::cluster::NodeView;
-use crate::service::flusher::Flusher;
-use crate::service::format::ReplyFormat;
-use crate::service::memory::ClientMemory;
-use crate::service::reply_queue::{Outlet, ReplyQueue, ReplySink};
+use crate::service::budgets::memory::ClientMemory;
+use crate::service::cluster::node_view::NodeView;
+use crate::service::replies::flusher::Flusher;
+use crate::service::replies::format::ReplyFormat;
+use crate::service::replies::reply_queue::{Outlet, ReplyQueue, ReplySink};
 use apexkv_client::protocol::Status;
 use parking_lot::Mutex;
 use std::io::{self, Write};

@@ -2,7 +2,7 @@
 
 use super::{NextChunk, ReplyChunks, Streamer};
 use crate::runtime::promise::Waker;
-use crate::service::memory::ClientMemory;
+use crate::service::budgets::memory::ClientMemory;
 use crate::service::session::SharedState;
 use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};

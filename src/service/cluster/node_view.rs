@@ -1,7 +1,7 @@
 //! Cluster information that appears in replies.
 
 use crate::raft::NodeId;
-use crate::service::topology::{NodeHealth, Topology};
+use crate::service::cluster::topology::{NodeHealth, Topology};
 use std::time::Duration;
 
 /// Cluster information for replies. Called by connection threads and the Raft thread; only [`NodeView::leader`] may

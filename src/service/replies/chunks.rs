@@ -4,9 +4,9 @@ use crate::error::OnCorruption;
 use crate::runtime::memory::reply_buffer;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::workers::{BoxedTask, WorkerPool};
-use crate::service::excess::ExcessMemory;
-use crate::service::memory::Reservation;
-use crate::service::streamed::{Streamed, is_read_slowly};
+use crate::service::budgets::excess::ExcessMemory;
+use crate::service::budgets::memory::Reservation;
+use crate::service::replies::streamed::{Streamed, is_read_slowly};
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
@@ -57,7 +57,7 @@ pub(crate) struct Streamer {
     pub(crate) on_damage: OnCorruption,
     /// Whether memory for replies or disk space is short.
     pub(crate) is_short: Arc<dyn Fn() -> bool + Send + Sync>,
-    pub(super) excess: ExcessMemory,
+    pub(in crate::service) excess: ExcessMemory,
 }
 
 impl Streamer {

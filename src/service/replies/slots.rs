@@ -7,14 +7,14 @@ use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
 use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
-use crate::service::chunks::{NextChunk, Streamer};
-use crate::service::cluster::NodeView;
+use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, ReplyEnvelope, ReplyFormat, ReplySummary};
 use crate::service::limits::PIPELINE_REPLIES_BYTES_MAX;
-use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
-use crate::service::returned::ReturnedRequests;
-use crate::service::unsent_messages::{SharedMessage, UnsentMessages};
+use crate::service::replies::chunks::{NextChunk, Streamer};
+use crate::service::replies::format::{Encoded, ReplyEnvelope, ReplyFormat, ReplySummary};
+use crate::service::replies::reply::{Guards, Reply, WriteReply, WriteResult};
+use crate::service::replies::returned::ReturnedRequests;
+use crate::service::replies::unsent_messages::{SharedMessage, UnsentMessages};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::num::NonZeroU64;
@@ -352,14 +352,14 @@ impl ReplySlots {
     }
 
     /// Queues a message after the replies to all requests so far.
-    pub(super) fn push_message(&mut self, message: Arc<SharedMessage>) {
+    pub(in crate::service) fn push_message(&mut self, message: Arc<SharedMessage>) {
         if !self.closed {
             self.messages.push(self.first + self.open.len() as u64, message);
         }
     }
 
     /// Queues a message before all replies that have not begun.
-    pub(super) fn push_urgent_message(&mut self, message: Arc<SharedMessage>) {
+    pub(in crate::service) fn push_urgent_message(&mut self, message: Arc<SharedMessage>) {
         if !self.closed {
             let has_begun = self.partly_filled == Some(self.first);
             self.messages.push(self.first + u64::from(has_begun), message);
@@ -367,7 +367,7 @@ impl ReplySlots {
     }
 
     /// Completes a reserved slot with a message.
-    pub(super) fn fill_with_message(&mut self, id: SlotId, message: Arc<SharedMessage>) {
+    pub(in crate::service) fn fill_with_message(&mut self, id: SlotId, message: Arc<SharedMessage>) {
         if !self.closed {
             self.messages.push(id, message);
         }

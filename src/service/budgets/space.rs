@@ -1,7 +1,7 @@
 //! What the threads of a node tell each other about free space.
 
 use crate::replica::headroom::DiskSpace;
-use crate::service::senders::Senders;
+use crate::service::budgets::senders::Senders;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 

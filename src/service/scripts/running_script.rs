@@ -5,7 +5,7 @@
 
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
-use crate::service::long_work::LONG_WORK;
+use crate::service::scripts::long_work::LONG_WORK;
 use apexkv_client::user::Need;
 use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;

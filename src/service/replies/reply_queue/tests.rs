@@ -3,9 +3,9 @@
 use super::fixture::{Collected, FORMAT, queue, queue_in};
 use super::*;
 use crate::runtime::slow::KeyPrefix;
-use crate::service::chunks::fixture::scripted;
-use crate::service::reply::WriteResult;
-use crate::service::slots::PendingRequest;
+use crate::service::replies::chunks::fixture::scripted;
+use crate::service::replies::reply::WriteResult;
+use crate::service::replies::slots::PendingRequest;
 
 fn write(queue: &ReplyQueue) -> ReplySlot {
     queue.outlet.memory.in_flight.try_enter(1, true).expect("nothing else is in flight");

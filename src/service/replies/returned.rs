@@ -2,7 +2,7 @@
 //! and all later replies are withheld, so that the client's thread can send the requests to the next leader instead.
 
 use crate::replica::event::Slot as SlotId;
-use crate::service::format::Encoded;
+use crate::service::replies::format::Encoded;
 use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU64;
 

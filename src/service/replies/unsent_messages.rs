@@ -2,7 +2,7 @@
 //! client's limits as usual, but messages do not: a client may go on subscribing long before it reads.
 
 use crate::replica::event::Slot as SlotId;
-use crate::service::memory::{Reservation, Share};
+use crate::service::budgets::memory::{Reservation, Share};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;

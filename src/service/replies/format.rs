@@ -4,13 +4,13 @@
 use crate::error::Error;
 use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
-use crate::service::chunks::{ReplyChunks, Streamer};
 use crate::service::fault::Fault;
-use crate::service::fields::{PinnedFields, split_fields};
 use crate::service::limits::REPLY_LENGTH_MAX;
-use crate::service::reply::{Reply, StoredValue};
-use crate::service::streamed::{Gap, PINNED_BYTES_MIN, Streamed, Translate};
-use crate::service::values::Values;
+use crate::service::replies::chunks::{ReplyChunks, Streamer};
+use crate::service::replies::fields::{PinnedFields, split_fields};
+use crate::service::replies::reply::{Reply, StoredValue};
+use crate::service::replies::streamed::{Gap, PINNED_BYTES_MIN, Streamed, Translate};
+use crate::service::replies::values::Values;
 use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;
 use byteorder::{ByteOrder, LE};

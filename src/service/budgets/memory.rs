@@ -14,8 +14,8 @@
 
 use crate::replica::admission::AdmissionControl;
 use crate::runtime::memory;
-use crate::service::input_budget::InputBudget;
-use crate::service::message_holders::MessageHolders;
+use crate::service::budgets::input_budget::InputBudget;
+use crate::service::budgets::message_holders::MessageHolders;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -93,7 +93,7 @@ impl Share {
     }
 
     /// Returns the bytes that are not in use.
-    pub(super) fn left(&self) -> usize {
+    pub(in crate::service) fn left(&self) -> usize {
         self.limit.saturating_sub(self.used.load(Relaxed))
     }
 

@@ -13,15 +13,15 @@ use crate::replica::outcome::Outcome;
 use crate::runtime::memory;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
-use crate::service::chunks::Streamer;
-use crate::service::cluster::NodeView;
-use crate::service::flusher::{BlockedClient, Flusher};
-use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::memory::{ClientMemory, Reservation, Share};
-use crate::service::message_holders::MessageHolder;
-use crate::service::reply::Reply;
-use crate::service::slots::{ReplySlot, ReplySlots, Wait, WrittenEntry};
-use crate::service::unsent_messages::SharedMessage;
+use crate::service::budgets::memory::{ClientMemory, Reservation, Share};
+use crate::service::budgets::message_holders::MessageHolder;
+use crate::service::cluster::node_view::NodeView;
+use crate::service::replies::chunks::Streamer;
+use crate::service::replies::flusher::{BlockedClient, Flusher};
+use crate::service::replies::format::{Encoded, ReplyFormat};
+use crate::service::replies::reply::Reply;
+use crate::service::replies::slots::{ReplySlot, ReplySlots, Wait, WrittenEntry};
+use crate::service::replies::unsent_messages::SharedMessage;
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -306,13 +306,16 @@ impl ReplyQueue {
     }
 
     /// Makes a message for any subscribers of this node. If memory is exhausted, that evicts the slowest ones.
-    pub(super) fn new_message(&self, bytes: Vec<u8>) -> Arc<SharedMessage> {
+    pub(in crate::service) fn new_message(&self, bytes: Vec<u8>) -> Arc<SharedMessage> {
         self.outlet.memory.make_room_for_message();
         SharedMessage::new(bytes, &self.outlet.memory.message)
     }
 
     /// Queues messages for a subscriber, and returns whether it is still open.
-    pub(super) fn push_messages(self: &Arc<Self>, messages: impl IntoIterator<Item = Arc<SharedMessage>>) -> bool {
+    pub(in crate::service) fn push_messages(
+        self: &Arc<Self>,
+        messages: impl IntoIterator<Item = Arc<SharedMessage>>,
+    ) -> bool {
         self.push_unasked(|slots| {
             for message in messages {
                 slots.push_message(message);
