@@ -221,24 +221,24 @@ bench-compare: $(if $(NEW),,build) $(if $(findstring --without etcd,$(ARGS)),,$(
 	@python3 -B tests/bench/compare.py $(COMPARISON) $(if $(OLD),--old $(OLD)) $(ARGS)
 
 # ETCDCTL, KUBE_APISERVER and REDIS_SERVER may name existing programs.
-LOCATE := tests/etcd/locate.sh $(BUILD)/etcd-tools
+LOCATE := tests/external/etcd/locate.sh $(BUILD)/etcd-tools
 FIND_APISERVER = apiserver=$(or $(KUBE_APISERVER),$$($(LOCATE) kube-apiserver))
 USE_REDIS = redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-server)) && PATH=$$(dirname "$$redis"):$$PATH
 bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
 	@$(FIND_APISERVER) && python3 -B tests/bench/compare_etcd.py $(COMPARISON) --kube-apiserver "$$apiserver" $(ARGS)
 
 etcd-tests: $(if $(NEW),,build)
-	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/etcd/check.py \
+	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/external/etcd/check.py \
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 # HELM and KUBECTL may name existing programs.
 chart-test: $(if $(NEW),,build)
 	@$(FIND_APISERVER) && helm=$(or $(HELM),$$($(LOCATE) helm)) && kubectl=$(or $(KUBECTL),$$($(LOCATE) kubectl)) && \
-	PYTHONPATH=tests/bench:tests/etcd python3 -B tests/deploy/chart.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) \
+	PYTHONPATH=tests/bench:tests/external/etcd python3 -B tests/external/deploy/chart.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) \
 	--helm "$$helm" --kubectl "$$kubectl" --kube-apiserver "$$apiserver" $(ARGS)
 
 browser-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@PYTHONPATH=tests/bench python3 -B tests/external/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@python3 -B tests/bench/coordination.py $(PAIRS) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load $(ARGS)
@@ -311,20 +311,20 @@ fulldisk: cargo
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
 
 sharding-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@PYTHONPATH=tests/bench python3 -B tests/external/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml
-	promtool test rules tests/deploy/alerts.yaml
+	promtool test rules tests/external/deploy/alerts.yaml
 
 lua-test:
 	$(USE_REDIS) tests/client_port/record_lua.py $(ARGS)
 
 btrfs-test: build
-	@unshare --mount tests/btrfs.sh $(BIN)
+	@unshare --mount tests/external/btrfs.sh $(BIN)
 
 redis-tests: build
-	@tests/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
+	@tests/external/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
 
 # The imports need the client, which `cargo test --test` does not build.
 DIFFERENTIAL = $(CARGO) test --workspace --test differential --
@@ -345,17 +345,17 @@ etcd-differential: differential-build
 
 # QUEUE_NODE_MODULES, QUEUE_PYTHON and KUBE_APISERVER may name existing installations.
 queue-tests: $(if $(NEW),,build)
-	@$(FIND_APISERVER); tests/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
+	@$(FIND_APISERVER); tests/external/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
 
 # Only the part `backup` needs the last release, or the programs in OLD=DIR.
 SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARGS)),yes)
 scale-test: $(if $(NEW),,build)
-	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && $(USE_REDIS) PYTHONPATH=tests/bench:tests/queues \
-	python3 -B tests/scale/scale.py --new $(or $(NEW),$(BIN)) $${old:+--old "$$old"} --etcd $(ETCD) --scratch-in $(SCRATCH) $(ARGS)
+	@old=$(or $(OLD),$(if $(SCALE_BACKS_UP),$$($(BUILD_RELEASED)))) && $(USE_REDIS) PYTHONPATH=tests/bench:tests/external/queues \
+	python3 -B tests/external/scale/scale.py --new $(or $(NEW),$(BIN)) $${old:+--old "$$old"} --etcd $(ETCD) --scratch-in $(SCRATCH) $(ARGS)
 
 memory-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/scale/small_nodes.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@PYTHONPATH=tests/bench python3 -B tests/external/scale/small_nodes.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis

@@ -20,4 +20,4 @@ if [ -z "${QUEUE_PYTHON:-}" ]; then
     "$dir/venv/bin/pip" install --quiet --disable-pip-version-check --requirement "$here/requirements.txt"
     QUEUE_PYTHON=$dir/venv/bin/python
 fi
-NODE_PATH=$QUEUE_NODE_MODULES PYTHONPATH=$here/../bench${PYTHONPATH:+:$PYTHONPATH} exec "$QUEUE_PYTHON" -B "$here/run.py" "$@"
+NODE_PATH=$QUEUE_NODE_MODULES PYTHONPATH=$here/../../bench${PYTHONPATH:+:$PYTHONPATH} exec "$QUEUE_PYTHON" -B "$here/run.py" "$@"

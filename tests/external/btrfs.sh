@@ -1,6 +1,6 @@
 #!/bin/bash
 # Fills a btrfs file system under a node: reads and deletions must go on, also after a restart.
-# Needs root and mkfs.btrfs. Usage: unshare --mount tests/btrfs.sh FOLDER_OF_THE_PROGRAMS [PEER_PORT]
+# Needs root and mkfs.btrfs. Usage: unshare --mount tests/external/btrfs.sh FOLDER_OF_THE_PROGRAMS [PEER_PORT]
 set -euo pipefail
 programs=$(realpath "$1")
 port=${2:-31091}

@@ -1,7 +1,7 @@
 """Installs, upgrades and resizes the Helm chart on a Kubernetes control plane that runs on ApexKV: `make chart-test`.
 
 The API server and the controllers are real, and kubelet.py runs the pods. cert-manager and Prometheus do not run: openssl and curl
-do what their objects ask for. It needs user namespaces, and tests/bench and tests/etcd in PYTHONPATH.
+do what their objects ask for. It needs user namespaces, and tests/bench and tests/external/etcd in PYTHONPATH.
 """
 
 import argparse
@@ -20,7 +20,7 @@ from measuring import Object
 from processes import HOST, Command, Failure, Process, Timeout, output, require_programs, run_main, scratch_in
 from stores import ApexKV
 
-DEPLOY = Path(__file__).resolve().parents[2] / "src/deploy"
+DEPLOY = Path(__file__).resolve().parents[3] / "src/deploy"
 CHART = DEPLOY / "helm/apexkv"
 IMAGE = "--set=image.repository=apexkv"
 EVERYTHING = "etcd.enabled=true,archiver.enabled=true,monitor.enabled=true,alerts.enabled=true,alerts.labels.team=a"

@@ -1,6 +1,6 @@
-# Tests of the alert rules: promtool test rules tests/deploy/alerts.yaml
+# Tests of the alert rules: promtool test rules tests/external/deploy/alerts.yaml
 # Each test has a healthy cluster `a` beside a cluster `b` with a fault, and lists all alerts that fire.
-rule_files: [../../src/deploy/alerts.yaml]
+rule_files: [../../../src/deploy/alerts.yaml]
 tests:
   - name: a healthy cluster fires nothing, and other jobs do not count
     interval: 1m

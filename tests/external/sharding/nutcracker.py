@@ -17,7 +17,7 @@ from typing import BinaryIO
 
 from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output, require_programs, run_main, scratch_in
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/scaling.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/scaling.md"
 SECRET = secrets.token_hex(32)
 KEYS = [f"key:{number}" for number in range(600)]
 CLOSED = "the connection was closed"
