@@ -4,15 +4,15 @@
 //! | file | purpose |
 //! |---|---|
 //! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
-//! | `added_flags` | flags added after 0.1.0 |
+//! | `flag_groups` | the private flags: etcd, Redis, limits and access |
 //! | `help` | the layout of `--help` |
 //! | `data_dir` | reads which node a data directory belongs to |
 //! | `own_id` | determines the node's id if `--id` is omitted |
 //! | `protection` | requires TLS and users on addresses that other machines can reach |
 //! | `preflight` | runs the startup checks without starting, for `--check-config` and `doctor` |
 
-pub(crate) mod added_flags;
 mod data_dir;
+pub(crate) mod flag_groups;
 mod help;
 pub mod own_id;
 pub(crate) mod preflight;

@@ -1,7 +1,8 @@
 //! Runs the startup checks without starting. They change no file, lock no directory and need no free ports, so they
 //! work while the node is running. They call the same functions as startup, except where those have side effects.
 
-use crate::config::added_flags::{EtcdAddresses, listen_addresses};
+use crate::config::flag_groups::etcd::EtcdAddresses;
+use crate::config::flag_groups::listen_addresses;
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id, protection};
 use crate::error::{Error, Result};

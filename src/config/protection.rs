@@ -1,7 +1,8 @@
 //! Secure by default: a node that other machines can reach must have TLS and users, unless the operator passes
 //! `--insecure`.
 
-use crate::config::added_flags::{EtcdAddresses, listen_addresses};
+use crate::config::flag_groups::etcd::EtcdAddresses;
+use crate::config::flag_groups::listen_addresses;
 use crate::config::{Config, folder_name};
 use crate::error::{Error, Result};
 use std::net::ToSocketAddrs;

@@ -1,9 +1,8 @@
 //! Merges settings from the command line, the environment, a TOML file and the defaults, in this order of precedence. A
 //! value from the file becomes the default of its flag, so clap validates all sources and applies the precedence.
 
-use crate::config::added_flags::{
-    AddedFlags, EtcdAddresses, RedisMode, RedisRole, listen_addresses, server_command, with_added_flags,
-};
+use crate::config::flag_groups::etcd::EtcdAddresses;
+use crate::config::flag_groups::{FlagGroups, listen_addresses, server_command, with_flag_groups};
 use crate::config::{Config, Flags, distinct_ports, own_id};
 use crate::error::{Error, Result};
 use apexkv_client::input;
@@ -16,7 +15,6 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 use toml::de::{DeTable, DeValue};
 
 /// The column at which [`Settings::list`] prints each setting's source.
@@ -85,7 +83,7 @@ impl Settings {
 
     /// Like [`Settings::read`], for a tool whose `command` has the server's flags in addition to its own arguments.
     pub fn read_with(command: &Command, arguments: Vec<OsString>) -> Result<Settings> {
-        let command = &with_added_flags(command.clone());
+        let command = &with_flag_groups(command.clone());
         let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
         let (matches, warnings) = parse(command);
         let Some(path) = matches.get_one::<PathBuf>("config") else {
@@ -150,86 +148,22 @@ impl Settings {
             .without_empty_entries()
     }
 
-    fn added_flags(&self) -> AddedFlags {
-        AddedFlags::from_arg_matches(&self.matches).expect("the command line was parsed by the same definition")
-    }
-
-    /// Returns whether HELLO and INFO report this node as a master, whatever its Raft role.
-    pub(crate) fn redis_role_is_master(&self) -> bool {
-        self.added_flags().redis_role == RedisRole::Master
-    }
-
-    pub(crate) fn redis_mode_is_cluster(&self) -> bool {
-        self.added_flags().redis_mode == RedisMode::Cluster
-    }
-
-    /// Returns whether the status page shows the data.
-    pub(crate) fn is_browsable(&self) -> bool {
-        self.added_flags().browse
-    }
-
-    /// Returns where browsers reach the admin port, if they can wherever they reach the other nodes.
-    pub(crate) fn admin_address(&self, config: &Config) -> Option<String> {
-        self.added_flags().admin_address(config)
-    }
-
-    /// Returns the ids of the members that may change to a certificate without their URI.
-    pub(crate) fn allowed_without_uri(&self) -> Vec<String> {
-        self.added_flags().tls_allow_without_uri
-    }
-
-    /// Returns `--headroom-bytes`, if it is set.
-    pub(crate) fn headroom_bytes(&self) -> Option<u64> {
-        self.added_flags().headroom_bytes
-    }
-
-    /// Returns the memory limit of the history.
-    pub(crate) fn history_bytes(&self) -> u64 {
-        self.added_flags().history_bytes()
-    }
-
-    /// Returns `--history-disk-bytes`, if it is given.
-    pub(crate) fn history_disk_bytes(&self) -> Option<u64> {
-        self.added_flags().history_disk_bytes
-    }
-
-    /// Returns `--command-time`, if it is given.
-    pub(crate) fn command_time(&self) -> Option<Duration> {
-        self.added_flags().command_time
-    }
-
-    /// Returns `--command-memory`, if it is given.
-    pub(crate) fn command_memory(&self) -> Option<u64> {
-        self.added_flags().command_memory
-    }
-
-    /// Returns `--max-txn-ops`, if it is given.
-    pub(crate) fn max_txn_ops(&self) -> Option<usize> {
-        self.added_flags().max_txn_ops.map(|count| count as usize)
-    }
-
-    /// Returns `--auth-token-ttl`, if it is given.
-    pub(crate) fn auth_token_ttl(&self) -> Option<Duration> {
-        self.added_flags().auth_token_ttl
-    }
-
-    /// Returns whether clients of the etcd port log in by the common name of a certificate.
-    pub(crate) fn client_cert_auth(&self) -> bool {
-        self.added_flags().client_cert_auth
+    pub(crate) fn groups(&self) -> FlagGroups {
+        FlagGroups::from_arg_matches(&self.matches).expect("the command line was parsed by the same definition")
     }
 
     /// Returns the addresses of the etcd port, if the node has one.
     pub(crate) fn etcd(&self, config: &Config) -> Option<EtcdAddresses> {
-        self.added_flags().etcd(config)
+        self.groups().etcd.addresses(config)
     }
 
-    fn check_added_flags(&self) -> Result<()> {
-        self.added_flags().check(&self.flags()).map_err(|error| self.locate(error))
+    fn check_flag_groups(&self) -> Result<()> {
+        self.groups().check(&self.flags()).map_err(|error| self.locate(error))
     }
 
     /// Returns the validated settings for the node `id`.
     pub fn of(&self, id: &str) -> Result<Config> {
-        self.check_added_flags()?;
+        self.check_flag_groups()?;
         let config =
             Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))?;
         distinct_ports(&listen_addresses(&config, self.etcd(&config).as_ref())).map_err(|error| self.locate(error))?;
@@ -242,7 +176,7 @@ impl Settings {
         if let Some(any) = flags.id.as_ref().or(flags.peers.first()) {
             self.of(any)?;
         } else if flags.data_dir.is_some() {
-            self.check_added_flags()?;
+            self.check_flag_groups()?;
         } else {
             Config::new(flags)?;
         }

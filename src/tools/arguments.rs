@@ -5,7 +5,7 @@ use super::deploy;
 use super::output::OutputFormat;
 use super::times::{self, TypedTime, Until};
 use crate::config::Flags;
-use crate::config::added_flags::AddedFlags;
+use crate::config::flag_groups::FlagGroups;
 use clap::{Args, Parser, Subcommand};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -268,7 +268,7 @@ pub(super) struct NodeFlags {
     #[command(flatten)]
     _flags: Flags,
     #[command(flatten)]
-    _added: AddedFlags,
+    _groups: FlagGroups,
 }
 
 fn sha256(text: &str) -> std::result::Result<String, String> {

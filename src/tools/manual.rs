@@ -2,7 +2,7 @@
 
 use super::arguments::CommandLine;
 use super::output::{EarlyExit, ToolOutput};
-use crate::config::added_flags::server_command;
+use crate::config::flag_groups::server_command;
 use crate::error::Error;
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::config::flag_groups::redis::RedisRole;
 
 #[test]
 fn a_wrong_file_is_refused_with_line_setting_and_remedy() {
@@ -38,10 +39,10 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
     assert!(!read(&[]).is_given("redis-role"));
     assert!(read(&["--redis-role", "raft"]).is_given("redis-role"));
     assert!(read(&["--config", file]).is_given("redis-role"));
-    assert!(!read(&[]).redis_role_is_master());
-    assert!(read(&["--redis-role", "master"]).redis_role_is_master());
-    assert!(read(&["--config", file]).redis_role_is_master());
-    assert!(!read(&["--config", file, "--redis-role", "raft"]).redis_role_is_master());
+    assert_eq!(read(&[]).groups().redis.redis_role, RedisRole::Raft);
+    assert_eq!(read(&["--redis-role", "master"]).groups().redis.redis_role, RedisRole::Master);
+    assert_eq!(read(&["--config", file]).groups().redis.redis_role, RedisRole::Master);
+    assert_eq!(read(&["--config", file, "--redis-role", "raft"]).groups().redis.redis_role, RedisRole::Raft);
     assert_eq!(read(&[]).differences(&read(&["--config", file])), ["redis-role"]);
 
     for node in [["--id", "a:1"], ["--data-dir", "x"]] {
@@ -68,7 +69,7 @@ fn the_admin_port_advertises_only_an_address_that_leads_to_it() {
     ] {
         let settings =
             Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
-        assert_eq!(settings.admin_address(&settings.own().expect(args)).as_deref(), expected, "{args}");
+        assert_eq!(settings.groups().access.admin_address(&settings.own().expect(args)).as_deref(), expected, "{args}");
     }
 }
 
@@ -83,7 +84,7 @@ fn the_browser_is_off_unless_the_flag_or_the_file_turns_it_on() {
         let arguments =
             ["apexkv", "--config", path.to_str().expect("a path in UTF-8")].into_iter().chain(flags.iter().copied());
         assert_eq!(
-            Settings::read(arguments.map(OsString::from).collect()).expect("valid").is_browsable(),
+            Settings::read(arguments.map(OsString::from).collect()).expect("valid").groups().access.browse,
             expected,
             "{line} {flags:?}"
         );
@@ -126,7 +127,7 @@ fn the_history_takes_its_size_from_the_flag_unless_the_unit_seems_to_be_missing(
     let read = |size: &str| {
         Settings::read(["apexkv", "--id", "a:1", "--history-bytes", size].map(OsString::from).to_vec()).expect("a size")
     };
-    assert_eq!(read("2MiB").history_bytes(), 2 << 20);
+    assert_eq!(read("2MiB").groups().history_bytes(), 2 << 20);
     let error = read("64").check().expect_err("too small").to_string();
     assert!(error.starts_with("--history-bytes 64 is too small") && error.contains("64MiB"), "{error}");
 }
@@ -152,9 +153,9 @@ fn only_a_node_without_any_sign_of_a_deployment_runs_as_a_trial() {
         Settings::read(["apexkv", flag].map(OsString::from).into()).and_then(Settings::or_trial).expect("valid flags")
     };
     let trial = read("--listen-etcd=localhost:2379");
-    assert!(trial.is_trial && trial.is_browsable());
+    assert!(trial.is_trial && trial.groups().access.browse);
     assert_eq!(trial.own().expect("a whole configuration").data_dir, Path::new("data/single"));
-    assert!(!read("--listen-admin=0.0.0.0:10001").is_browsable());
+    assert!(!read("--listen-admin=0.0.0.0:10001").groups().access.browse);
     for flag in [
         "--peers=",
         "--data-dir=d",

@@ -16,7 +16,7 @@ mod node;
 mod peers;
 
 use super::{EarlyExit, ToolOutput};
-use crate::config::added_flags::EtcdAddresses;
+use crate::config::flag_groups::etcd::EtcdAddresses;
 use crate::config::sources::{Settings, misspelt_variables};
 use crate::config::{Config, preflight};
 use crate::error::Result;

@@ -2,7 +2,8 @@
 
 use super::finding::DoctorFinding;
 use super::peers::get;
-use crate::config::added_flags::{EtcdAddresses, listen_addresses};
+use crate::config::flag_groups::etcd::EtcdAddresses;
+use crate::config::flag_groups::listen_addresses;
 use crate::config::{Config, own_id, preflight, protection};
 use crate::net::accept::{all_families, is_foreign, try_address};
 use crate::net::tls::Tls;
