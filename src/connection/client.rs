@@ -310,8 +310,9 @@ impl ConnectedClient {
 
     /// Whether a delayed request should fail because its client has hung up, and may have sent it again elsewhere.
     fn is_abandoned(&self, request: &Request<'_>) -> bool {
-        let waited = self.pipeline.last_progress().map_or(Duration::ZERO, |since| since.elapsed());
-        let is_cut_short = self.node().shared.hung_up_wait().is_some_and(|wait| waited > wait);
+        let wait = self.node().shared.hung_up_wait();
+        let deadline = self.pipeline.deadline(request.timeout_ms).map(|deadline| deadline.after_hang_up(wait));
+        let is_cut_short = deadline.is_some_and(|deadline| deadline.has_passed(Instant::now(), Duration::ZERO));
         (is_cut_short || request.has(TAKES)) && self.pipeline.replies.has_hung_up()
     }
 

@@ -10,11 +10,12 @@ use crate::dispatch::pipeline::{
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, PUBLISH, READ};
+use crate::runtime::deadline::Deadline;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// After this many piggybacked commands or bytes in a row, the client waits once and returns to the direct path.
 const PIGGYBACK_COUNT_MAX: usize = 1_024;
@@ -135,8 +136,8 @@ pub(super) fn run(
         let numbered = pipeline.numbered(at).map(|request| (request, requests[at].format));
         jobs.push(ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work, numbered }));
     }
-    let deadline = Instant::now() + Duration::from_millis(ticket.timeout_ms.into());
-    let commands = Commands { jobs, deadline, timeout_ms: if pipeline.since.is_some() { timeout_ms } else { 0 } };
+    let fixed = || Deadline::timeout_ms(Instant::now(), ticket.timeout_ms).frozen();
+    let commands = Commands { jobs, deadline: pipeline.deadline(timeout_ms).unwrap_or_else(fixed) };
     pipeline.piggybacked = piggybacked;
     pipeline.push(slots);
     if let Err(unsent) = attached.executor.send(Message::Commands(commands))

@@ -9,13 +9,13 @@ use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::replies::format::Encoded;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::{Closed, ReplyQueue};
 use crate::service::replies::slots::{ReplySlot, Wait};
-use crate::service::scripts::long_work::LONG_WORK;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::num::NonZeroU64;
@@ -171,12 +171,15 @@ impl Pipeline {
         self.since
     }
 
-    /// Returns what is left of a timeout. Time spent behind long work does not count.
+    /// Returns the deadline of the current requests, or `None` if each timeout starts when its request is dispatched.
+    pub(crate) fn deadline(&self, timeout_ms: u32) -> Option<Deadline> {
+        self.since.map(|since| Deadline::timeout_ms(since, timeout_ms))
+    }
+
+    /// Returns the rest of a timeout. Time spent behind long work does not count.
     pub(crate) fn time_left(&self, timeout_ms: u32) -> Duration {
-        let used = self.since.map_or(Duration::ZERO, |since| since.elapsed());
-        let grace =
-            if used < LONG_WORK { Duration::ZERO } else { self.node.shared.long_work.grace(Instant::now()).timeouts };
-        Duration::from_millis(timeout_ms.into()).saturating_sub(used.saturating_sub(grace))
+        let Some(deadline) = self.deadline(timeout_ms) else { return Duration::from_millis(timeout_ms.into()) };
+        self.node.shared.long_work.time_left(deadline, Instant::now())
     }
 
     /// See [`Contested::wait`]. `left_ms` is what is left of `timeout_ms`, which long work may extend.

@@ -6,6 +6,7 @@ use crate::executor::scheduler::{BatchStart, Scheduler};
 use crate::executor::thread::StoreSource;
 use crate::replica::event::{ClientBatch, Request, Slot, TransactionReads};
 use crate::replica::outcome::{Outcome, Transacted};
+use crate::runtime::deadline::Deadline;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
@@ -15,10 +16,20 @@ use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
 use crate::storage::recovery::OpenedStorage;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 pub(crate) const TERM: u64 = 1;
+
+/// Returns the time `ms` on a clock that only the caller moves.
+pub(crate) fn time(ms: u64) -> Instant {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    *START + Duration::from_millis(ms)
+}
+
+pub(crate) fn deadline_at(ms: u64) -> Deadline {
+    Deadline::fixed(time(ms))
+}
 
 pub(crate) struct Node {
     pub(crate) storage: OpenedStorage,
@@ -44,7 +55,7 @@ impl Node {
             level: 2,
             expired_at: 0,
             shared: SharedState::default(),
-            scheduler: Scheduler::new(),
+            scheduler: Scheduler::new(time(0)),
             in_flight: VecDeque::new(),
             redis_replies: Vec::new(),
             chains: PutChains::default(),

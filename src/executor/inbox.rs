@@ -10,6 +10,7 @@ use crate::replica::event::{ClientBatch, Event, Request, Slot};
 use crate::replica::outcome::{self, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
+use crate::runtime::deadline::Deadline;
 use crate::runtime::mailbox::Sender;
 use crate::service::budgets::excess::UNSENT_BYTES_MAX;
 use crate::service::cluster::clock::machine_time;
@@ -229,7 +230,7 @@ impl Job for ExecutorJob {
 
 /// Sends a solo job to the executor, or finishes it if that has stopped.
 pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Instant) {
-    let commands = Commands { jobs: vec![ExecutorJob::Solo(job)], deadline, timeout_ms: 0 };
+    let commands = Commands { jobs: vec![ExecutorJob::Solo(job)], deadline: Deadline::fixed(deadline) };
     if let Err(unsent) = executor.send(Message::Commands(commands))
         && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
         && let Some(ExecutorJob::Solo(job)) = jobs.pop()
@@ -242,9 +243,7 @@ pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: In
 #[derive(Debug)]
 pub struct Commands {
     pub(crate) jobs: Vec<ExecutorJob>,
-    pub(crate) deadline: Instant,
-    /// See [`ScheduledJob::timeout`](crate::executor::job::ScheduledJob::timeout).
-    pub(crate) timeout_ms: u32,
+    pub(crate) deadline: Deadline,
 }
 
 /// A message to the executor thread.

@@ -5,6 +5,7 @@ use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::runtime::deadline::Deadline;
 use crate::service::fault::Fault;
 use crate::service::scripts::running_script::Killers;
 
@@ -75,13 +76,12 @@ pub(crate) trait Job {
     }
 }
 
-/// A job that waits for its turn. Times are milliseconds on the clock of the scheduler's caller.
+/// A job that waits for its turn.
 #[derive(Debug)]
 pub(crate) struct ScheduledJob<J> {
     pub(crate) job: J,
-    pub(crate) deadline: u64,
-    /// If not 0, the deadline is extended to this long after each reply to an earlier command of its client.
-    pub(crate) timeout: u64,
+    /// Each reply to an earlier command of the client counts as progress.
+    pub(crate) deadline: Deadline,
     /// Whether part of it has taken effect. Only for jobs that need several entries.
     pub(crate) has_begun: bool,
     pub(super) retry: Retry,
@@ -101,35 +101,12 @@ pub(super) struct FinalAbort {
 }
 
 impl<J> ScheduledJob<J> {
-    pub(crate) fn new(job: J, deadline: u64, timeout: u64) -> ScheduledJob<J> {
-        ScheduledJob {
-            job,
-            deadline,
-            timeout,
-            has_begun: false,
-            retry: Retry::Together,
-            has_aborted: false,
-            final_abort: None,
-        }
+    pub(crate) fn new(job: J, deadline: Deadline) -> ScheduledJob<J> {
+        ScheduledJob { job, deadline, has_begun: false, retry: Retry::Together, has_aborted: false, final_abort: None }
     }
 
     pub(super) fn is_killed(&self) -> bool {
         self.final_abort.as_ref().is_some_and(|abort| abort.killers.is_some())
-    }
-
-    /// Returns its deadline, given that its client last got a reply at `progress`.
-    pub(super) fn deadline_after(&self, progress: u64) -> u64 {
-        if self.timeout == 0 { self.deadline } else { self.deadline.max(progress + self.timeout) }
-    }
-
-    /// Returns that deadline if its `timeout` were at most `wait`.
-    pub(super) fn deadline_within(&self, progress: u64, wait: u64) -> u64 {
-        self.deadline_after(progress).saturating_sub(self.timeout.saturating_sub(wait))
-    }
-
-    /// Returns the deadline with the grace for long work. A job without a `timeout` keeps its caller's deadline.
-    pub(super) fn deadline_with_grace(&self, progress: u64, grace: u64) -> u64 {
-        if self.timeout == 0 { self.deadline } else { self.deadline_after(progress).saturating_add(grace) }
     }
 }
 

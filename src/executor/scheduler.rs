@@ -15,13 +15,15 @@ use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::replica::waiting::LEADERSHIP_LOST;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
-use crate::service::limits::USERS_PER_ENTRY_MAX;
+use crate::service::limits::{USERS_PER_ENTRY_MAX, timeout_ms};
 use crate::service::session::SharedState;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// A batch ends when its records have this many bytes: the log takes or refuses all of them together.
 const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
@@ -50,8 +52,8 @@ pub(crate) trait BatchSource: KeySource {
     /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
 
-    /// Returns for how many milliseconds the batch has run, if that is long.
-    fn long_run_ms(&self) -> Option<u64> {
+    /// Returns for how long the batch has run, if that is long.
+    fn long_run_time(&self) -> Option<Duration> {
         None
     }
 
@@ -137,7 +139,12 @@ struct ClientQueue<J> {
     /// The last key that its first command waited for, and how many keys it has waited for.
     waits: Option<(Key, u32)>,
     /// When the client last got a reply.
-    progress: u64,
+    progress: Option<Instant>,
+}
+
+/// Returns the deadline of a job whose client last got a reply at `progress`.
+fn deadline_of<J>(task: &ScheduledJob<J>, progress: Option<Instant>) -> Deadline {
+    progress.map_or(task.deadline, |progress| task.deadline.after_progress(progress))
 }
 
 /// The state of one batch while its commands run.
@@ -199,19 +206,19 @@ pub(crate) struct Scheduler<J: Job> {
     last_slot: Slot,
     /// The term of the last batch, until [`Scheduler::note_serving`] has seen it end.
     term: u64,
-    now: u64,
-    /// The milliseconds by which long work has put timeouts off.
-    grace: u64,
-    /// A client that has hung up waits at most so many milliseconds for a turn.
-    hung_up_wait: u64,
+    pub(crate) now: Instant,
+    /// By how much long work extends timeouts.
+    pub(super) grace: Duration,
+    /// See [`SharedState::hung_up_wait`].
+    pub(super) hung_up_wait: Option<Duration>,
 }
 
 impl<J: Job> Scheduler<J> {
-    pub(crate) fn new() -> Scheduler<J> {
-        Scheduler::beside(Rival::default())
+    pub(crate) fn new(now: Instant) -> Scheduler<J> {
+        Scheduler::beside(Rival::default(), now)
     }
 
-    pub(super) fn beside(rival: Rival) -> Scheduler<J> {
+    pub(super) fn beside(rival: Rival, now: Instant) -> Scheduler<J> {
         Scheduler {
             queues: BTreeMap::new(),
             turns: VecDeque::new(),
@@ -230,9 +237,9 @@ impl<J: Job> Scheduler<J> {
             bytes: 0,
             last_slot: 0,
             term: 0,
-            now: 0,
-            grace: 0,
-            hung_up_wait: u64::MAX,
+            now,
+            grace: Duration::ZERO,
+            hung_up_wait: None,
         }
     }
 
@@ -288,21 +295,10 @@ impl<J: Job> Scheduler<J> {
         std::mem::take(&mut self.late_messages)
     }
 
-    pub(crate) fn set_now(&mut self, now: u64) {
-        self.now = now;
-    }
-
-    pub(super) fn set_grace(&mut self, grace: u64) {
-        self.grace = grace;
-    }
-
-    pub(super) fn set_hung_up_wait(&mut self, ms: u64) {
-        self.hung_up_wait = ms;
-    }
-
     /// Adds a command. The commands of a client take effect in the order in which they are added.
     pub(crate) fn add(&mut self, client: u64, task: ScheduledJob<J>) {
-        let new = || ClientQueue { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: 0 };
+        let new =
+            || ClientQueue { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: None };
         let queue = self.queues.entry(client).or_insert_with(new);
         if queue.waiting.is_empty() && !queue.in_flight {
             self.turns.push_back(client);
@@ -354,7 +350,7 @@ impl<J: Job> Scheduler<J> {
     ) {
         let Some(queue) = self.queues.get_mut(&client).filter(|queue| !queue.in_flight) else { return };
         if queue.waiting.front().is_some_and(|task| !task.job.may_run()) {
-            queue.progress = self.now;
+            queue.progress = Some(self.now);
             self.parked.push(client);
             // No write must wait for a client that does not read.
             self.set_contest(client, None);
@@ -412,7 +408,7 @@ impl<J: Job> Scheduler<J> {
                 }
             };
             if let Some(fault) = abort
-                && node.long_run_ms().is_some()
+                && node.long_run_time().is_some()
             {
                 note_long_abort(task, &fault, start.term);
             }
@@ -452,7 +448,7 @@ impl<J: Job> Scheduler<J> {
             let ran = RanCommand::new(client, task, result, effects, group);
             if ran.effects.cell.is_none() {
                 has_answered = true;
-                queue.progress = self.now;
+                queue.progress = Some(self.now);
                 ran.finish(&Outcome::Proceed, false, start.term, finished);
                 continue;
             }
@@ -489,9 +485,9 @@ impl<J: Job> Scheduler<J> {
     ) -> BatchEntries {
         let BatchState { cells, ran, blocked, .. } = batch;
         let is_alone = ran.len() == 1;
-        let long_run_ms = node.long_run_ms();
-        if let Some(ms) = long_run_ms {
-            self.restart_timeouts(&ran, ms);
+        let long_run_time = node.long_run_time();
+        if let Some(run_time) = long_run_time {
+            self.restart_timeouts(&ran, run_time);
         }
         let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
         let groups = into_groups(ran, &cells);
@@ -506,7 +502,7 @@ impl<J: Job> Scheduler<J> {
                 Some(start.applied)
             } else {
                 validate(&footprint, &cells.listed, node, start).or_else(|| {
-                    let store = node.store().filter(|_| long_run_ms.is_some() && !needs_entry)?;
+                    let store = node.store().filter(|_| long_run_time.is_some() && !needs_entry)?;
                     has_read_one_state(&footprint, &cells, store, start.applied).then_some(start.applied)
                 })
             };
@@ -554,7 +550,7 @@ impl<J: Job> Scheduler<J> {
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
             let ranges = ranges_to_contest(&footprint, &cells.listed, node);
-            let repetition = match long_run_ms {
+            let repetition = match long_run_time {
                 Some(_) => Repetition::after_long_run(&commands, &footprint, node),
                 None => Repetition::Cheap,
             };
@@ -578,32 +574,31 @@ impl<J: Job> Scheduler<J> {
 
     /// Gives the commands of a long batch their whole timeout for the commit, however long they have waited for their
     /// turn. Only those that keep conflicting run out of time.
-    fn restart_timeouts(&mut self, ran: &[(RanCommand<J>, Permissions)], run_ms: u64) {
-        self.now += run_ms;
+    fn restart_timeouts(&mut self, ran: &[(RanCommand<J>, Permissions)], run_time: Duration) {
+        self.now += run_time;
         for (command, _) in ran {
             let queue = self.queues.get_mut(&command.client).expect("its command has just run");
             if queue.conflicts <= LONG_CONFLICTS_MAX + 1 {
-                queue.progress = self.now;
+                queue.progress = Some(self.now);
             }
         }
     }
 
     /// Returns the time until the last deadline of these commands.
     fn timeout_ms(&self, ran: &[(RanCommand<J>, Permissions)]) -> u32 {
-        let mut deadline = 0;
+        let mut longest = Duration::ZERO;
         for (command, _) in ran {
             if let Some(task) = &command.task {
-                let progress = self.queues[&command.client].progress;
-                let extended = task.deadline_with_grace(progress, self.grace).min(self.now + task.timeout);
-                deadline = task.deadline_after(progress).max(extended).max(deadline);
+                let deadline = deadline_of(task, self.queues[&command.client].progress);
+                longest = longest.max(deadline.left(self.now, self.grace));
             }
             if command.owes_messages() {
                 // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait
                 // and closes the subscribers.
-                deadline = u64::MAX;
+                longest = Duration::MAX;
             }
         }
-        deadline.saturating_sub(self.now).clamp(1, u32::MAX.into()) as u32
+        timeout_ms(longest)
     }
 
     /// Handles the Raft thread's outcome for the entry or confirmation of a group.
@@ -703,7 +698,7 @@ impl<J: Job> Scheduler<J> {
             queue.in_flight = false;
             queue.conflicts = if is_conflict { queue.conflicts + 1 } else { 0 };
             if has_succeeded {
-                queue.progress = self.now;
+                queue.progress = Some(self.now);
             }
             // A listing may take long, and under steady writes its second run would fail like the first.
             let has_listed = matches!(group.ranges, Some(ReadRanges::Listed(_)));
@@ -774,11 +769,11 @@ impl<J: Job> Scheduler<J> {
             // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run or a
             // stalled disk. What has begun, or waits only for the client's own entry, is not cut short.
             let is_abandoned = queue.waiting.front().is_some_and(|task| {
-                let wait = if task.has_begun || queue.in_flight { task.timeout } else { self.hung_up_wait };
-                task.deadline_within(progress, wait) <= now && task.job.is_abandoned()
+                let wait = if task.has_begun || queue.in_flight { None } else { self.hung_up_wait };
+                deadline_of(task, progress).after_hang_up(wait).has_passed(now, self.grace) && task.job.is_abandoned()
             });
             let is_late =
-                |task: &ScheduledJob<J>| is_abandoned || task.deadline_with_grace(progress, self.grace) <= now;
+                |task: &ScheduledJob<J>| is_abandoned || deadline_of(task, progress).has_passed(now, self.grace);
             if !queue.waiting.iter().any(is_late) {
                 continue;
             }
@@ -798,7 +793,8 @@ impl<J: Job> Scheduler<J> {
         }
         for command in self.open.values_mut().flat_map(|group| &mut group.commands) {
             let progress = self.queues[&command.client].progress;
-            let Some(task) = command.task.take_if(|task| task.deadline_with_grace(progress, self.grace) <= now) else {
+            let Some(task) = command.task.take_if(|task| deadline_of(task, progress).has_passed(now, self.grace))
+            else {
                 continue;
             };
             if command.owes_messages() {

@@ -61,13 +61,9 @@ impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
         let rival = Rival { contested: Arc::clone(&self.contested), executor: self.kind.other() };
-        let mut scheduler = Scheduler::<ExecutorJob>::beside(rival);
-        if let Some(wait) = self.shared.hung_up_wait() {
-            scheduler.set_hung_up_wait(wait.as_millis() as u64);
-        }
-        let started = Instant::now();
-        let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
-        let mut next_check = 0;
+        let mut scheduler = Scheduler::<ExecutorJob>::beside(rival, Instant::now());
+        scheduler.hung_up_wait = self.shared.hung_up_wait();
+        let mut next_check = Instant::now();
         let mut has_more = false;
         let mut owes_messages = false;
         let mut gatherer = Gatherer::default();
@@ -91,17 +87,16 @@ impl Executor {
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             let woken = Instant::now();
-            let now = clock(woken);
             let mut finished = Vec::new();
             let mut taken = 0;
-            scheduler.set_now(now);
-            scheduler.set_grace(self.shared.long_work.grace(woken).timeouts_ms());
+            scheduler.now = woken;
+            scheduler.grace = self.shared.long_work.grace(woken).timeouts;
             for message in messages.into_iter().flatten() {
                 match message {
-                    Message::Commands(Commands { jobs, deadline, timeout_ms }) => {
+                    Message::Commands(Commands { jobs, deadline }) => {
                         taken += 1;
                         for job in jobs {
-                            scheduler.add(job.client(), ScheduledJob::new(job, clock(deadline), timeout_ms.into()));
+                            scheduler.add(job.client(), ScheduledJob::new(job, deadline));
                         }
                     }
                     Message::Answered(answers) => {
@@ -118,9 +113,9 @@ impl Executor {
             }
             let term = self.raft.read_index.serving();
             scheduler.note_serving(term, &mut finished);
-            if now >= next_check {
+            if woken >= next_check {
                 scheduler.expire(&mut finished);
-                next_check = now + CHECK_EVERY.as_millis() as u64;
+                next_check = woken + CHECK_EVERY;
             }
             scheduler.unpark();
             self.publish_contested(&scheduler, &mut postpones_all);
@@ -204,7 +199,7 @@ impl Executor {
         let entries = scheduler.run(&mut node, start, &self.shared, finished);
         let (last_slot, _) = scheduler.progress();
         let record_bytes = entries.as_ref().map_or(0, |entries| entries.records.len());
-        let report = BatchReport { began, is_long: node.long_run_ms().is_some(), last_slot, record_bytes };
+        let report = BatchReport { began, is_long: node.long_run_time().is_some(), last_slot, record_bytes };
         pace.end_batch(&self.shared, &report, Instant::now());
         let Some(entries) = entries else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } =
@@ -325,8 +320,8 @@ impl BatchSource for StoreSource<'_> {
         self.began.elapsed() > BATCH_TIME
     }
 
-    fn long_run_ms(&self) -> Option<u64> {
-        self.long_after?.is_used_up().then(|| self.began.elapsed().as_millis() as u64)
+    fn long_run_time(&self) -> Option<Duration> {
+        self.long_after?.is_used_up().then(|| self.began.elapsed())
     }
 
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool {

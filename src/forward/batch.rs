@@ -11,6 +11,7 @@ use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, l
 use crate::forward::outcomes::{Fate, Knowledge};
 use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::memory::{self, Claim};
 use crate::service::budgets::input_budget::may_forward;
 use crate::service::fault::{Fault, FaultKind};
@@ -159,13 +160,12 @@ impl ForwardedBatch {
     /// Returns how long to wait for the leader, which has sent no reply since `since`. The timeout restarts while it
     /// reports long work. The wait ends early if the client has hung up, and may have sent its requests again.
     fn time_left_at_leader(&self, pipeline: &mut Pipeline, since: Instant) -> Duration {
-        let waited = since.elapsed();
-        let reported = if waited > POLL_INTERVAL { *self.link.progress.lock() } else { None };
-        let progress = reported.filter(|progress| *progress > since);
+        let now = Instant::now();
+        let progress = if now > since + POLL_INTERVAL { self.link.progress_after(since) } else { None };
         // The long work may be the client's own.
         let short_wait = pipeline.node.shared.hung_up_wait().filter(|_| progress.is_none());
-        let hung_up_wait = short_wait.unwrap_or(Duration::from_millis(self.timeout_ms.into()));
-        if waited >= hung_up_wait && pipeline.replies.has_hung_up() {
+        let hung_up_deadline = Deadline::timeout_ms(since, self.timeout_ms).after_hang_up(short_wait);
+        if hung_up_deadline.has_passed(now, Duration::ZERO) && pipeline.replies.has_hung_up() {
             return Duration::ZERO;
         }
         if let Some(progress) = progress {

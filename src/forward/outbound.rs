@@ -94,7 +94,7 @@ pub(crate) struct Outbound {
     fence: RequestId,
     fence_asked: Mutex<Option<Instant>>,
     /// When the voter last said that long work advances.
-    pub(super) progress: Mutex<Option<Instant>>,
+    progress: Mutex<Option<Instant>>,
 }
 
 impl Voter for Outbound {
@@ -195,6 +195,11 @@ impl Outbound {
             self.outbox.withdraw(batch);
             self.outbox.send(FrameKind::Cancel, batch, &[]);
         }
+    }
+
+    /// Returns when the voter last reported long work, if that was after `time`.
+    pub(super) fn progress_after(&self, time: Instant) -> Option<Instant> {
+        self.progress.lock().filter(|progress| *progress > time)
     }
 
     pub(crate) fn is_open(&self) -> bool {

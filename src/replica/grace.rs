@@ -15,8 +15,4 @@ impl Grace {
     pub(crate) fn after(self, time: Duration) -> Grace {
         Grace { timeouts: self.timeouts.saturating_sub(time), leases: self.leases.saturating_sub(time) }
     }
-
-    pub(crate) fn timeouts_ms(self) -> u64 {
-        self.timeouts.as_millis() as u64
-    }
 }

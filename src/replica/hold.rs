@@ -7,8 +7,10 @@
 
 use crate::replica::event::ClientBatch;
 use crate::replica::outcome::Busy;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::metrics::{Counter, Metrics};
 use std::collections::VecDeque;
+use std::time::Duration;
 
 /// Why writes cannot enter the log now.
 #[derive(Clone, Debug)]
@@ -56,7 +58,7 @@ impl WriteRefusal {
 pub(crate) struct HeldBatch<C> {
     pub(crate) batch: ClientBatch<C>,
     /// In milliseconds since startup.
-    pub(crate) deadline: u64,
+    pub(crate) deadline: Deadline<Duration>,
     /// The latest refusal of this batch, or of the one before it.
     pub(crate) refusal: WriteRefusal,
 }
@@ -118,11 +120,12 @@ impl<C> HoldQueue<C> {
         std::mem::take(&mut self.aside)
     }
 
-    /// Removes the batches whose deadline has passed; with `u64::MAX`, all of them.
-    pub(crate) fn take_expired(&mut self, now: u64) -> Vec<HeldBatch<C>> {
-        let mut expired: Vec<HeldBatch<C>> = self.aside.extract_if(.., |held| held.deadline <= now).collect();
-        if self.queue.iter().any(|held| held.deadline <= now) {
-            let (timed_out, left): (Vec<_>, Vec<_>) = self.queue.drain(..).partition(|held| held.deadline <= now);
+    /// Removes the batches whose deadline has passed; at `Duration::MAX`, all of them.
+    pub(crate) fn take_expired(&mut self, now: Duration, grace: Duration) -> Vec<HeldBatch<C>> {
+        let is_late = |held: &HeldBatch<C>| held.deadline.has_passed(now, grace);
+        let mut expired: Vec<HeldBatch<C>> = self.aside.extract_if(.., |held| is_late(held)).collect();
+        if self.queue.iter().any(is_late) {
+            let (timed_out, left): (Vec<_>, Vec<_>) = self.queue.drain(..).partition(is_late);
             expired.extend(timed_out);
             self.queue = left.into();
             self.overtaken = false;

@@ -33,10 +33,12 @@ use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Outcome, Reply};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
+use crate::runtime::deadline::Deadline;
 use crate::service::limits::Limits;
 use crate::service::session::SharedState;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::{Duration, Instant};
 
 pub use job::{Command, Holder, PendingCommand};
 pub use source::{Source, Stored};
@@ -62,6 +64,8 @@ pub struct Evaluator<C> {
     scheduler: Scheduler<CommandJob<C>>,
     shared: SharedState,
     value_bytes_max: usize,
+    /// The instant that stands for the caller's time 0.
+    epoch: Instant,
 }
 
 impl<C: Clone> Evaluator<C> {
@@ -69,8 +73,10 @@ impl<C: Clone> Evaluator<C> {
     pub fn new(value_bytes_max: usize) -> Evaluator<C> {
         // The jobs enforce `value_bytes_max` themselves, because sums are exempt from it.
         let limits = Limits { value_bytes_max: u32::MAX, ..Limits::default() };
+        let epoch = Instant::now();
         Evaluator {
-            scheduler: Scheduler::new(),
+            scheduler: Scheduler::new(epoch),
+            epoch,
             shared: SharedState { limits, ..SharedState::default() },
             value_bytes_max,
         }
@@ -90,7 +96,8 @@ impl<C: Clone> Evaluator<C> {
     /// Adds a command.
     pub fn ask(&mut self, pending: PendingCommand<C>) {
         let PendingCommand { connection, deadline, begun, .. } = pending;
-        let mut task = ScheduledJob::new(CommandJob { pending, value_bytes_max: self.value_bytes_max }, deadline, 0);
+        let deadline = Deadline::fixed(self.epoch + Duration::from_millis(deadline));
+        let mut task = ScheduledJob::new(CommandJob { pending, value_bytes_max: self.value_bytes_max }, deadline);
         task.has_begun = begun;
         self.scheduler.add(connection, task);
     }
@@ -108,7 +115,7 @@ impl<C: Clone> Evaluator<C> {
         // highest index, so versions alone decide an entry.
         let start = BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time, level: 1 };
         let mut finished = Vec::new();
-        self.scheduler.set_now(now);
+        self.scheduler.now = self.epoch + Duration::from_millis(now);
         let BatchEntries { requests, records, timed, timeout_ms, permissions, .. } =
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;
         let has_progressed = !(requests.is_empty() && finished.is_empty());
@@ -132,7 +139,7 @@ impl<C: Clone> Evaluator<C> {
     /// Answers the commands whose deadline has passed at `now`. They never run again.
     pub fn expire(&mut self, now: u64, replies: &mut Vec<Reply<C>>) {
         let mut finished = Vec::new();
-        self.scheduler.set_now(now);
+        self.scheduler.now = self.epoch + Duration::from_millis(now);
         self.scheduler.expire(&mut finished);
         reply(finished, replies);
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::executor::contested::{Contested, ContestedRanges, Rival};
+use crate::runtime::deadline::Deadline;
 use crate::service::scripts::long_work::ExecutorKind;
 use std::collections::BTreeSet;
 
@@ -113,7 +114,8 @@ fn a_long_run_contests_its_keys_after_one_conflict_and_all_keys_after_two() {
 fn a_job_waits_for_a_key_that_the_other_executor_contests_and_gives_up_its_own_contest() {
     let contested = Arc::<Contested>::default();
     let mut leader = leader();
-    leader.scheduler = Scheduler::beside(Rival { contested: Arc::clone(&contested), executor: ExecutorKind::Solo });
+    leader.scheduler =
+        Scheduler::beside(Rival { contested: Arc::clone(&contested), executor: ExecutorKind::Solo }, time(0));
     let runs = add_counted(&mut leader, |txn, _| {
         txn.put(b"written", Vec::new(), 0)?;
         exists(txn)
@@ -169,14 +171,14 @@ impl Job for Waiter {
 
 #[test]
 fn all_waiting_commands_of_a_client_that_has_hung_up_are_dropped_early() {
-    let mut scheduler = Scheduler::new();
-    scheduler.set_hung_up_wait(900);
-    scheduler.add(1, ScheduledJob::new(Waiter::Patient, 5_000, 5_000));
-    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 5_000, 5_000));
-    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 5_500, 5_000));
+    let mut scheduler = Scheduler::new(time(0));
+    scheduler.hung_up_wait = Some(Duration::from_millis(900));
+    scheduler.add(1, ScheduledJob::new(Waiter::Patient, Deadline::timeout_ms(time(0), 5_000)));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, Deadline::timeout_ms(time(0), 5_000)));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, Deadline::timeout_ms(time(500), 5_000)));
     let mut expired_at = |now| {
         let mut finished = Vec::new();
-        scheduler.set_now(now);
+        scheduler.now = time(now);
         scheduler.expire(&mut finished);
         finished.into_iter().map(|(waiter, _)| waiter).collect::<Vec<_>>()
     };
@@ -187,12 +189,15 @@ fn all_waiting_commands_of_a_client_that_has_hung_up_are_dropped_early() {
 
 #[test]
 fn a_command_that_has_begun_keeps_its_timeout_when_its_client_hangs_up() {
-    let mut scheduler = Scheduler::new();
-    scheduler.set_hung_up_wait(900);
-    scheduler.add(1, ScheduledJob { has_begun: true, ..ScheduledJob::new(Waiter::HungUp, 5_000, 5_000) });
+    let mut scheduler = Scheduler::new(time(0));
+    scheduler.hung_up_wait = Some(Duration::from_millis(900));
+    scheduler.add(
+        1,
+        ScheduledJob { has_begun: true, ..ScheduledJob::new(Waiter::HungUp, Deadline::timeout_ms(time(0), 5_000)) },
+    );
     let mut finished = Vec::new();
     for (now, expired) in [(4_999, 0), (5_000, 1)] {
-        scheduler.set_now(now);
+        scheduler.now = time(now);
         scheduler.expire(&mut finished);
         assert_eq!(finished.len(), expired);
     }
@@ -200,14 +205,14 @@ fn a_command_that_has_begun_keeps_its_timeout_when_its_client_hangs_up() {
 
 #[test]
 fn only_redis_clients_that_are_still_there_wait_beyond_their_timeout() {
-    let mut scheduler = Scheduler::new();
-    scheduler.add(1, ScheduledJob::new(Waiter::Patient, 100, 100));
-    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, 100, 100));
-    scheduler.add(3, ScheduledJob::new(Waiter::WithOwnDeadline, 100, 0));
-    scheduler.set_grace(500);
+    let mut scheduler = Scheduler::new(time(0));
+    scheduler.add(1, ScheduledJob::new(Waiter::Patient, Deadline::timeout_ms(time(0), 100)));
+    scheduler.add(2, ScheduledJob::new(Waiter::HungUp, Deadline::timeout_ms(time(0), 100)));
+    scheduler.add(3, ScheduledJob::new(Waiter::WithOwnDeadline, deadline_at(100)));
+    scheduler.grace = Duration::from_millis(500);
     let mut expired_at = |now| {
         let mut finished = Vec::new();
-        scheduler.set_now(now);
+        scheduler.now = time(now);
         scheduler.expire(&mut finished);
         finished.into_iter().map(|(waiter, _)| waiter).collect::<Vec<_>>()
     };

@@ -3,6 +3,7 @@
 mod long_runs;
 
 use crate::executor::contested::postponed_expiry;
+use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchStart, Scheduler};
 use crate::executor::thread::StoreSource;
@@ -110,7 +111,7 @@ impl Leader {
             values: Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}"))),
             log: SharedLog(Rc::new(storage.into())),
             level,
-            scheduler: Scheduler::new(),
+            scheduler: Scheduler::new(time(0)),
             clients: 0,
             has_long_runs: false,
             in_flight: Vec::new(),
@@ -120,7 +121,7 @@ impl Leader {
 
     fn add(&mut self, body: impl Fn(&mut Txn<'_>) -> Result<u64, Stop> + 'static) {
         self.clients += 1;
-        self.scheduler.add(self.clients, ScheduledJob::new(Transaction(Box::new(body)), u64::MAX, 0));
+        self.scheduler.add(self.clients, ScheduledJob::new(Transaction(Box::new(body)), deadline_at(u64::MAX)));
     }
 
     /// Runs batches until every transaction waits.

@@ -1,5 +1,6 @@
 //! Collections on a real store, through the real scheduler and the view for reads, against a `BTreeMap`.
 
+use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
 use crate::keyspace::collection::{Collection, Element};
@@ -143,11 +144,11 @@ impl Node {
 
     /// Runs the jobs of one client to their end, and returns the texts of their errors.
     fn run(&self, jobs: impl IntoIterator<Item = TestJob>) -> Vec<String> {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(time(0));
         let mut finished = Finished::new();
         let mut source = Source { values: self.values.clone(), pages: Rc::clone(&self.pages) };
         for job in jobs {
-            scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0));
+            scheduler.add(1, ScheduledJob::new(job, deadline_at(u64::MAX)));
         }
         let start = BatchStart { term: 1, level: self.level, ..BatchStart::default() };
         while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {

@@ -8,8 +8,10 @@ use crate::replica::outcome::{Busy, Cause, Outcome};
 use crate::replica::time::HANDOVER;
 use crate::replica::waiting::PendingRequests;
 use crate::replica::{PERMISSIONS_CHANGED, Replica, bound, listed};
+use crate::runtime::deadline::Deadline;
 use crate::storage::files::origin::fence_in;
 use crate::storage::files::{record, summary};
+use std::time::Duration;
 
 const OTHER_TERM: &str = "the leader has changed since the request was sent; try again";
 const BEHIND_LARGE_ENTRY: &str = "the transaction waits for an earlier one that changes many keys; try again";
@@ -21,7 +23,7 @@ impl<C: Clone> Replica<C> {
             PendingRequests::refuse(&batch, &outcome, true, &mut self.actions.replies);
             return;
         }
-        let deadline = self.now + u64::from(batch.deadline_ms);
+        let deadline = Deadline::timeout_ms(self.uptime(), batch.deadline_ms);
         if let Some(refusal) = self.held.blocker().cloned() {
             self.held.push_back(HeldBatch { batch, deadline, refusal });
         } else {
@@ -45,22 +47,20 @@ impl<C: Clone> Replica<C> {
 
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
-        for HeldBatch { batch, refusal, .. } in
-            self.held.take_expired(self.now.saturating_sub(self.grace.timeouts_ms()))
-        {
+        for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.uptime(), self.grace.timeouts) {
             self.refuse(&batch, refusal, true);
         }
     }
 
     /// Fails all held batches without executing them, because this node is stopping or is no longer the leader.
     pub(crate) fn fail_held(&mut self, outcome: &Outcome) {
-        for held in self.held.take_expired(u64::MAX) {
+        for held in self.held.take_expired(Duration::MAX, Duration::ZERO) {
             PendingRequests::refuse(&held.batch, outcome, true, &mut self.actions.replies);
         }
     }
 
     /// Proposes, refuses or holds a batch that has no held batch before it. Returns whether later batches may proceed.
-    fn submit(&mut self, mut batch: ClientBatch<C>, deadline: u64) -> bool {
+    fn submit(&mut self, mut batch: ClientBatch<C>, deadline: Deadline<Duration>) -> bool {
         match self.write(&mut batch, deadline) {
             Ok(()) => {}
             Err(refusal) if self.admission_control && refusal.is_temporary() => {
@@ -89,7 +89,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Proposes the writes of a batch. If that fails because of a temporary shortage, the batch is unchanged.
-    fn write(&mut self, batch: &mut ClientBatch<C>, deadline: u64) -> Result<(), WriteRefusal> {
+    fn write(&mut self, batch: &mut ClientBatch<C>, deadline: Deadline<Duration>) -> Result<(), WriteRefusal> {
         if self.awaits_first_upgrade() {
             return Err(WriteRefusal::new(RefusalReason::Upgrade, Busy::new(Cause::Leader, FIRST_UPGRADE)));
         }

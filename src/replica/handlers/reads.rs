@@ -5,6 +5,7 @@ use crate::replica::Replica;
 use crate::replica::event::BackupRequest;
 use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
 use crate::replica::reads::{EarlyRead, PinRequest};
+use crate::runtime::deadline::Deadline;
 use crate::storage::compaction::backup::StateAt;
 
 /// An archiver gets about this much of the log at a time.
@@ -71,7 +72,7 @@ impl<C: Clone> Replica<C> {
                 client,
                 slot,
                 ReadTicket { index: 0, ..ticket },
-                self.now + u64::from(deadline_ms),
+                Deadline::timeout_ms(self.uptime(), deadline_ms),
                 None,
             );
         }
@@ -126,6 +127,6 @@ impl<C: Clone> Replica<C> {
             return;
         }
         let ticket = self.node.read().expect("a leader admits reads");
-        self.waiting.add_read(client, slot, ticket, self.now + u64::from(deadline_ms), Some(state));
+        self.waiting.add_read(client, slot, ticket, Deadline::timeout_ms(self.uptime(), deadline_ms), Some(state));
     }
 }

@@ -5,6 +5,7 @@
 //! so a request keeps half of the time that it had left, and needs no state of its own.
 
 use crate::replica::grace::Grace;
+use crate::runtime::deadline::Deadline;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
@@ -77,6 +78,15 @@ impl LongWork {
         if let Some(span) = &mut self.0.lock()[executor as usize] {
             span.until = span.until.min(now);
         }
+    }
+
+    /// Returns the grace for a deadline. A request that has hardly waited gets none, and so takes no lock.
+    pub(crate) fn grace_for(&self, deadline: Deadline, now: Instant) -> Duration {
+        if deadline.waited(now) < LONG_WORK { Duration::ZERO } else { self.grace(now).timeouts }
+    }
+
+    pub(crate) fn time_left(&self, deadline: Deadline, now: Instant) -> Duration {
+        deadline.left(now, self.grace_for(deadline, now))
     }
 
     pub(crate) fn grace(&self, now: Instant) -> Grace {

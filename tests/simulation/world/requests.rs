@@ -41,6 +41,7 @@ use apexkv::storage::files::record::bind_term;
 use apexkv::storage::index::store::Store;
 use apexkv_client::protocol::{Extension, encode_raw_request};
 
+use crate::executor::fixture::{deadline_at, time};
 use crate::simulation::plan::{MILLISECOND, Time};
 use crate::simulation::world::blocking::BlockingRequest;
 use crate::simulation::world::leases::LeaseRequest;
@@ -191,7 +192,7 @@ pub(crate) struct Requests {
 
 impl Requests {
     pub(crate) fn new() -> Requests {
-        Requests { last: 0, pending: BTreeMap::new(), scheduler: Scheduler::new() }
+        Requests { last: 0, pending: BTreeMap::new(), scheduler: Scheduler::new(time(0)) }
     }
 }
 
@@ -366,7 +367,7 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         let job = CallJob { call, slot: Some(slot), recipient, term: None, numbered: None };
         // Each call has a connection of its own.
-        process.coordination.scheduler.add(slot, ScheduledJob::new(job, deadline, 0));
+        process.coordination.scheduler.add(slot, ScheduledJob::new(job, deadline_at(deadline)));
         self.run_scheduler(node, Vec::new());
     }
 
@@ -422,7 +423,7 @@ impl World {
         let on_corruption = Arc::new(move |error: &_| assert!(is_corrupt, "{node} cannot read a value: {error}"));
         let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
         let scheduler = &mut process.coordination.scheduler;
-        scheduler.set_now(now);
+        scheduler.now = apexkv::executor::fixture::time(now);
         scheduler.note_serving(term, finished);
         scheduler.expire(finished);
         // All nodes share the frontend, but each knows only its own fences.

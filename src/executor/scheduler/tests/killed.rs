@@ -64,9 +64,9 @@ fn is_confirmed(numbered: Option<NumberedRequest>, outcomes: &[Outcome]) -> bool
     let start = BatchStart { term: TERM, level: 3, ..BatchStart::default() };
     let is_numbered = numbered.is_some();
     let kills = Rc::default();
-    let mut scheduler = Scheduler::new();
+    let mut scheduler = Scheduler::new(time(0));
     let mut finished = Vec::new();
-    scheduler.add(1, ScheduledJob::new(KilledScript { numbered, kills: Rc::clone(&kills) }, DEADLINE, 0));
+    scheduler.add(1, ScheduledJob::new(KilledScript { numbered, kills: Rc::clone(&kills) }, deadline_at(DEADLINE)));
     for outcome in outcomes {
         let entries = scheduler.run(&mut node, start, &shared, &mut finished).expect("the job waits for its turn");
         let holds = |text: &[u8]| entries.records.windows(text.len()).any(|bytes| bytes == text);

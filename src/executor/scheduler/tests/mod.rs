@@ -3,6 +3,7 @@
 mod killed;
 
 use crate::executor::entries::BatchEntries;
+use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::numbered::{NumberedBatch, NumberedRequest};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
@@ -114,9 +115,9 @@ impl BatchSource for Empty {
 
 /// Runs one command, which then waits for its entry or its confirmation.
 fn start<J: Job>(job: J, mut node: Empty) -> (Scheduler<J>, BatchEntries) {
-    let mut scheduler = Scheduler::new();
+    let mut scheduler = Scheduler::new(time(0));
     let mut finished = Vec::new();
-    scheduler.add(1, ScheduledJob::new(job, DEADLINE, 0));
+    scheduler.add(1, ScheduledJob::new(job, deadline_at(DEADLINE)));
     let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
     let entries = scheduler.run(&mut node, start, &SharedState::default(), &mut finished).expect("the command runs");
     assert!(finished.is_empty());
@@ -149,7 +150,7 @@ fn watch_and_set(txn: &mut Txn<'_>) -> Result<(), Stop> {
 
 fn time_out<J: Job>(scheduler: &mut Scheduler<J>) -> Finished<J> {
     let mut finished = Vec::new();
-    scheduler.set_now(DEADLINE);
+    scheduler.now = time(DEADLINE);
     scheduler.expire(&mut finished);
     finished
 }
@@ -189,10 +190,10 @@ fn a_message_whose_reply_is_in_the_log_is_published_after_its_timeout() {
 
 #[test]
 fn late_messages_keep_their_order_within_their_group() {
-    let mut scheduler = Scheduler::new();
+    let mut scheduler = Scheduler::new(time(0));
     let mut finished = Vec::new();
     for (client, deadline) in [(1, 2 * DEADLINE), (2, DEADLINE), (3, 2 * DEADLINE)] {
-        scheduler.add(client, ScheduledJob::new(TestJob(set_and_publish), deadline, 0));
+        scheduler.add(client, ScheduledJob::new(TestJob(set_and_publish), deadline_at(deadline)));
     }
     let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
     let entries =

@@ -19,6 +19,7 @@ use apexkv::storage::files::origin::{RequestId, fence_record};
 use apexkv::storage::files::record::bind_term;
 use apexkv_client::protocol::Status;
 
+use crate::executor::fixture::deadline_at;
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::world::World;
 use crate::simulation::world::pipelines::commands::{FORMAT, PipelineReply};
@@ -121,7 +122,7 @@ impl World {
                 term: Some(sent.term),
                 numbered: sent.numbered(at),
             };
-            scheduler.add(client, ScheduledJob::new(job, deadline, 0));
+            scheduler.add(client, ScheduledJob::new(job, deadline_at(deadline)));
         }
         self.wake_scheduler(node);
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::commands;
+use crate::executor::fixture::deadline_at;
 use crate::executor::inbox::{ClientJob, ClientWork, ExecutorJob, JobOrigin};
 use crate::executor::job::ScheduledJob;
 use crate::keyspace::args::Args;
@@ -29,7 +30,7 @@ impl Node {
             may_restart: false,
         });
         let job = ExecutorJob::Client(ClientJob { origin, slot: 0, work: ClientWork::Call(call), numbered: None });
-        self.scheduler.add(job.client(), ScheduledJob::new(job, u64::MAX, 0));
+        self.scheduler.add(job.client(), ScheduledJob::new(job, deadline_at(u64::MAX)));
     }
 
     fn redis(&mut self, line: &str) -> String {
