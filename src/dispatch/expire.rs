@@ -81,8 +81,8 @@ pub(super) fn remove_overdue(
     }
     // Leave half of the timeout for the requests themselves.
     let half_ms = requests[0].timeout_ms.div_ceil(2);
-    // If a contest outlasts the wait, it has to yield: the keys would be served after their expiry time.
-    let timeout_ms = pipeline.wait_for_contests(&attached.contested, &records, half_ms, half_ms).unwrap_or(half_ms);
+    // A reservation that outlasts the wait has to yield: the keys would be served after their expiry time.
+    let timeout_ms = pipeline.wait_for_reserved_keys(&attached.reserved, &records, half_ms, half_ms).unwrap_or(half_ms);
     let Ok(ticket) = pipeline.admit(cost, true, timeout_ms)? else { return Ok(()) };
     let first = pipeline.replies.next_slot();
     let requests = (first..).take(slots.len()).map(|slot| event::Request::Write { slot }).collect();

@@ -1,7 +1,7 @@
 //! What all clients of a node share.
 
-use crate::executor::contested::Contested;
 use crate::executor::inbox::{Message, RaftInbox};
+use crate::executor::reserved_keys::ReservedKeys;
 use crate::net::tls::Tls;
 use crate::runtime::mailbox::Sender;
 use crate::service::pubsub::MessagePath;
@@ -30,7 +30,7 @@ pub(crate) struct Attached {
     pub(crate) raft: RaftInbox,
     pub(crate) executor: Sender<Message>,
     pub(crate) solo_executor: Sender<Message>,
-    pub(crate) contested: Arc<Contested>,
+    pub(crate) reserved: Arc<ReservedKeys>,
     pub(crate) values: Values,
     /// Another program runs the Raft thread, and embeds only the client port.
     pub(crate) is_embedded: bool,

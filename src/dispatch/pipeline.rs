@@ -3,9 +3,9 @@
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::Request;
-use crate::executor::contested::Contested;
 use crate::executor::inbox::ReplyTo;
 use crate::executor::numbered::{NumberedBatch, NumberedRequest};
+use crate::executor::reserved_keys::ReservedKeys;
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
 use crate::replica::permissions::Permissions;
@@ -182,16 +182,16 @@ impl Pipeline {
         self.node.shared.long_work.time_left(deadline, Instant::now())
     }
 
-    /// See [`Contested::wait`]. `left_ms` is what is left of `timeout_ms`, which long work may extend.
-    pub(super) fn wait_for_contests(
+    /// See [`ReservedKeys::wait`]. `left_ms` is what is left of `timeout_ms`, which long work may extend.
+    pub(super) fn wait_for_reserved_keys(
         &self,
-        contested: &Contested,
+        reserved: &ReservedKeys,
         records: &[u8],
         mut left_ms: u32,
         timeout_ms: u32,
     ) -> Option<u32> {
         loop {
-            let result = contested.wait(records, left_ms);
+            let result = reserved.wait(records, left_ms);
             if result.is_some() || self.since.is_none() {
                 return result;
             }

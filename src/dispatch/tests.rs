@@ -80,7 +80,7 @@ fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));
     let solo_executor = executor.clone();
     let attached =
-        Attached { raft, executor, solo_executor, contested: Arc::default(), values, is_embedded: true }.into();
+        Attached { raft, executor, solo_executor, reserved: Arc::default(), values, is_embedded: true }.into();
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet {
         metrics: Arc::default(),

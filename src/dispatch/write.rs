@@ -182,7 +182,7 @@ impl<'a> WriteBatch<'a> {
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
         };
         let left_ms =
-            pipeline.wait_for_contests(&attached.contested, &records, ticket.timeout_ms, requests[0].timeout_ms);
+            pipeline.wait_for_reserved_keys(&attached.reserved, &records, ticket.timeout_ms, requests[0].timeout_ms);
         let Some(deadline_ms) = left_ms else {
             admission.release(cost);
             return Ok(pipeline.answer(requests, Fault::overload(LATE)));

@@ -8,7 +8,7 @@
 //! limited by the commit latency, and a client's commands keep their order.
 //!
 //! Solo jobs have their own thread and scheduler, so that they wait for no script. To each scheduler, the other's
-//! entries are like direct writes: they may cause conflicts, and they wait while their keys are contested.
+//! entries are like direct writes: they may cause conflicts, and they wait while their keys are reserved.
 //!
 //! | file | contents |
 //! |---|---|
@@ -21,9 +21,8 @@
 //! | `inbox`, `thread` | an executor thread and its messages |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
 //! | `past_state` | validates a long run without writes against the state that it has read |
-//! | `contested` | holds back direct writes to keys on which a group keeps conflicting, and to the ranges that it has read |
+//! | `reservations`, `reserved_keys` | the keys that a command reserves after conflicts, and the writers that wait for them |
 
-pub(crate) mod contested;
 pub(crate) mod entries;
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
@@ -34,6 +33,8 @@ pub(crate) mod numbered;
 mod pace;
 mod past_state;
 mod ran;
+pub(crate) mod reservations;
+pub(crate) mod reserved_keys;
 pub(crate) mod scheduler;
 pub(crate) mod solo;
 pub(crate) mod thread;

@@ -1,12 +1,13 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
-use crate::executor::contested::{ContestedRanges, ReadRanges, Rival};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
 use crate::executor::past_state::has_read_one_state;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
+use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
+use crate::executor::reserved_keys::OtherExecutor;
 use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
 use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
@@ -31,17 +32,10 @@ const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
 const BATCH_REPLY_BYTES_MAX: u64 = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: u64 = 32 << 20;
-/// A command that has waited for more than this many different keys in a row is starved. So is one that has run until
-/// the end of its batch before it met a busy key, and one that depends on a range that is contested. It runs
-/// first, once no group is in flight.
+/// A command that has waited for more than this many different keys in a row is starved.
 const WAITS_MAX: u32 = 8;
-/// The same for a transaction that lists keys, and whichever keys it has waited for.
+/// A transaction that lists keys is starved after more waits than this, even for the same key.
 const LISTING_WAITS_MAX: u32 = 1;
-/// After more conflicts than this, such a transaction contests all keys. It may list other prefixes in each run, or
-/// writes elsewhere may push the start of its run out of the history.
-const LISTING_CONFLICTS_MAX: u32 = 4;
-/// The same for a long run, which may use other keys each time.
-const LONG_CONFLICTS_MAX: u32 = 1;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
@@ -99,16 +93,6 @@ struct CommandGroup<J: Job> {
     repetition: Repetition,
     term: u64,
     bytes: usize,
-}
-
-/// What it takes to run a group again after a conflict.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Repetition {
-    Cheap,
-    /// The next run must succeed, so direct writes and expiry wait for it.
-    Long,
-    /// A long run was aborted, and probably will be again. Nothing waits for that.
-    Futile,
 }
 
 impl Repetition {
@@ -184,20 +168,15 @@ pub(crate) struct Scheduler<J: Job> {
     queues: BTreeMap<u64, ClientQueue<J>>,
     /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
-    /// Clients that must read their replies first, or wait for a key that the rival contests.
+    /// Clients that must read their replies first, or wait for a key that the other executor has reserved.
     parked: Vec<u64>,
+    /// The client that runs first, once no group is in flight.
     starved: Option<u64>,
     open: BTreeMap<Slot, CommandGroup<J>>,
     /// The keys of the entries in flight, with the clients whose next command waits for them.
     busy: HashMap<Key, Vec<u64>, RandomState>,
-    /// The clients whose commands have conflicted twice in a row, with the keys of their group.
-    contests: BTreeMap<u64, Arc<[Key]>>,
-    contested: BTreeSet<Box<[u8]>>,
-    contested_ranges: ContestedRanges,
-    rival: Rival,
-    /// The clients among `contests` that repeat a long run, or whose counted range keeps conflicting.
-    long_contests: BTreeSet<u64>,
-    needs_barrier: bool,
+    pub(crate) reservations: KeyReservations,
+    other: OtherExecutor,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
     abandoned: usize,
     /// The messages of those that have committed since.
@@ -215,10 +194,10 @@ pub(crate) struct Scheduler<J: Job> {
 
 impl<J: Job> Scheduler<J> {
     pub(crate) fn new(now: Instant) -> Scheduler<J> {
-        Scheduler::beside(Rival::default(), now)
+        Scheduler::beside(OtherExecutor::default(), now)
     }
 
-    pub(super) fn beside(rival: Rival, now: Instant) -> Scheduler<J> {
+    pub(super) fn beside(other: OtherExecutor, now: Instant) -> Scheduler<J> {
         Scheduler {
             queues: BTreeMap::new(),
             turns: VecDeque::new(),
@@ -226,12 +205,8 @@ impl<J: Job> Scheduler<J> {
             starved: None,
             open: BTreeMap::new(),
             busy: HashMap::default(),
-            contests: BTreeMap::new(),
-            contested: BTreeSet::new(),
-            contested_ranges: ContestedRanges::new(),
-            rival,
-            long_contests: BTreeSet::new(),
-            needs_barrier: false,
+            reservations: KeyReservations::default(),
+            other,
             abandoned: 0,
             late_messages: Vec::new(),
             bytes: 0,
@@ -257,27 +232,6 @@ impl<J: Job> Scheduler<J> {
     /// periodically.
     pub(crate) fn has_parked(&self) -> bool {
         !self.parked.is_empty()
-    }
-
-    /// Returns the keys whose direct writes must wait.
-    pub(crate) fn contested(&self) -> &BTreeSet<Box<[u8]>> {
-        &self.contested
-    }
-
-    /// Returns the ranges whose direct writes must wait.
-    pub(crate) fn contested_ranges(&self) -> &ContestedRanges {
-        &self.contested_ranges
-    }
-
-    /// Whether a long run has conflicted, or a counted range many times, so that no key should expire.
-    pub(crate) fn postpones_all_expiry(&self) -> bool {
-        !self.long_contests.is_empty()
-    }
-
-    /// Returns, once, whether the next batch should wait for the direct writes that were on their way when a contest
-    /// began. They would make a long run fail again.
-    pub(super) fn take_needs_barrier(&mut self) -> bool {
-        std::mem::take(&mut self.needs_barrier)
     }
 
     /// Whether a batch might find a command to run.
@@ -349,22 +303,19 @@ impl<J: Job> Scheduler<J> {
         finished: &mut Finished<J>,
     ) {
         let Some(queue) = self.queues.get_mut(&client).filter(|queue| !queue.in_flight) else { return };
-        if queue.waiting.front().is_some_and(|task| !task.job.may_run()) {
+        let must_read_replies = queue.waiting.front().is_some_and(|task| !task.job.may_run());
+        if must_read_replies {
             queue.progress = Some(self.now);
-            self.parked.push(client);
-            // No write must wait for a client that does not read.
-            self.set_contest(client, None);
-            return;
         }
-        if queue.waits.as_ref().is_some_and(|(key, _)| self.rival.contests(key)) {
+        if must_read_replies || queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key)) {
             self.parked.push(client);
-            // Otherwise the two executors could wait for each other.
-            self.set_contest(client, None);
+            // No write must wait for a client that does not read, and the executors must not wait for each other.
+            self.reservations.release(client);
             return;
         }
         let busy = |key: &[u8]| match self.busy.get_key_value(key) {
             Some((key, _)) => Some(Arc::clone(key)),
-            None => self.rival.contests(key).then(|| Key::from(key)),
+            None => self.other.has_reserved(key).then(|| Key::from(key)),
         };
         let mut group = None;
         let mut has_answered = false;
@@ -470,7 +421,7 @@ impl<J: Job> Scheduler<J> {
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             }
-            self.set_contest(client, None);
+            self.reservations.release(client);
         }
     }
 
@@ -533,8 +484,8 @@ impl<J: Job> Scheduler<J> {
             } else if valid_at.is_some() {
                 entries.confirmations.push(slot);
                 if !cells.listed.is_empty() {
-                    // It cannot conflict any more. Writes must get their turn before the next listing contests them.
-                    self.set_contest(commands[0].client, None);
+                    // The listing cannot conflict any more. Writes must get their turn before the next listing.
+                    self.reservations.release(commands[0].client);
                 }
             } else {
                 failed.push((slot, Outcome::Refused { operation: 0, current: 0 }));
@@ -549,7 +500,7 @@ impl<J: Job> Scheduler<J> {
                 commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
-            let ranges = ranges_to_contest(&footprint, &cells.listed, node);
+            let ranges = ranges_to_reserve(&footprint, &cells.listed, node);
             let repetition = match long_run_time {
                 Some(_) => Repetition::after_long_run(&commands, &footprint, node),
                 None => Repetition::Cheap,
@@ -562,7 +513,7 @@ impl<J: Job> Scheduler<J> {
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
-                None if self.rival.contests(&key) => self.parked.push(client),
+                None if self.other.has_reserved(&key) => self.parked.push(client),
                 None => self.turns.push_back(client),
             }
         }
@@ -614,17 +565,19 @@ impl<J: Job> Scheduler<J> {
     /// node hears from the next leader. Only patient commands wait for that, and they hold up no others.
     pub(crate) fn note_serving(&mut self, term: u64, finished: &mut Finished<J>) {
         let ended = std::mem::replace(&mut self.term, term);
+        if ended != term {
+            // The direct writes that wait must go on to the next leader.
+            self.reservations.release_all();
+        }
+        if cfg!(any(test, debug_build)) {
+            self.reservations.assert_current(term, |client| self.queues.contains_key(&client));
+        }
         if ended == term || ended == 0 {
             return;
         }
         if let Some(client) = self.starved.take() {
             self.turns.push_front(client);
         }
-        // The direct writes that wait must go on to the next leader.
-        self.contests.clear();
-        self.contested.clear();
-        self.contested_ranges.clear();
-        self.long_contests.clear();
         let mut impatient = Vec::new();
         for group in self.open.values_mut().filter(|group| group.has_entry && group.term == ended) {
             impatient.push(CommandGroup {
@@ -700,63 +653,30 @@ impl<J: Job> Scheduler<J> {
             if has_succeeded {
                 queue.progress = Some(self.now);
             }
-            // A listing may take long, and under steady writes its second run would fail like the first.
-            let has_listed = matches!(group.ranges, Some(ReadRanges::Listed(_)));
-            let is_long = group.repetition == Repetition::Long;
-            let conflicts_to_contest = if has_listed || is_long { 1 } else { 2 };
-            let contests_all = (has_listed && queue.conflicts > LISTING_CONFLICTS_MAX)
-                || (is_long && queue.conflicts > LONG_CONFLICTS_MAX);
-            // Writes to its range have waited, so keys must be expiring there.
-            let is_starved_by_expiry = group.ranges.is_some() && !has_listed && queue.conflicts > LISTING_CONFLICTS_MAX;
-            let is_contested = queue.conflicts >= conflicts_to_contest
-                && !queue.waiting.is_empty()
-                && group.repetition != Repetition::Futile;
-            // Of a chain of puts, only the last has the key in its group.
-            let link = queue.waiting.front().filter(|task| is_contested && task.job.may_follow());
-            let link_key: Option<Arc<[Key]>> =
-                link.and_then(|task| task.job.likely_key()).map(|key| [key.into()].into());
-            if queue.waiting.is_empty() {
+            let Some(next) = queue.waiting.front() else {
                 self.queues.remove(&client);
-            } else if is_conflict {
+                self.reservations.release(client);
+                continue;
+            };
+            if is_conflict {
                 self.turns.push_front(client);
             } else {
                 self.turns.push_back(client);
             }
-            self.set_contest(client, is_contested.then_some(link_key.as_ref().unwrap_or(&group.keys)));
-            if !is_contested {
+            let CommandGroup { term, ref keys, ref ranges, repetition, .. } = group;
+            let row = KeyReservation::choose(term, keys, ranges.as_ref(), repetition, queue.conflicts);
+            let Some(mut row) = row.filter(|_| term == self.term) else {
+                self.reservations.release(client);
                 continue;
+            };
+            // Of a chain of puts, only the last has the key in its group.
+            if let Some(key) = next.job.likely_key().filter(|_| next.job.may_follow()) {
+                row.keys = [key.into()].into();
             }
-            let ranges =
-                if contests_all { Some(ReadRanges::Listed(Prefixes::all_databases())) } else { group.ranges.clone() };
-            // A new key in a range is not busy, so other commands could add one before each attempt. And the direct
-            // writes that wait for a long run must not wait for other runs, too.
-            if (ranges.is_some() || is_long) && self.starved.is_none() {
-                self.starved = Some(client);
+            if row.runs_first() {
+                self.starved.get_or_insert(client);
             }
-            if let Some(ranges) = ranges {
-                self.contested_ranges.insert(client, ranges);
-            }
-            if is_long || is_starved_by_expiry {
-                self.long_contests.insert(client);
-                self.needs_barrier = true;
-            }
-        }
-    }
-
-    fn set_contest(&mut self, client: u64, keys: Option<&Arc<[Key]>>) {
-        self.contested_ranges.remove(&client);
-        self.long_contests.remove(&client);
-        let before = match keys {
-            Some(keys) => self.contests.insert(client, Arc::clone(keys)),
-            None => self.contests.remove(&client),
-        };
-        if before.is_some() {
-            // The clients of one group share its keys.
-            let mut groups: Vec<&Arc<[Key]>> = self.contests.values().collect();
-            groups.dedup_by(|one, other| Arc::ptr_eq(one, other));
-            self.contested = groups.into_iter().flat_map(|keys| keys.iter()).map(|key| Box::from(&**key)).collect();
-        } else if let Some(keys) = keys {
-            self.contested.extend(keys.iter().map(|key| Box::from(&**key)));
+            self.reservations.reserve(client, row);
         }
     }
 
@@ -789,7 +709,7 @@ impl<J: Job> Scheduler<J> {
         }
         for client in ended {
             self.queues.remove(&client);
-            self.set_contest(client, None);
+            self.reservations.release(client);
         }
         for command in self.open.values_mut().flat_map(|group| &mut group.commands) {
             let progress = self.queues[&command.client].progress;
@@ -827,7 +747,7 @@ fn validate(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource
 }
 
 /// Returns the ranges whose changes must wait if a group conflicts.
-fn ranges_to_contest(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource) -> Option<ReadRanges> {
+fn ranges_to_reserve(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource) -> Option<ReadRanges> {
     let ranges = match footprint.solo.filter(|solo| !solo.ranges.is_empty()) {
         Some(solo) => ReadRanges::Counted(solo.ranges.clone()),
         None if listed.is_empty() => return None,

@@ -1,11 +1,11 @@
 //! An executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the
 //! clients. If a command's value must be read from disk, only this thread waits.
 
-use crate::executor::contested::{Contested, Rival, postponed_expiry};
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
 use crate::executor::pace::{BARRIER, BARRIER_TIME, BatchReport, NextStep, Pace};
+use crate::executor::reserved_keys::{OtherExecutor, ReservedKeys};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::database::stored_keys;
@@ -29,7 +29,6 @@ use crate::service::scripts::long_work::{ExecutorKind, LONG_WORK};
 use crate::service::session::SharedState;
 use crate::storage::files::record::{Operation, bind_term, encode_operation};
 use crate::storage::files::reserved::NEVER;
-use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -52,7 +51,7 @@ pub(crate) struct Executor {
     pub(crate) inbox: Receiver<Message>,
     pub(crate) raft: RaftInbox,
     pub(crate) values: Values,
-    pub(crate) contested: Arc<Contested>,
+    pub(crate) reserved: Arc<ReservedKeys>,
     pub(crate) shared: Arc<SharedState>,
     pub(crate) outlet: Arc<Outlet>,
 }
@@ -60,7 +59,7 @@ pub(crate) struct Executor {
 impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
-        let rival = Rival { contested: Arc::clone(&self.contested), executor: self.kind.other() };
+        let rival = OtherExecutor { reserved: Arc::clone(&self.reserved), kind: self.kind.other() };
         let mut scheduler = Scheduler::<ExecutorJob>::beside(rival, Instant::now());
         scheduler.hung_up_wait = self.shared.hung_up_wait();
         let mut next_check = Instant::now();
@@ -70,7 +69,6 @@ impl Executor {
         let streamer = self.shared.streamer(&self.values, &self.outlet.memory.output);
         let mut gather = None;
         let mut pace = Pace::of(self.kind);
-        let mut postpones_all = false;
         loop {
             let wait = if has_more {
                 Duration::ZERO
@@ -118,8 +116,8 @@ impl Executor {
                 next_check = woken + CHECK_EVERY;
             }
             scheduler.unpark();
-            self.publish_contested(&scheduler, &mut postpones_all);
-            if scheduler.take_needs_barrier() {
+            self.publish_reservations(&mut scheduler);
+            if std::mem::take(&mut scheduler.reservations.is_barrier_due) {
                 self.propose_barrier();
                 pace.begin_barrier(woken);
             }
@@ -129,7 +127,7 @@ impl Executor {
                 NextStep::ReplyFirst => true,
                 NextStep::Wait => false,
             };
-            self.publish_contested(&scheduler, &mut postpones_all);
+            self.publish_reservations(&mut scheduler);
             self.publish(&finished, &scheduler.take_late_messages());
             // A drain must not complete while messages are still to be published.
             if scheduler.owes_messages() != owes_messages {
@@ -148,13 +146,9 @@ impl Executor {
     }
 
     /// Holds back the direct writes and the expiry that would make commands conflict again, and releases the others.
-    fn publish_contested(&self, scheduler: &Scheduler<ExecutorJob>, postpones_all: &mut bool) {
-        let has_changed = self.contested.publish(self.kind, scheduler.contested(), scheduler.contested_ranges());
-        if has_changed || *postpones_all != scheduler.postpones_all_expiry() {
-            *postpones_all = scheduler.postpones_all_expiry();
-            let postponed =
-                if *postpones_all { Prefixes::all_databases() } else { postponed_expiry(scheduler.contested_ranges()) };
-            self.contested.postpone_expiry(self.kind, postponed, &self.values.store);
+    fn publish_reservations(&self, scheduler: &mut Scheduler<ExecutorJob>) {
+        if std::mem::take(&mut scheduler.reservations.has_changed) {
+            self.reserved.publish(self.kind, &scheduler.reservations, &self.values.store);
         }
     }
 

@@ -227,13 +227,13 @@ impl Frontend {
         let node = Arc::clone(self.node());
         let (answers, commands, inbox) = two_lanes();
         let (solo_answers, solo_jobs, solo_inbox) = two_lanes();
-        let contested = Arc::default();
+        let reserved = Arc::default();
         node.users.attach(Arc::clone(&values.store));
         let attached = Attached {
             raft: raft.clone(),
             executor: commands,
             solo_executor: solo_jobs,
-            contested: Arc::clone(&contested),
+            reserved: Arc::clone(&reserved),
             values: values.clone(),
             is_embedded,
         };
@@ -244,7 +244,7 @@ impl Frontend {
             inbox,
             raft: raft.clone(),
             values: values.clone(),
-            contested: Arc::clone(&contested),
+            reserved: Arc::clone(&reserved),
             shared: Arc::clone(&node.shared),
             outlet: Arc::clone(&node.outlet),
         };

@@ -62,6 +62,7 @@ pub struct ExecutionBatch {
 /// The executor, with its pending commands. `C` identifies a client.
 pub struct Evaluator<C> {
     scheduler: Scheduler<CommandJob<C>>,
+    contested: BTreeSet<Box<[u8]>>,
     shared: SharedState,
     value_bytes_max: usize,
     /// The instant that stands for the caller's time 0.
@@ -77,6 +78,7 @@ impl<C: Clone> Evaluator<C> {
         Evaluator {
             scheduler: Scheduler::new(epoch),
             epoch,
+            contested: BTreeSet::new(),
             shared: SharedState { limits, ..SharedState::default() },
             value_bytes_max,
         }
@@ -90,7 +92,16 @@ impl<C: Clone> Evaluator<C> {
     /// Returns the keys on which commands have conflicted twice in a row. Direct writes to them must wait until those
     /// commands have run.
     pub fn contested(&self) -> &BTreeSet<Box<[u8]>> {
-        self.scheduler.contested()
+        &self.contested
+    }
+
+    /// Copies the reserved keys and hands out the replies, after a call of the scheduler.
+    fn report(&mut self, finished: Finished<CommandJob<C>>, replies: &mut Vec<Reply<C>>) {
+        let table = &mut self.scheduler.reservations;
+        if std::mem::take(&mut table.has_changed) {
+            self.contested = table.rows().iter().flat_map(|row| row.keys.iter()).map(|key| key[..].into()).collect();
+        }
+        replies.extend(finished.into_iter().map(|(job, outcome)| job.reply(outcome)));
     }
 
     /// Adds a command.
@@ -119,7 +130,7 @@ impl<C: Clone> Evaluator<C> {
         let BatchEntries { requests, records, timed, timeout_ms, permissions, .. } =
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;
         let has_progressed = !(requests.is_empty() && finished.is_empty());
-        reply(finished, replies);
+        self.report(finished, replies);
         has_progressed.then_some(ExecutionBatch {
             requests,
             records,
@@ -133,7 +144,7 @@ impl<C: Clone> Evaluator<C> {
     pub fn answered(&mut self, slot: Slot, outcome: &Outcome, replies: &mut Vec<Reply<C>>) {
         let mut finished = Vec::new();
         self.scheduler.answered(slot, outcome, &mut finished);
-        reply(finished, replies);
+        self.report(finished, replies);
     }
 
     /// Answers the commands whose deadline has passed at `now`. They never run again.
@@ -141,19 +152,15 @@ impl<C: Clone> Evaluator<C> {
         let mut finished = Vec::new();
         self.scheduler.now = self.epoch + Duration::from_millis(now);
         self.scheduler.expire(&mut finished);
-        reply(finished, replies);
+        self.report(finished, replies);
     }
-}
-
-fn reply<C>(finished: Finished<CommandJob<C>>, replies: &mut Vec<Reply<C>>) {
-    replies.extend(finished.into_iter().map(|(job, verdict)| job.reply(verdict)));
 }
 
 impl<C> fmt::Debug for Evaluator<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Evaluator")
             .field("is_idle", &self.scheduler.is_idle())
-            .field("contested", self.scheduler.contested())
+            .field("contested", &self.contested)
             .finish_non_exhaustive()
     }
 }

@@ -1,10 +1,10 @@
 //! Long runs: how often they are repeated, who waits for them, and when those time out.
 
 use super::*;
-use crate::executor::contested::{Contested, ContestedRanges, Rival};
+use crate::executor::reserved_keys::tests::reserve;
+use crate::executor::reserved_keys::{OtherExecutor, ReservedKeys};
 use crate::runtime::deadline::Deadline;
 use crate::service::scripts::long_work::ExecutorKind;
-use std::collections::BTreeSet;
 
 fn leader() -> Leader {
     Leader { has_long_runs: true, ..Leader::new(2) }
@@ -88,34 +88,37 @@ fn a_long_run_that_aborts_is_repeated_at_most_once_and_no_write_waits_for_it() {
     });
     assert_eq!(leader.results(), [None]);
     assert_eq!(runs.get(), 2);
-    assert!(!leader.scheduler.take_needs_barrier());
+    assert!(!leader.scheduler.reservations.is_barrier_due);
 }
 
 #[test]
-fn a_long_run_contests_its_keys_after_one_conflict_and_all_keys_after_two() {
+fn a_long_run_reserves_its_keys_after_one_conflict_and_all_keys_after_two() {
     let mut leader = leader();
     leader.add(|txn| {
         txn.put(b"written", Vec::new(), 0)?;
         exists(txn)
     });
-    for contests_all in [false, true] {
+    for reserves_all in [false, true] {
         leader.run();
         leader.log.set(b"slot:a");
         leader.commit();
-        assert!(leader.scheduler.contested().contains(&b"slot:a"[..]));
-        assert!(leader.scheduler.postpones_all_expiry() && leader.scheduler.take_needs_barrier());
-        assert_eq!(leader.contests(b"other"), contests_all);
+        assert!(leader.scheduler.reservations.rows()[0].keys.contains(&b"slot:a"[..].into()));
+        assert!(
+            leader.scheduler.reservations.postponed_expiry().covers(b"any key")
+                && std::mem::take(&mut leader.scheduler.reservations.is_barrier_due)
+        );
+        assert_eq!(leader.reserves_range_of(b"other"), reserves_all);
     }
     assert_eq!(leader.results(), [Some(1)]);
-    assert!(!leader.scheduler.postpones_all_expiry());
+    assert!(!leader.scheduler.reservations.postponed_expiry().covers(b"any key"));
 }
 
 #[test]
-fn a_job_waits_for_a_key_that_the_other_executor_contests_and_gives_up_its_own_contest() {
-    let contested = Arc::<Contested>::default();
+fn a_job_waits_for_a_key_that_the_other_executor_reserves_and_gives_up_its_own_reservation() {
+    let reserved = Arc::<ReservedKeys>::default();
     let mut leader = leader();
     leader.scheduler =
-        Scheduler::beside(Rival { contested: Arc::clone(&contested), executor: ExecutorKind::Solo }, time(0));
+        Scheduler::beside(OtherExecutor { reserved: Arc::clone(&reserved), kind: ExecutorKind::Solo }, time(0));
     let runs = add_counted(&mut leader, |txn, _| {
         txn.put(b"written", Vec::new(), 0)?;
         exists(txn)
@@ -123,17 +126,19 @@ fn a_job_waits_for_a_key_that_the_other_executor_contests_and_gives_up_its_own_c
     leader.run();
     leader.log.set(b"slot:a");
     leader.commit();
-    assert!(!leader.scheduler.contested().is_empty());
+    assert!(!leader.scheduler.reservations.rows().is_empty());
 
-    contested.publish(ExecutorKind::Solo, &BTreeSet::from([b"written"[..].into()]), &ContestedRanges::new());
+    reserve(&reserved, ExecutorKind::Solo, &[b"written"], None);
     for _ in 0..3 {
         leader.scheduler.unpark();
         leader.run();
     }
-    assert!(leader.in_flight.is_empty() && leader.scheduler.has_parked() && leader.scheduler.contested().is_empty());
+    assert!(
+        leader.in_flight.is_empty() && leader.scheduler.has_parked() && leader.scheduler.reservations.rows().is_empty()
+    );
     assert_eq!(runs.get(), 2);
 
-    contested.publish(ExecutorKind::Solo, &BTreeSet::new(), &ContestedRanges::new());
+    reserve(&reserved, ExecutorKind::Solo, &[], None);
     leader.scheduler.unpark();
     assert_eq!(leader.results(), [Some(1)]);
 }

@@ -2,7 +2,6 @@
 
 mod long_runs;
 
-use crate::executor::contested::postponed_expiry;
 use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchStart, Scheduler};
@@ -153,7 +152,7 @@ impl Leader {
             self.run();
             self.commit();
         }
-        assert!(self.scheduler.is_idle() && self.scheduler.contested_ranges().is_empty());
+        assert!(self.scheduler.is_idle() && self.scheduler.reservations.rows().is_empty());
         let result = |(_, outcome)| match outcome {
             JobOutcome::Done { output, .. } => Some(output),
             JobOutcome::Error(_) => None,
@@ -162,8 +161,8 @@ impl Leader {
         self.finished.drain(..).map(result).collect()
     }
 
-    fn contests(&self, key: &[u8]) -> bool {
-        postponed_expiry(self.scheduler.contested_ranges()).covers(key)
+    fn reserves_range_of(&self, key: &[u8]) -> bool {
+        self.scheduler.reservations.rows().iter().flat_map(|row| &row.ranges).any(|ranges| ranges.contains(key))
     }
 }
 
@@ -262,7 +261,7 @@ fn a_listing_outlasts_steady_writes_and_a_short_history() {
         leader.add(list_and_write);
         for _ in 0..10 {
             leader.run();
-            if !leader.contests(key) {
+            if !leader.reserves_range_of(key) {
                 leader.log.set(key);
                 leader.values.store.history().compact(leader.values.store.applied());
             }
@@ -282,20 +281,20 @@ fn no_write_waits_for_the_confirmation_of_a_listing() {
         list(txn)
     });
     leader.run();
-    assert!(leader.finished.is_empty() && !leader.contests(b"slot:a"));
+    assert!(leader.finished.is_empty() && !leader.reserves_range_of(b"slot:a"));
     assert_eq!(leader.results(), [Some(1)]);
 }
 
 #[test]
-fn a_contest_ends_with_its_term() {
+fn a_reservation_ends_with_its_term() {
     let mut leader = Leader::new(2);
     leader.add(list_and_write);
     leader.run();
     leader.log.set(b"slot:a");
     leader.commit();
-    assert!(leader.contests(b"slot:a"));
+    assert!(leader.reserves_range_of(b"slot:a") && leader.scheduler.reservations.postponed_expiry().covers(b"slot:a"));
     leader.scheduler.note_serving(0, &mut leader.finished);
-    assert!(!leader.contests(b"slot:a") && leader.scheduler.contested().is_empty());
+    assert!(!leader.reserves_range_of(b"slot:a") && leader.scheduler.reservations.rows().is_empty());
 }
 
 #[test]
@@ -307,7 +306,7 @@ fn a_listing_does_not_postpone_the_expiry_that_it_waits_for() {
     });
     leader.run();
     leader.commit();
-    assert!(leader.finished.is_empty() && !leader.contests(b"slot:a"));
+    assert!(leader.finished.is_empty() && !leader.reserves_range_of(b"slot:a"));
 }
 
 #[test]

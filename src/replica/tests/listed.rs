@@ -33,7 +33,7 @@ fn a_listing_is_refused_once_the_staged_change_that_it_has_missed_is_applied() {
 }
 
 #[test]
-fn only_the_expiry_of_contested_prefixes_is_postponed() {
+fn only_the_expiry_of_reserved_prefixes_is_postponed() {
     let mut alone = Alone::new(Limits::default());
     alone.lead();
     let term = alone.replica.node().term();

@@ -161,7 +161,7 @@ fn leader() -> Arc<Services> {
         raft,
         executor: unbounded().0,
         solo_executor: unbounded().0,
-        contested: Arc::default(),
+        reserved: Arc::default(),
         values,
         is_embedded: true,
     });

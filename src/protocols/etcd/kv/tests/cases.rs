@@ -155,21 +155,27 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
     node.start(&put("k-first"));
     node.batch();
     let pending = node.start(&delete("k", "l"));
-    let mut was_contested = false;
+    let mut was_reserved = false;
     // After each commit, a further insert is already in the log before the delete can run again.
     for round in 0.. {
         node.batch();
         node.start(&put(&format!("k{round}")));
         node.batch();
         while node.commit().is_some() && node.in_flight.len() > 1 {}
-        was_contested |= node.scheduler.contested_ranges().values().any(|range| range.contains(b"k-direct"));
+        was_reserved |= node
+            .scheduler
+            .reservations
+            .rows()
+            .iter()
+            .flat_map(|row| &row.ranges)
+            .any(|range| range.contains(b"k-direct"));
         if pending.lock().is_some() {
             break;
         }
         assert!(round < 10, "the delete starves");
     }
     node.settle();
-    assert!(was_contested && node.scheduler.contested_ranges().is_empty(), "direct writes wait, but only meanwhile");
+    assert!(was_reserved && node.scheduler.reservations.rows().is_empty(), "direct writes wait, but only meanwhile");
 }
 
 #[test]
@@ -178,14 +184,14 @@ fn a_range_delete_that_keeps_conflicting_postpones_expiry_until_it_has_succeeded
     node.fill(20, b"");
     let _delete = node.start(&delete("k", "l"));
     for number in 0..5 {
-        assert!(!node.scheduler.postpones_all_expiry());
+        assert!(!node.scheduler.reservations.postponed_expiry().covers(b"any key"));
         node.batch();
         node.direct(&[Operation::Delete { key: format!("k{number:05}").as_bytes() }]);
         while node.commit().is_some() {}
     }
-    assert!(node.scheduler.postpones_all_expiry());
+    assert!(node.scheduler.reservations.postponed_expiry().covers(b"any key"));
     node.settle();
-    assert!(!node.scheduler.postpones_all_expiry() && node.values.store.keys() == 0);
+    assert!(!node.scheduler.reservations.postponed_expiry().covers(b"any key") && node.values.store.keys() == 0);
 }
 
 #[test]
@@ -552,7 +558,7 @@ fn a_put_that_inherits_an_ended_lease_does_not_hold_up_the_expiry_that_it_waits_
     for _ in 0..6 {
         node.batch();
         assert!(node.commit().is_some_and(|outcome| !matches!(outcome, Outcome::Written { .. })));
-        assert!(node.scheduler.contested_ranges().is_empty());
+        assert!(node.scheduler.reservations.rows().iter().all(|row| row.ranges.is_none()));
     }
 }
 
