@@ -137,7 +137,8 @@ pub(super) fn run(
         jobs.push(ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work, numbered }));
     }
     let fixed = || Deadline::timeout_ms(Instant::now(), ticket.timeout_ms).frozen();
-    let commands = Commands { jobs, deadline: pipeline.deadline(timeout_ms).unwrap_or_else(fixed) };
+    let deadline = pipeline.deadline(timeout_ms).unwrap_or_else(fixed);
+    let commands = Commands { client: Arc::as_ptr(&pipeline.replies) as u64, jobs, deadline };
     pipeline.piggybacked = piggybacked;
     pipeline.push(slots);
     if let Err(unsent) = attached.executor.send(Message::Commands(commands))

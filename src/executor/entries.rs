@@ -4,12 +4,13 @@ use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::overlay::{OwnedMessage, message_op};
 use crate::keyspace::solo_entry::SoloEntry;
-use crate::replica::event::{Request, Slot};
+use crate::replica::event::{ClientBatch, Request, Slot};
 use crate::replica::permissions::Permissions;
+use crate::replica::reads::EarlyRead;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::record::{
-    self, MAX_OPERATIONS, Op, Operation, RecordLimits, append_op, bind_index, encode_ops_if_valid,
+    self, MAX_OPERATIONS, Op, Operation, RecordLimits, append_op, bind_index, bind_term, encode_ops_if_valid,
 };
 use crate::storage::files::reserved::{LISTED, NEVER};
 use crate::storage::files::summary;
@@ -17,21 +18,38 @@ use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a batch submits to the Raft thread.
+/// The entries and reads that a batch submits to the Raft thread.
 #[derive(Debug, Default)]
 pub(crate) struct BatchEntries {
+    /// The term to which the entries are bound, or 0.
+    pub(crate) term: u64,
     /// One write for each record.
     pub(crate) requests: Vec<Request>,
     pub(crate) records: Vec<u8>,
     /// The groups that wrote nothing, and wait for ReadIndex.
     pub(crate) confirmations: Vec<Slot>,
-    /// See [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed).
+    /// See [`ClientBatch::timed`].
     pub(crate) timed: u64,
     /// Milliseconds until the last deadline of a command.
     pub(crate) timeout_ms: u32,
     /// `Open` if a command relies on there being no users, otherwise `Root`. Permissions of users are checked by
     /// conditions in the entries.
     pub(crate) permissions: Permissions,
+}
+
+impl BatchEntries {
+    /// Returns the writes and the reads for the Raft thread, which sends their outcomes to `client`.
+    pub(crate) fn into_requests<C: Clone>(self, client: C) -> (Option<ClientBatch<C>>, Vec<EarlyRead<C>>) {
+        let BatchEntries { term, requests, mut records, timed, timeout_ms: deadline_ms, permissions: rights, .. } =
+            self;
+        let read = |slot| EarlyRead { client: client.clone(), slot, term, deadline_ms };
+        let reads = self.confirmations.into_iter().map(read).collect();
+        if requests.is_empty() {
+            return (None, reads);
+        }
+        bind_term(&mut records, term);
+        (Some(ClientBatch { client, requests, records, barrier: None, deadline_ms, timed, rights }), reads)
+    }
 }
 
 /// The read set and write set of one group.

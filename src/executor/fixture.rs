@@ -1,15 +1,17 @@
-//! A node for tests and fuzzing: a real store and the real scheduler, without threads. Every entry commits.
+//! A node for tests and fuzzing: a real store and the real executor, without threads. Every entry commits.
 
-use crate::executor::inbox::{ExecutorJob, ReplyTo};
-use crate::executor::job::{Finished, JobOutcome};
-use crate::executor::scheduler::{BatchStart, Scheduler};
-use crate::executor::thread::StoreSource;
+use crate::executor::entries::BatchEntries;
+use crate::executor::inbox::{Commands, ExecutorJob, Message, ReplyTo};
+use crate::executor::job::JobOutcome;
+use crate::executor::scheduler::Scheduler;
+use crate::executor::source::{BatchClock, BatchStart};
+use crate::executor::turn::{ExecutorCore, ExecutorHost};
 use crate::replica::event::{ClientBatch, Request, Slot, TransactionReads};
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::runtime::deadline::Deadline;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::values::Values;
-use crate::service::session::SharedState;
+use crate::service::scripts::long_work::ExecutorKind;
 use crate::storage::files::put_chain::PutChains;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::fixture;
@@ -31,6 +33,38 @@ pub(crate) fn deadline_at(ms: u64) -> Deadline {
     Deadline::fixed(time(ms))
 }
 
+/// A host whose clock stands still.
+#[derive(Default)]
+pub(crate) struct StillHost {
+    pub(crate) is_batch_long: bool,
+    pub(crate) start: Option<BatchStart>,
+    pub(crate) submitted: Vec<BatchEntries>,
+}
+
+impl BatchClock for StillHost {
+    fn now(&self) -> Instant {
+        time(0)
+    }
+
+    fn is_batch_long(&self) -> bool {
+        self.is_batch_long
+    }
+}
+
+impl ExecutorHost for StillHost {
+    fn serving(&self) -> u64 {
+        TERM
+    }
+
+    fn begin_batch(&mut self) -> Option<BatchStart> {
+        self.start
+    }
+
+    fn submit(&mut self, entries: BatchEntries) {
+        self.submitted.push(entries);
+    }
+}
+
 pub(crate) struct Node {
     pub(crate) storage: OpenedStorage,
     pub(crate) values: Values,
@@ -38,8 +72,8 @@ pub(crate) struct Node {
     pub(crate) level: u32,
     /// See [`BatchStart::expired_at`].
     pub(crate) expired_at: u64,
-    shared: SharedState,
-    pub(crate) scheduler: Scheduler<ExecutorJob>,
+    core: ExecutorCore,
+    clients: u64,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     pub(crate) in_flight: VecDeque<(Slot, Option<Vec<u8>>)>,
     pub(crate) redis_replies: Vec<Reply<'static>>,
@@ -49,13 +83,14 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn on(storage: OpenedStorage) -> Node {
+        let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
         Node {
-            values: Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}"))),
+            core: ExecutorCore::new(ExecutorKind::Solo, Arc::default(), values.clone(), Arc::default(), time(0)),
+            values,
             storage,
             level: 2,
             expired_at: 0,
-            shared: SharedState::default(),
-            scheduler: Scheduler::new(time(0)),
+            clients: 0,
             in_flight: VecDeque::new(),
             redis_replies: Vec::new(),
             chains: PutChains::default(),
@@ -74,25 +109,24 @@ impl Node {
         self.applied()
     }
 
-    /// Runs one batch, which never runs out of time. Returns whether any job ran.
+    pub(crate) fn scheduler(&self) -> &Scheduler<ExecutorJob> {
+        &self.core.scheduler
+    }
+
+    /// Queues the jobs of a new client.
+    pub(crate) fn add(&mut self, jobs: Vec<ExecutorJob>) {
+        self.clients += 1;
+        let commands = Commands { client: self.clients, jobs, deadline: deadline_at(u64::MAX) };
+        self.turn(Some(Message::Commands(commands)), None);
+    }
+
+    /// Runs one batch. Returns whether any job ran.
     pub(crate) fn batch(&mut self) -> bool {
-        let start = BatchStart {
-            term: TERM,
-            applied: self.applied(),
-            level: self.level,
-            expired_at: self.expired_at,
-            ..BatchStart::default()
-        };
-        let mut source =
-            StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600), long_after: None };
-        let mut finished = Vec::new();
-        let entries = self.scheduler.run(&mut source, start, &self.shared, &mut finished);
-        self.finish(finished);
-        let Some(entries) = entries else { return false };
-        let records = record::split(&entries.records).map(|bytes| Some(bytes.to_vec()));
-        self.in_flight.extend(entries.requests.iter().map(Request::slot).zip(records));
-        self.in_flight.extend(entries.confirmations.iter().map(|slot| (*slot, None)));
-        true
+        let Node { level, expired_at, .. } = *self;
+        self.turn(
+            None,
+            Some(BatchStart { term: TERM, applied: self.applied(), level, expired_at, ..Default::default() }),
+        )
     }
 
     /// Applies or confirms the oldest group in flight.
@@ -102,15 +136,13 @@ impl Node {
             Some(bytes) => self.apply(&bytes),
             None => Outcome::Proceed,
         };
-        let mut finished = Vec::new();
-        self.scheduler.answered(slot, &outcome, &mut finished);
-        self.finish(finished);
+        self.turn(Some(Message::Answered(vec![(slot, outcome.clone())])), None);
         Some(outcome)
     }
 
     pub(crate) fn settle(&mut self) {
         while self.batch() | self.commit().is_some() {}
-        assert!(self.scheduler.is_idle());
+        assert!(self.scheduler().is_idle());
     }
 
     /// Does what the Raft thread does with a batch of a client or of an executor thread, and returns the outcomes.
@@ -153,13 +185,22 @@ impl Node {
         Outcome::Transacted(Box::new(transacted))
     }
 
-    fn finish(&mut self, finished: Finished<ExecutorJob>) {
-        for (job, outcome) in finished {
+    /// Takes a turn, which runs a batch only if it has a `start`. Returns whether any job ran.
+    fn turn(&mut self, message: Option<Message>, start: Option<BatchStart>) -> bool {
+        let mut host = StillHost { start, ..StillHost::default() };
+        let end = self.core.turn(message, &mut host).expect("nothing stops the executor");
+        for entries in host.submitted {
+            let records = record::split(&entries.records).map(|bytes| Some(bytes.to_vec()));
+            self.in_flight.extend(entries.requests.iter().map(Request::slot).zip(records));
+            self.in_flight.extend(entries.confirmations.iter().map(|slot| (*slot, None)));
+        }
+        for (job, outcome) in end.finished {
             let JobOutcome::Done { output, version, .. } = outcome else { panic!("{job:?} ends with {outcome:?}") };
             match job {
                 ExecutorJob::Solo(job) => job.finish(Ok(version)),
                 ExecutorJob::Client(_) => self.redis_replies.push(output),
             }
         }
+        end.wait == Some(Duration::ZERO)
     }
 }

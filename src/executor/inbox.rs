@@ -1,6 +1,6 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
-use crate::executor::job::Job;
+use crate::executor::job::{Job, JobOutcome};
 use crate::executor::numbered::NumberedRequest;
 use crate::executor::solo::SoloJob;
 use crate::keyspace::command::{Call, KeySpec};
@@ -14,16 +14,17 @@ use crate::runtime::deadline::Deadline;
 use crate::runtime::mailbox::Sender;
 use crate::service::budgets::excess::UNSENT_BYTES_MAX;
 use crate::service::cluster::clock::machine_time;
-use crate::service::fault::Fault;
+use crate::service::cluster::node_view::NodeView;
+use crate::service::fault::{Fault, FaultKind};
 use crate::service::replies::chunks::REPLY_CHUNK_BYTES;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
-use crate::service::replies::slots::Wait;
+use crate::service::replies::slots::{Wait, WrittenEntry, fault};
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 /// What the executor runs for a client.
@@ -53,6 +54,28 @@ pub(crate) struct ClientJob {
     pub(crate) work: ClientWork,
     /// If its entry must name it: its number, and the format of its reply.
     pub(crate) numbered: Option<(NumberedRequest, ReplyFormat)>,
+}
+
+impl ClientJob {
+    /// Returns the job's slot, its reply, and the entry that the job has written.
+    pub(crate) fn reply(
+        &self,
+        outcome: JobOutcome<Reply<'static>>,
+        cluster: &dyn NodeView,
+    ) -> (Slot, Reply<'static>, Option<WrittenEntry>) {
+        let fault = match outcome {
+            JobOutcome::Done { mut output, version, is_shared, .. } => {
+                output.resolve_version(version);
+                return (self.slot, output, (version > 0).then_some(WrittenEntry { index: version, is_shared }));
+            }
+            JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden { .. }, .. }) => {
+                self.origin.principal.denial_for(fault)
+            }
+            JobOutcome::Error(fault) => fault,
+            JobOutcome::Failed(outcome) => fault(&outcome, true, cluster),
+        };
+        (self.slot, fault.into(), None)
+    }
 }
 
 impl Job for ClientJob {
@@ -138,16 +161,6 @@ pub(crate) enum ExecutorJob {
     Solo(SoloJob),
 }
 
-impl ExecutorJob {
-    /// Returns the number of its client. The jobs of one client keep their order.
-    pub(crate) fn client(&self) -> u64 {
-        match self {
-            ExecutorJob::Client(job) => Arc::as_ptr(&job.origin.replies) as u64,
-            ExecutorJob::Solo(job) => job.client,
-        }
-    }
-}
-
 impl Job for ExecutorJob {
     type Output = Reply<'static>;
 
@@ -230,7 +243,9 @@ impl Job for ExecutorJob {
 
 /// Sends a solo job to the executor, or finishes it if that has stopped.
 pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Instant) {
-    let commands = Commands { jobs: vec![ExecutorJob::Solo(job)], deadline: Deadline::fixed(deadline) };
+    static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
+    let client = NEXT_CLIENT.fetch_add(1, Relaxed);
+    let commands = Commands { client, jobs: vec![ExecutorJob::Solo(job)], deadline: Deadline::fixed(deadline) };
     if let Err(unsent) = executor.send(Message::Commands(commands))
         && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
         && let Some(ExecutorJob::Solo(job)) = jobs.pop()
@@ -242,6 +257,8 @@ pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: In
 /// Commands of one client, in their order.
 #[derive(Debug)]
 pub struct Commands {
+    /// Identifies the client within one executor.
+    pub(crate) client: u64,
     pub(crate) jobs: Vec<ExecutorJob>,
     pub(crate) deadline: Deadline,
 }

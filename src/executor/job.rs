@@ -6,7 +6,9 @@ use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::deadline::Deadline;
+use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::Fault;
+use crate::service::replies::slots::fault;
 use crate::service::scripts::running_script::Killers;
 
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
@@ -129,6 +131,17 @@ pub(crate) enum JobOutcome<O> {
     Error(Fault),
     /// The job could not be completed: `Busy`, `NotLeader` or `Unknown`.
     Failed(Outcome),
+}
+
+impl<O> JobOutcome<O> {
+    /// Returns the index of the job's entry, which is 0 if the job needed no entry.
+    pub(crate) fn into_result(self, cluster: &dyn NodeView) -> Result<u64, Fault> {
+        match self {
+            JobOutcome::Done { version, .. } => Ok(version),
+            JobOutcome::Error(fault) => Err(fault),
+            JobOutcome::Failed(outcome) => Err(fault(&outcome, true, cluster)),
+        }
+    }
 }
 
 /// Finished jobs, in order.

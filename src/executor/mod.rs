@@ -18,6 +18,7 @@
 //! | `entries` | turns groups into records |
 //! | `numbered` | which replies to forwarded requests the entries record |
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
+//! | `turn`, `source` | the steps of an executor's turn, and the store as a batch sees it; no threads or clocks |
 //! | `inbox`, `thread` | an executor thread and its messages |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
 //! | `past_state` | validates a long run without writes against the state that it has read |
@@ -37,7 +38,9 @@ pub(crate) mod reservations;
 pub(crate) mod reserved_keys;
 pub(crate) mod scheduler;
 pub(crate) mod solo;
+pub(crate) mod source;
 pub(crate) mod thread;
+pub(crate) mod turn;
 
 #[cfg(test)]
 mod tests;

@@ -8,13 +8,13 @@ use crate::executor::past_state::has_read_one_state;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
+use crate::executor::source::{BatchSource, BatchStart};
 use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
-use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage};
+use crate::keyspace::overlay::{Base, Overlay, OwnedMessage};
 use crate::keyspace::txn::Stop;
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
-use crate::replica::time::LeaderTimeSample;
 use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
@@ -40,35 +40,6 @@ const LISTING_WAITS_MAX: u32 = 1;
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
 const UNKNOWN: &str = "the timeout expired after the result had entered the log; it may still take effect";
-
-/// The store as one batch sees it.
-pub(crate) trait BatchSource: KeySource {
-    /// Whether the batch has used up its time.
-    fn is_late(&self) -> bool;
-
-    /// Returns for how long the batch has run, if that is long.
-    fn long_run_time(&self) -> Option<Duration> {
-        None
-    }
-
-    /// Checks, against one state, that these keys have these versions, that no absent key was removed after
-    /// `absent_since`, and, if `is_open`, that no user exists.
-    fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool;
-}
-
-/// The node's state before the first lookup of a batch.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct BatchStart {
-    /// The term in which this node serves. With 0 there is no ReadIndex, so a group without writes needs an entry of
-    /// conditions only.
-    pub(crate) term: u64,
-    pub(crate) applied: u64,
-    pub(crate) time: LeaderTimeSample,
-    /// See [`Base::expired_at`].
-    pub(crate) expired_at: u64,
-    /// The feature level, read after `term`.
-    pub(crate) level: u32,
-}
 
 /// The messages of a command that committed after its timeout.
 #[derive(Debug, PartialEq, Eq)]
@@ -440,7 +411,8 @@ impl<J: Job> Scheduler<J> {
         if let Some(run_time) = long_run_time {
             self.restart_timeouts(&ran, run_time);
         }
-        let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
+        let mut entries =
+            BatchEntries { term: start.term, timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
         let groups = into_groups(ran, &cells);
         let mut failed = Vec::new();
         for GroupDraft { commands, mut footprint } in groups.into_values() {

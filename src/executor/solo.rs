@@ -8,7 +8,6 @@ use crate::service::users::caller::Principal;
 use crate::storage::files::origin::RequestId;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The work of a solo job.
 pub(crate) trait SoloProcedure: Send + Sync {
@@ -31,8 +30,6 @@ pub(crate) trait SoloProcedure: Send + Sync {
 }
 
 pub(crate) struct SoloJob {
-    /// Its client number in the scheduler. It is odd, and those of pipelines are even.
-    pub(super) client: u64,
     pub(super) principal: Arc<Principal>,
     /// It runs only in this term.
     pub(super) term: u64,
@@ -48,9 +45,8 @@ impl SoloJob {
         term: u64,
         id: Option<RequestId>,
     ) -> SoloJob {
-        static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
         let numbered = id.map(|id| NumberedBatch::new(id, [true]).request(id.number));
-        SoloJob { client: NEXT_CLIENT.fetch_add(2, Relaxed), principal, term, numbered, procedure }
+        SoloJob { principal, term, numbered, procedure }
     }
 
     /// See [`SoloProcedure::finish`].

@@ -22,7 +22,8 @@ use crate::connection::client::{Host, MemberServices};
 use crate::dispatch::node::{Attached, Backups, NodeContext};
 use crate::error::Result;
 use crate::executor::inbox::{Message, RaftInbox};
-use crate::executor::thread::Executor;
+use crate::executor::thread::ExecutorThread;
+use crate::executor::turn::ExecutorCore;
 use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
 use crate::frontend::monitor::{Monitor, MonitoredNode};
@@ -54,6 +55,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 pub(crate) use crate::protocols::etcd::EtcdMetrics;
 pub(crate) use messenger::Messenger;
@@ -238,24 +240,30 @@ impl Frontend {
             is_embedded,
         };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        let new_executor = |kind, answers, inbox| Executor {
-            kind,
-            answers,
-            inbox,
-            raft: raft.clone(),
-            values: values.clone(),
-            reserved: Arc::clone(&reserved),
-            shared: Arc::clone(&node.shared),
-            outlet: Arc::clone(&node.outlet),
-        };
-        let executor = new_executor(ExecutorKind::Commands, answers, inbox);
-        let run = move || {
-            allocator::favour_speed();
-            executor.run();
-        };
-        self.threads.push(spawn("executor", run)?);
-        let solo_executor = new_executor(ExecutorKind::Solo, solo_answers, solo_inbox);
-        self.threads.push(spawn("etcd-executor", move || solo_executor.run())?);
+        for (name, kind, answers, inbox) in [
+            ("executor", ExecutorKind::Commands, answers, inbox),
+            ("etcd-executor", ExecutorKind::Solo, solo_answers, solo_inbox),
+        ] {
+            let shared = Arc::clone(&node.shared);
+            let outlet = Arc::clone(&node.outlet);
+            let streamer = shared.streamer(&values, &outlet.memory.output);
+            let core = ExecutorCore::new(kind, shared, values.clone(), Arc::clone(&reserved), Instant::now());
+            let thread = ExecutorThread {
+                answers,
+                raft: raft.clone(),
+                values: values.clone(),
+                outlet,
+                streamer,
+                long_after: None,
+            };
+            let run = move || {
+                if matches!(kind, ExecutorKind::Commands) {
+                    allocator::favour_speed();
+                }
+                thread.run(core, &inbox);
+            };
+            self.threads.push(spawn(name, run)?);
+        }
         Ok(())
     }
 

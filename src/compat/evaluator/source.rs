@@ -1,7 +1,7 @@
 //! The caller's store, as the scheduler reads it.
 
 use crate::compat::evaluator::update::State;
-use crate::executor::scheduler::BatchSource;
+use crate::executor::source::BatchSource;
 use crate::keyspace::overlay;
 use crate::keyspace::txn::{EntryValue, KeyEntry, Stop};
 use crate::service::fault::Fault;

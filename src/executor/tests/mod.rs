@@ -2,11 +2,11 @@
 
 mod long_runs;
 
-use crate::executor::fixture::{deadline_at, time};
+use crate::executor::fixture::{StillHost, deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
-use crate::executor::scheduler::{BatchStart, Scheduler};
-use crate::executor::thread::StoreSource;
-use crate::keyspace::cpu_budget::CpuBudget;
+use crate::executor::scheduler::Scheduler;
+use crate::executor::source::BatchStart;
+use crate::executor::source::StoreSource;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{Request, Slot};
 use crate::replica::listed::void_if_stale;
@@ -23,7 +23,7 @@ use crate::storage::recovery::OpenedStorage;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const NOW: u64 = 100;
 
@@ -125,9 +125,8 @@ impl Leader {
 
     /// Runs batches until every transaction waits.
     fn run(&mut self) {
-        let long_after = self.has_long_runs.then(|| CpuBudget::new(Duration::ZERO));
-        let mut source =
-            StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600), long_after };
+        let clock = &StillHost { is_batch_long: self.has_long_runs, ..StillHost::default() };
+        let mut source = StoreSource { values: &self.values, began: time(0), clock };
         let shared = SharedState::default();
         loop {
             let applied = self.values.store.applied();

@@ -2,7 +2,8 @@
 
 use crate::executor::fixture::{deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
-use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
+use crate::executor::scheduler::Scheduler;
+use crate::executor::source::{BatchSource, BatchStart};
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::KeySource;

@@ -13,7 +13,8 @@ use apexkv::dispatch::request::Action;
 use apexkv::executor::entries::BatchEntries;
 use apexkv::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use apexkv::executor::numbered::NumberedRequest;
-use apexkv::executor::scheduler::{BatchSource, BatchStart, Scheduler};
+use apexkv::executor::scheduler::Scheduler;
+use apexkv::executor::source::{BatchSource, BatchStart};
 use apexkv::keyspace::args::Args;
 use apexkv::keyspace::blind::{BlindProposal, BlindView};
 use apexkv::keyspace::command::{Call, flags};
@@ -431,8 +432,15 @@ impl World {
         let entries = scheduler.run(&mut source, start, shared, finished);
         process.pipelines.fences = std::mem::take(&mut *shared.fences.lock());
         let Some(entries) = entries else { return false };
-        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } =
-            entries;
+        let BatchEntries {
+            requests,
+            mut records,
+            confirmations,
+            timed,
+            timeout_ms: deadline_ms,
+            permissions: rights,
+            ..
+        } = entries;
         let incarnation = process.incarnation;
         if !requests.is_empty() {
             bind_term(&mut records, term);

@@ -1,7 +1,8 @@
 //! SCRIPT KILL succeeds only if the script can never run again.
 
 use super::*;
-use crate::executor::thread::StoreSource;
+use crate::executor::fixture::StillHost;
+use crate::executor::source::StoreSource;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::LONG_WORK;
 use crate::service::scripts::running_script::PendingKill;
@@ -59,7 +60,7 @@ impl Job for KilledScript {
 fn is_confirmed(numbered: Option<NumberedRequest>, outcomes: &[Outcome]) -> bool {
     let storage = fixture::open_with(1 << 20);
     let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-    let mut node = StoreSource { values: &values, began: Instant::now(), long_after: None };
+    let mut node = StoreSource { values: &values, began: time(0), clock: &StillHost::default() };
     let shared = SharedState::default();
     let start = BatchStart { term: TERM, level: 3, ..BatchStart::default() };
     let is_numbered = numbered.is_some();

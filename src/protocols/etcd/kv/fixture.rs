@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::executor::fixture::Node as ExecutorNode;
-use crate::executor::fixture::deadline_at;
 use crate::executor::inbox;
-use crate::executor::job::ScheduledJob;
 use crate::protocols::etcd::messages::ResponseHeader;
 use crate::runtime::mailbox;
 use crate::service::budgets::memory::Share;
@@ -74,9 +72,7 @@ impl Node {
             *filled.lock() = done.ok()
         });
         let Some(inbox::Message::Commands(commands)) = receiver.try_iter().next() else { panic!("no job was sent") };
-        for job in commands.jobs {
-            self.scheduler.add(job.client(), ScheduledJob::new(job, deadline_at(u64::MAX)));
-        }
+        self.add(commands.jobs);
         pending
     }
 

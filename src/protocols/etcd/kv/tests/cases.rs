@@ -163,7 +163,7 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
         node.batch();
         while node.commit().is_some() && node.in_flight.len() > 1 {}
         was_reserved |= node
-            .scheduler
+            .scheduler()
             .reservations
             .rows()
             .iter()
@@ -175,7 +175,7 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
         assert!(round < 10, "the delete starves");
     }
     node.settle();
-    assert!(was_reserved && node.scheduler.reservations.rows().is_empty(), "direct writes wait, but only meanwhile");
+    assert!(was_reserved && node.scheduler().reservations.rows().is_empty(), "direct writes wait, but only meanwhile");
 }
 
 #[test]
@@ -184,14 +184,14 @@ fn a_range_delete_that_keeps_conflicting_postpones_expiry_until_it_has_succeeded
     node.fill(20, b"");
     let _delete = node.start(&delete("k", "l"));
     for number in 0..5 {
-        assert!(!node.scheduler.reservations.postponed_expiry().covers(b"any key"));
+        assert!(!node.scheduler().reservations.postponed_expiry().covers(b"any key"));
         node.batch();
         node.direct(&[Operation::Delete { key: format!("k{number:05}").as_bytes() }]);
         while node.commit().is_some() {}
     }
-    assert!(node.scheduler.reservations.postponed_expiry().covers(b"any key"));
+    assert!(node.scheduler().reservations.postponed_expiry().covers(b"any key"));
     node.settle();
-    assert!(!node.scheduler.reservations.postponed_expiry().covers(b"any key") && node.values.store.keys() == 0);
+    assert!(!node.scheduler().reservations.postponed_expiry().covers(b"any key") && node.values.store.keys() == 0);
 }
 
 #[test]
@@ -558,7 +558,7 @@ fn a_put_that_inherits_an_ended_lease_does_not_hold_up_the_expiry_that_it_waits_
     for _ in 0..6 {
         node.batch();
         assert!(node.commit().is_some_and(|outcome| !matches!(outcome, Outcome::Written { .. })));
-        assert!(node.scheduler.reservations.rows().iter().all(|row| row.ranges.is_none()));
+        assert!(node.scheduler().reservations.rows().iter().all(|row| row.ranges.is_none()));
     }
 }
 

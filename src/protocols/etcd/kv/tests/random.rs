@@ -261,7 +261,7 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
             }
             assert!(step < 10_000, "calls are stuck");
         }
-        assert!(pair.node.scheduler.is_idle() && !pair.node.output.is_above(usize::MAX), "nothing stays reserved");
+        assert!(pair.node.scheduler().is_idle() && !pair.node.output.is_above(usize::MAX), "nothing stays reserved");
     }
     assert!(conflicts > 0 && answered > 500, "{conflicts} conflicts in {answered} writes");
 }

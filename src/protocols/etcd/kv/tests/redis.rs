@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::commands;
-use crate::executor::fixture::deadline_at;
 use crate::executor::inbox::{ClientJob, ClientWork, ExecutorJob, JobOrigin};
-use crate::executor::job::ScheduledJob;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::protocols::etcd::kv::fixture::TERM;
@@ -30,7 +28,7 @@ impl Node {
             may_restart: false,
         });
         let job = ExecutorJob::Client(ClientJob { origin, slot: 0, work: ClientWork::Call(call), numbered: None });
-        self.scheduler.add(job.client(), ScheduledJob::new(job, deadline_at(u64::MAX)));
+        self.add(vec![job]);
     }
 
     fn redis(&mut self, line: &str) -> String {
