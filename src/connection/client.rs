@@ -9,7 +9,8 @@ use crate::dispatch::route::dispatch;
 use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
 use crate::forward::outbound::Outbound;
-use crate::keyspace::command::flags::{LONG, TAKES};
+use crate::forward::verdict::{RequestKind, Verdict};
+use crate::keyspace::command::flags::TAKES;
 use crate::service::budgets::input_budget::may_forward;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::BULK_BYTES;
@@ -392,8 +393,7 @@ impl ConnectedClient {
         }
         self.is_turned_away |= self.is_withdrawn();
         let is_congested = self.history.is_congested && matches!(self.host.route(), Route::Link(..));
-        let fault = if is_resend && first.has(LONG) {
-            // It takes several entries, of which some may have committed.
+        let fault = if is_resend && RequestKind::of(first, false).verdict_if_repeatable(false) == Verdict::Unknown {
             Fault::new(FaultKind::Unknown, "")
         } else if is_congested {
             Fault::overload(CONGESTED)

@@ -7,8 +7,9 @@ use crate::dispatch::write::reply_by_result;
 use crate::forward::forwarder::Forwarder;
 use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES};
 use crate::forward::inquiry::Inquiry;
-use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
-use crate::forward::outcomes::{Fate, Knowledge};
+use crate::forward::outbound::{DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
+use crate::forward::outcomes::Fate;
+use crate::forward::verdict::{BatchEnd, BatchStatus, RequestKind, Verdict, count_final};
 use crate::keyspace::command::flags::{BLIND, LONG, PUBLISH};
 use crate::replica::event::Slot as SlotId;
 use crate::runtime::deadline::Deadline;
@@ -50,7 +51,7 @@ pub(crate) struct BatchHistory {
     pub(crate) has_gap: bool,
     /// Set while the leader returns parts of batches. Sending the whole rest each time would be quadratic.
     requests_max: Option<usize>,
-    /// The last batch ended as [`BatchEnd::Congested`], or this node had no memory to send it.
+    /// The last batch was congested or withdrawn, or this node had no memory to send the batch.
     pub(crate) is_congested: bool,
     /// The moving average of its batches' latency.
     pub(crate) latency: Duration,
@@ -185,27 +186,14 @@ impl ForwardedBatch {
         let mut deposed_since = None;
         let mut granted_at = self.sent;
         let mut log_poll = LOG_POLL_MIN;
-        let mut state = loop {
+        let mut may_still_run = false;
+        let state = loop {
             let mut state = replies.state.lock();
             if let Some(progress) = state.progress {
                 pipeline.note_progress(progress);
             }
             if state.is_complete {
                 break state;
-            }
-            // The log is of no use once the client has a part of a reply, or if only reads are left.
-            let asks_log = !state.is_streaming && replies.requests[state.next..].iter().any(Request::writes);
-            let knowledge = state.inquiry.as_ref().filter(|_| asks_log).map(Inquiry::knowledge);
-            // A node that stops applies nothing any more.
-            let awaits_log = knowledge == Some(Knowledge::Partial) && !pipeline.node.is_stopping.load(Relaxed);
-            match state.end {
-                Some(BatchEnd::Broken) if awaits_log => {}
-                Some(_) => break state,
-                None if knowledge == Some(Knowledge::Complete) && !may_use_feed(self.message_path, pipeline) => {
-                    state.end = Some(BatchEnd::Broken);
-                    break state;
-                }
-                None => {}
             }
             if state.end.is_none() && state.consumed >= CREDIT_BYTES / 2 {
                 drop(state);
@@ -225,21 +213,30 @@ impl ForwardedBatch {
             } else {
                 None
             };
-            let is_abandoned = deposed_since
+            let is_silent = deposed_since
                 .is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
             let left = if state.end.is_none() {
                 self.time_left_at_leader(pipeline, state.progress.unwrap_or(self.sent).max(granted_at))
             } else {
                 pipeline.time_left(self.timeout_ms)
             };
-            if left.is_zero() || is_abandoned && !state.is_streaming && !awaits_log {
-                state.end =
-                    Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });
+            let mut status = BatchStatus {
+                end: state.end.or((is_silent && !state.is_streaming).then_some(BatchEnd::Broken)),
+                follows_log: state.inquiry.is_some() && !pipeline.node.is_stopping.load(Relaxed),
+                has_partial_reply: state.is_streaming,
+                has_time: !left.is_zero(),
+            };
+            state.may_use_feed = may_use_feed(self.message_path, pipeline);
+            if !replies.must_wait(&state, status) {
+                status.end = Some(*state.end.get_or_insert_with(|| self.link.give_up(self.id)));
+                // The entries that have decided the fates may have changed the path of messages.
+                state.may_use_feed = may_use_feed(self.message_path, pipeline);
+                may_still_run = replies.give_up(&mut state, status, &pipeline.node.shared, pipeline.node.level())?;
                 break state;
             }
             state.waiter = Some(std::thread::current());
             drop(state);
-            if awaits_log && !self.link.is_open() {
+            if status.follows_log && !self.link.is_open() {
                 forwarder.ask_for_fence(replies.term);
                 std::thread::park_timeout(left.min(log_poll));
                 log_poll = POLL_INTERVAL.min(log_poll * 5 / 4);
@@ -247,11 +244,6 @@ impl ForwardedBatch {
                 std::thread::park_timeout(left.min(POLL_INTERVAL));
             }
         };
-        let mut may_still_run = false;
-        if !state.is_complete {
-            state.may_use_feed = may_use_feed(self.message_path, pipeline);
-            may_still_run = replies.give_up(&mut state, &pipeline.node.shared, pipeline.node.level())?;
-        }
         let rest = replies.requests[state.answered..].to_vec();
         if let Some(answered) = state.progress {
             pipeline.note_progress(answered);
@@ -264,7 +256,7 @@ impl ForwardedBatch {
             history.requests_max = Some(2 * state.answered);
         }
         history.is_resend = !rest.is_empty();
-        history.is_congested = state.end == Some(BatchEnd::Congested);
+        history.is_congested = matches!(state.end, Some(BatchEnd::Congested | BatchEnd::Withdrawn));
         Ok(rest)
     }
 }
@@ -297,7 +289,7 @@ struct ReplyProgress {
     received: u64,
     /// Set for a numbered batch, until it has ended.
     inquiry: Option<Inquiry>,
-    /// Set when it is given up: see [`may_use_feed`].
+    /// The last result of [`may_use_feed`].
     may_use_feed: bool,
     /// The bytes of that reply, or of its envelope, that have arrived but were not passed to the client yet.
     partial: Vec<u8>,
@@ -329,11 +321,6 @@ impl ReplyProgress {
             self.partial.clear();
         }
         head.len()
-    }
-
-    /// Returns what the log shows of the requests that the link has not answered; nothing if they are not numbered.
-    fn take_fates(&mut self) -> Vec<Fate> {
-        self.inquiry.take().map_or(Vec::new(), Inquiry::into_fates)
     }
 
     fn wake_waiter(&mut self) {
@@ -392,33 +379,59 @@ impl BatchReplies {
         part.len()
     }
 
-    /// Ends a batch whose remaining replies will not arrive, and returns whether any request may still run. It answers
-    /// the requests up to the last one that has run, or that may have had an effect. A read before that gets an error
-    /// if the log lacks its reply, because it could see the later write if it were resent.
-    fn give_up(&self, state: &mut ReplyProgress, shared: &SharedState, level: u32) -> Result<bool, Closed> {
-        if state.is_streaming || state.end == Some(BatchEnd::Evicted) {
+    /// Returns the positions of the forwarded requests from `next` on.
+    fn forwarded_from(&self, next: usize) -> impl Iterator<Item = usize> {
+        (next..self.requests.len()).filter(|at| self.requests[*at].done().is_none())
+    }
+
+    /// Returns the verdicts on the requests that the link has not answered. A batch without numbers has no `fates`.
+    fn verdicts<'a>(
+        &self,
+        state: &ReplyProgress,
+        status: BatchStatus,
+        mut fates: impl Iterator<Item = &'a Fate>,
+    ) -> impl Iterator<Item = Verdict> {
+        let kinds = self.forwarded_from(state.next).map(|at| RequestKind::of(&self.requests[at], state.may_use_feed));
+        kinds.map(move |kind| status.verdict(kind, fates.next().unwrap_or(&Fate::Open)))
+    }
+
+    fn must_wait(&self, state: &ReplyProgress, status: BatchStatus) -> bool {
+        let waits = |verdict| verdict == Verdict::Wait;
+        match &state.inquiry {
+            Some(inquiry) => inquiry.with_fates(|fates| self.verdicts(state, status, fates).any(waits)),
+            None => self.verdicts(state, status, std::iter::empty()).any(waits),
+        }
+    }
+
+    /// Ends a batch whose remaining replies will not arrive, and answers the requests that cannot be resent. Returns
+    /// whether any request may still run.
+    fn give_up(
+        &self,
+        state: &mut ReplyProgress,
+        status: BatchStatus,
+        shared: &SharedState,
+        level: u32,
+    ) -> Result<bool, Closed> {
+        let fates = state.inquiry.take().map_or(Vec::new(), Inquiry::into_fates);
+        let status = BatchStatus { follows_log: false, ..status };
+        let mut verdicts: Vec<Verdict> = self.verdicts(state, status, fates.iter()).collect();
+        if verdicts.contains(&Verdict::Close) {
             self.queue.evict(format_args!("the leader did not send all of its replies"));
             return Err(Closed);
         }
+        verdicts.truncate(count_final(&verdicts));
         let mut out = Encoded::default();
         let mut may_still_run = false;
-        let mut logged = state.take_fates().into_iter();
-        let unanswered = if state.end == Some(BatchEnd::Broken) { state.next..self.requests.len() } else { 0..0 };
-        for at in unanswered.filter(|at| self.requests[*at].done().is_none()) {
-            let request = &self.requests[at];
-            let fate = match logged.next() {
-                // A message in the feed has no entry.
-                Some(Fate::NotExecuted) if request.has(PUBLISH) && state.may_use_feed => Fate::Open,
-                fate => fate.unwrap_or(Fate::Open),
-            };
-            match fate {
-                Fate::NotExecuted => continue,
-                Fate::Open | Fate::ReplyOmitted if !request.writes() => continue,
-                Fate::Open => may_still_run = true,
-                _ => state.progress = Some(Instant::now()),
+        let mut fates = fates.into_iter();
+        for (at, verdict) in self.forwarded_from(state.next).zip(verdicts) {
+            let fate = fates.next().unwrap_or(Fate::Open);
+            match verdict {
+                Verdict::Unknown if fate != Fate::ReplyOmitted => may_still_run = true,
+                Verdict::Unknown | Verdict::Reply => state.progress = Some(Instant::now()),
+                _ => continue,
             }
             self.answer_until(state, at, &mut out);
-            answer_by_fate(request, fate, shared, level, &mut out);
+            answer_by_fate(&self.requests[at], fate, shared, level, &mut out);
             state.answered = at + 1;
         }
         self.queue.with(|slots| slots.fill(self.slot, out));
@@ -443,7 +456,7 @@ fn may_use_feed(path_before: Option<MessagePath>, pipeline: &Pipeline) -> bool {
 }
 
 /// Answers a request that has run, or may have.
-fn answer_by_fate(request: &Request<'_>, fate: Fate, shared: &SharedState, level: u32, out: &mut Encoded) {
+pub(crate) fn answer_by_fate(request: &Request<'_>, fate: Fate, shared: &SharedState, level: u32, out: &mut Encoded) {
     let reply = match fate {
         Fate::Replied { index, status, bytes } => {
             out.bytes.extend_from_slice(&bytes);

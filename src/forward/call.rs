@@ -8,8 +8,9 @@
 use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
 use crate::forward::inquiry::Inquiry;
 use crate::forward::link::Reserved;
-use crate::forward::outbound::{BatchEnd, DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
-use crate::forward::outcomes::{Fate, Knowledge};
+use crate::forward::outbound::{DEPOSED_TIMEOUT, Outbound, Recipient, leader_timeout_ms};
+use crate::forward::outcomes::Fate;
+use crate::forward::verdict::BatchEnd;
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::budgets::memory::Reservation;
@@ -76,12 +77,7 @@ pub(crate) enum CallEnd {
     Replied(ReplySummary, Vec<u8>, Reservation),
     /// Its reply has begun, and is too long to collect. The call has become its [`ReplyChunks`].
     Streaming(ReplySummary),
-    /// It had no effect.
-    NotExecuted,
-    /// It had no effect, because the leader had no memory for it.
-    Congested,
-    /// It may have run, and its reply will not come.
-    Lost,
+    Unanswered(BatchEnd),
 }
 
 /// The encoded request of a call.
@@ -100,7 +96,7 @@ pub(crate) struct ForwardedCall {
     id: u64,
     link: Arc<Outbound>,
     reply: Arc<CallReply>,
-    /// Set for a numbered call, until its fate is taken.
+    /// Set for a numbered call.
     inquiry: Option<Inquiry>,
     /// When a leader of a later term was first known.
     deposed_since: Option<Instant>,
@@ -152,15 +148,14 @@ impl ForwardedCall {
         self.inquiry.is_some()
     }
 
-    /// Returns the fate of a numbered call, once, as soon as the log shows it. Until then it must be called repeatedly.
-    pub(crate) fn poll_log(&mut self, ask_for_fence: impl FnOnce(u64)) -> Option<Fate> {
-        if self.inquiry.as_ref()?.knowledge() != Knowledge::Partial {
-            return self.inquiry.take()?.into_fates().pop();
-        }
-        if !self.link.is_open() {
+    /// Returns the call's fate. The caller must keep polling while the fate of a numbered call is open.
+    pub(crate) fn poll_log(&self, ask_for_fence: impl FnOnce(u64)) -> Fate {
+        let Some(inquiry) = &self.inquiry else { return Fate::Open };
+        let fate = inquiry.with_fates(|fates| fates.next().cloned()).expect("a call has one request");
+        if fate == Fate::Open && !self.link.is_open() {
             ask_for_fence(self.term());
         }
-        None
+        fate
     }
 
     /// Returns when a part of the reply last arrived.
@@ -182,7 +177,7 @@ impl ForwardedCall {
 
     /// Stops waiting for the reply.
     pub(crate) fn give_up(&self) -> CallEnd {
-        if self.link.outbox.withdraw(self.id) { CallEnd::NotExecuted } else { CallEnd::Lost }
+        CallEnd::Unanswered(self.link.give_up(self.id))
     }
 }
 
@@ -274,9 +269,9 @@ impl CallReply {
             return (Some(CallEnd::Replied(envelope.summary, std::mem::take(&mut state.bytes), memory)), 0);
         }
         match state.end {
-            Some(BatchEnd::NotExecuted) => (Some(CallEnd::NotExecuted), 0),
-            Some(BatchEnd::Congested) => (Some(CallEnd::Congested), 0),
-            Some(BatchEnd::Broken | BatchEnd::Evicted) => (Some(CallEnd::Lost), 0),
+            // The client has no part of the reply yet, so an eviction is like a broken link.
+            Some(BatchEnd::Evicted) => (Some(CallEnd::Unanswered(BatchEnd::Broken)), 0),
+            Some(end) => (Some(CallEnd::Unanswered(end)), 0),
             None if state.is_streaming => (state.envelope.map(|envelope| CallEnd::Streaming(envelope.summary)), 0),
             None => (None, state.credit()),
         }

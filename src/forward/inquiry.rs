@@ -1,6 +1,6 @@
 //! A numbered batch or call in flight, as an entry in this node's [`Outcomes`].
 
-use crate::forward::outcomes::{Fate, Knowledge, Outcomes};
+use crate::forward::outcomes::{Fate, Outcomes};
 use crate::storage::files::origin::RequestId;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -23,8 +23,9 @@ impl Inquiry {
         self.outcomes.lock().note_answered(self.first, count);
     }
 
-    pub(super) fn knowledge(&self) -> Knowledge {
-        self.outcomes.lock().knowledge(self.first)
+    /// Shows the [`Outcomes::fates`] to `look`, which must be quick: the Raft thread needs the same lock.
+    pub(super) fn with_fates<T>(&self, look: impl FnOnce(&mut dyn Iterator<Item = &Fate>) -> T) -> T {
+        look(&mut self.outcomes.lock().fates(self.first))
     }
 
     /// See [`Outcomes::take_fates`].

@@ -8,6 +8,7 @@ use crate::forward::link::{self, Frame, FrameHandler};
 use crate::forward::outbox::Outbox;
 use crate::forward::outcomes::Outcomes;
 use crate::forward::read_point::ReadPoints;
+use crate::forward::verdict::BatchEnd;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
@@ -42,19 +43,6 @@ pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 /// Returns the timeout at the leader for requests that have this much time left here.
 pub(super) fn leader_timeout_ms(left: Duration) -> u32 {
     (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1)
-}
-
-/// Why the rest of a batch's replies will not come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BatchEnd {
-    /// None of its requests has run.
-    NotExecuted,
-    /// None has run, because the leader had no memory for them, or the link was too slow.
-    Congested,
-    /// They may have run.
-    Broken,
-    /// The leader has dropped replies that the client did not read.
-    Evicted,
 }
 
 /// A batch in flight, as the link's reader sees it. No method blocks.
@@ -188,6 +176,11 @@ impl Outbound {
         if credit > 0 {
             self.outbox.send(FrameKind::Credit, batch, &[&(credit as u32).to_le_bytes()]);
         }
+    }
+
+    /// Returns how a batch ends if this node stops waiting for the link.
+    pub(super) fn give_up(&self, batch: u64) -> BatchEnd {
+        if self.outbox.withdraw(batch) { BatchEnd::Withdrawn } else { BatchEnd::Broken }
     }
 
     pub(super) fn cancel(&self, batch: u64) {

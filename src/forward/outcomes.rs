@@ -32,16 +32,6 @@ pub(crate) enum Fate {
     ReplyOmitted,
 }
 
-/// How much the log shows of the unanswered requests of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Knowledge {
-    /// The fate of some is open.
-    Partial,
-    /// All fates, but not all replies. The link may still bring these.
-    LacksReply,
-    Complete,
-}
-
 #[derive(Debug)]
 struct OpenBatch {
     term: u64,
@@ -49,6 +39,12 @@ struct OpenBatch {
     unanswered: Range<u64>,
     logged: BTreeMap<u64, Fate>,
     is_fenced: bool,
+}
+
+impl OpenBatch {
+    fn fate_without_entry(&self, applied_term: u64) -> &'static Fate {
+        if self.is_fenced || self.term < applied_term { &Fate::NotExecuted } else { &Fate::Open }
+    }
 }
 
 /// The numbered batches in flight of one process.
@@ -167,29 +163,19 @@ impl Outcomes {
         }
     }
 
-    /// Whether no further entry can hold a request of the batch.
-    fn is_decided(&self, batch: &OpenBatch) -> bool {
-        batch.is_fenced || batch.term < self.applied_term
-    }
-
-    pub(crate) fn knowledge(&mut self, first: RequestId) -> Knowledge {
+    /// Returns the fates of a batch's requests that the link has not answered, in order.
+    pub(crate) fn fates(&mut self, first: RequestId) -> impl Iterator<Item = &Fate> {
         self.read_origins();
         let batch = &self.batches[&first.number];
-        let is_all_logged = batch.logged.len() as u64 == batch.unanswered.end - batch.unanswered.start;
-        if !is_all_logged && !self.is_decided(batch) {
-            Knowledge::Partial
-        } else if batch.logged.values().any(|fate| *fate == Fate::ReplyOmitted) {
-            Knowledge::LacksReply
-        } else {
-            Knowledge::Complete
-        }
+        let absent = batch.fate_without_entry(self.applied_term);
+        batch.unanswered.clone().map(move |number| batch.logged.get(&number).unwrap_or(absent))
     }
 
-    /// Closes a batch, and returns the fates of the requests that the link has not answered, in order.
+    /// Closes a batch, and returns its [`Outcomes::fates`] without copying the replies.
     pub(crate) fn take_fates(&mut self, first: RequestId) -> Vec<Fate> {
         self.read_origins();
         let mut batch = self.batches.remove(&first.number).expect("the batch is open");
-        let absent = if self.is_decided(&batch) { Fate::NotExecuted } else { Fate::Open };
+        let absent = batch.fate_without_entry(self.applied_term);
         batch.unanswered.map(|number| batch.logged.remove(&number).unwrap_or_else(|| absent.clone())).collect()
     }
 }

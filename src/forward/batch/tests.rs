@@ -27,6 +27,14 @@ const LETTERS: ReplyFormat = ReplyFormat::new(
     0,
 );
 
+fn give_up(replies: &BatchReplies, end: BatchEnd) -> Result<bool, Closed> {
+    let state = &mut replies.state.lock();
+    let status =
+        BatchStatus { end: Some(end), follows_log: false, has_partial_reply: state.is_streaming, has_time: true };
+    assert!(!replies.must_wait(state, status));
+    replies.give_up(state, status, &SharedState::default(), 2)
+}
+
 /// Runs a batch of reads (`r`), writes (`w`) and answered requests (`d`) against the leader's replies (`n` for not
 /// executed), which arrive in chunks of `chunk_size` bytes. Returns what the client received, and how many requests are
 /// left for the next attempt.
@@ -51,8 +59,7 @@ fn outcome(requests: &str, leader: &str, end: Option<BatchEnd>, chunk_size: usiz
     }
     assert_eq!(is_complete, end.is_none());
     if let Some(end) = end {
-        replies.end(end);
-        replies.give_up(&mut replies.state.lock(), &SharedState::default(), 2).expect("no reply was begun");
+        give_up(&replies, end).expect("no reply was begun");
     }
     assert!(replies.queue.with(|slots| slots.is_answered()));
     let left = replies.requests.len() - replies.state.lock().answered;
@@ -109,8 +116,7 @@ fn a_reply_that_breaks_off_closes_the_connection_only_if_it_is_long() {
         };
         sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &Reply::bytes(vec![b'x'; arrived + 1]));
         assert!(!replies.receive(&sent.bytes[..sent.bytes.len() - 1]).expect("valid").0);
-        replies.end(BatchEnd::Broken);
-        let received = replies.give_up(&mut replies.state.lock(), &SharedState::default(), 2).ok().map(|_| sink.text());
+        let received = give_up(&replies, BatchEnd::Broken).ok().map(|_| sink.text());
         assert_eq!(received.as_deref(), expected, "{} after {arrived} bytes", command.name);
     }
 }

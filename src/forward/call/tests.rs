@@ -59,7 +59,7 @@ fn a_reply_that_breaks_off_is_lost_and_an_overlong_one_is_malformed() {
     let (broken, _) = reply(&share);
     broken.receive(&wire[..wire.len() - 1]).expect("valid");
     broken.end(BatchEnd::Broken);
-    assert!(matches!(broken.poll().0, Some(CallEnd::Lost)));
+    assert!(matches!(broken.poll().0, Some(CallEnd::Unanswered(BatchEnd::Broken))));
     assert!(reply(&share).0.receive(&[&wire[..], b"more"].concat()).is_err());
 }
 

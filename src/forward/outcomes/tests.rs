@@ -50,9 +50,8 @@ fn a_missing_request_is_open_until_a_later_term_is_applied() {
     let late = outcomes.open(TERM, 2);
     apply(&mut outcomes, TERM, &direct(late), WRITTEN);
     assert_eq!(outcomes.take_fates(early), [Fate::Open]);
-    assert_eq!(outcomes.knowledge(late), Knowledge::Partial);
+    assert_eq!(outcomes.fates(late).last(), Some(&Fate::Open));
     apply(&mut outcomes, TERM + 1, &set(), WRITTEN);
-    assert_eq!(outcomes.knowledge(late), Knowledge::Complete);
     let written = Fate::Applied(WriteResult::Written { version: INDEX, existed: 1 });
     assert_eq!(outcomes.take_fates(late), [written, Fate::NotExecuted]);
 }
@@ -78,7 +77,7 @@ fn a_refused_entry_answers_only_a_direct_write() {
     apply(&mut outcomes, TERM, &direct(write), REFUSED);
     apply(&mut outcomes, TERM, &executed(command, b"old"), REFUSED);
     assert_eq!(outcomes.take_fates(write), [Fate::Applied(WriteResult::Refused { operation: 0, current: 3 })]);
-    assert_eq!(outcomes.knowledge(command), Knowledge::Partial);
+    assert_eq!(outcomes.fates(command).last(), Some(&Fate::Open));
     apply(&mut outcomes, TERM, &executed(command, b"new"), WRITTEN);
     assert_eq!(outcomes.take_fates(command), [Fate::Replied { index: INDEX, status: 0, bytes: b"new".to_vec() }]);
 }
@@ -89,9 +88,8 @@ fn the_link_may_bring_a_reply_that_the_log_omits() {
     let first = outcomes.open(TERM, 2);
     apply(&mut outcomes, TERM, &executed(first, b"too long"), WRITTEN);
     apply(&mut outcomes, TERM + 1, &set(), WRITTEN);
-    assert_eq!(outcomes.knowledge(first), Knowledge::LacksReply);
+    assert_eq!(outcomes.fates(first).next(), Some(&Fate::ReplyOmitted));
     outcomes.note_answered(first, 1);
-    assert_eq!(outcomes.knowledge(first), Knowledge::Complete);
     assert_eq!(outcomes.take_fates(first), [Fate::NotExecuted]);
 }
 
@@ -104,7 +102,7 @@ fn entries_of_answered_or_closed_requests_decide_no_others() {
     outcomes.close(closed);
     for id in [first, closed] {
         apply(&mut outcomes, TERM, &direct(id), WRITTEN);
-        assert_eq!(outcomes.knowledge(first), Knowledge::Partial);
+        assert_eq!(outcomes.fates(first).last(), Some(&Fate::Open));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::dispatch::nonblocking;
 use crate::protocols::etcd::kv;
-use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
+use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
 use crate::protocols::etcd::service::{cluster, lease, login, maintenance};
 use crate::protocols::etcd::status::{Status, denial};
@@ -31,13 +31,13 @@ pub(super) enum Attempt {
 impl Attempt {
     /// Starts an attempt. `term` is the term in which this node serves, or 0 for an operation that needs no leader.
     pub(super) fn start(job: &Arc<Job>, term: u64) -> Attempt {
-        Attempt::try_start(job, term).unwrap_or_else(|setback| Attempt::Nothing(Some(Err(setback))))
+        Attempt::try_start(job, term).unwrap_or_else(|error| Attempt::Nothing(Some(Err(error))))
     }
 
-    fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, Setback> {
+    fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, AttemptError> {
         job.check_ban()?;
         let node = job.services.node();
-        let (attached, _) = job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?;
+        let (attached, _) = job.services.member().ok_or(AttemptError::Retryable(Status::NO_LEADER))?;
         if term > 0 {
             Feature::Etcd.require(node.level()).map_err(Status::from)?;
         }
@@ -46,7 +46,7 @@ impl Attempt {
             operation if operation.placement() == Placement::Local => Attempt::answer(job, term, None),
             Operation::Write(write) if is_user() => {
                 let cost = write.cost();
-                nonblocking::admit(node, term, cost, true).map_err(|fault| job.setback(fault))?;
+                nonblocking::admit(node, term, cost, true).map_err(|fault| job.error_for(fault))?;
                 let promise = Promise::new(&job.wake);
                 let executed = Arc::clone(&promise);
                 let outlet = Arc::clone(&node.outlet);
@@ -129,7 +129,7 @@ impl Attempt {
             };
             *self = match finished {
                 Ok(executed) => Attempt::answer(job, term, executed),
-                Err(fault) => Attempt::Nothing(Some(Err(job.setback(fault)))),
+                Err(fault) => Attempt::Nothing(Some(Err(job.error_for(fault)))),
             };
         }
     }
@@ -236,7 +236,7 @@ fn reply_to_operation(job: &Job, term: u64, executed: Option<&kv::Executed>, is_
         (Operation::Write(_) | Operation::Lease(_) | Operation::MoveLeader(_), _)
             if job.principal.permissions().include(Need::User) =>
         {
-            return Some(Err(Setback::Passing(Status::TIMED_OUT)));
+            return Some(Err(AttemptError::Retryable(Status::TIMED_OUT)));
         }
         (Operation::Write(_) | Operation::Lease(_) | Operation::MoveLeader(_), _) => {
             Err(kv::Failure::Status(denial(&job.principal)))

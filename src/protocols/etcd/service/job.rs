@@ -54,21 +54,21 @@ pub(super) struct Job {
 
 /// Why an attempt has no reply.
 #[derive(Debug)]
-pub(super) enum Setback {
+pub(super) enum AttemptError {
     Final(Status),
     /// It had no effect, and a later one may succeed. The status is the call's if none does.
-    Passing(Status),
+    Retryable(Status),
     /// It had no effect, because the leader had no memory for it. A later one may succeed.
     Congested,
 }
 
-impl From<Status> for Setback {
-    fn from(status: Status) -> Setback {
-        Setback::Final(status)
+impl From<Status> for AttemptError {
+    fn from(status: Status) -> AttemptError {
+        AttemptError::Final(status)
     }
 }
 
-pub(super) type Outcome = Result<ReplyMessage, Setback>;
+pub(super) type Outcome = Result<ReplyMessage, AttemptError>;
 
 impl Job {
     pub(super) fn is_over(&self) -> bool {
@@ -107,33 +107,37 @@ impl Job {
         &self,
         term: u64,
         steps: impl FnOnce(&mut Blocking<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Setback> {
+    ) -> Result<T, AttemptError> {
         let node = self.services.node();
         let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
         let timeout_ms = timeout_ms(self.deadline.saturating_duration_since(Instant::now()));
         let request = Blocking::begin(&mut pipeline, node, &self.principal, timeout_ms);
         request.and_then(|mut request| steps(&mut request)).map_err(|failure| match failure {
-            Failure::Fault(fault) => self.setback(fault),
+            Failure::Fault(fault) => self.error_for(fault),
             Failure::Closed => Status::TIMED_OUT.into(),
         })
     }
 
-    /// Returns the setback for an attempt that may have run.
-    pub(super) fn unknown_outcome(&self) -> Setback {
-        if self.operation.writes() { Setback::Final(Status::TIMED_OUT) } else { Setback::Passing(Status::TIMED_OUT) }
+    /// Returns the error for an attempt that may have run.
+    pub(super) fn unknown_outcome(&self) -> AttemptError {
+        if self.operation.writes() {
+            AttemptError::Final(Status::TIMED_OUT)
+        } else {
+            AttemptError::Retryable(Status::TIMED_OUT)
+        }
     }
 
     /// Translates a fault. **For a write, only one that rules out an effect is passing, or has another status than
     /// "request timed out".**
-    pub(super) fn setback(&self, fault: Fault) -> Setback {
+    pub(super) fn error_for(&self, fault: Fault) -> AttemptError {
         match fault.kind {
             FaultKind::NotLeader | FaultKind::Moved | FaultKind::Busy(Cause::Leader) => {
-                Setback::Passing(Status::NO_LEADER)
+                AttemptError::Retryable(Status::NO_LEADER)
             }
-            FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
+            FaultKind::Busy(Cause::Load) => AttemptError::Retryable(Status::TIMED_OUT),
             // The other disks are stalled, not full.
             FaultKind::Busy(Cause::Majority) if !self.services.node().shared.lacks_space.load(Relaxed) => {
-                Setback::Passing(Status::TIMED_OUT)
+                AttemptError::Retryable(Status::TIMED_OUT)
             }
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
             FaultKind::Unknown => self.unknown_outcome(),

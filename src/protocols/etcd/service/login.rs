@@ -3,7 +3,7 @@
 use crate::dispatch::token_key;
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
-use crate::protocols::etcd::service::job::{Job, Outcome, Setback, message};
+use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome, message};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::token::{KEY_BYTES, Tokens, Unusable};
 use crate::protocols::etcd::status::{Code, Status};
@@ -187,7 +187,7 @@ pub(super) fn verify_first(job: &Job, term: u64) -> Outcome {
     let created = job.run_blocking(term, |request| token_key::create(request, &rand::random::<[u8; KEY_BYTES]>()));
     match created {
         // The admin who must free space gets a plain token.
-        Err(Setback::Final(status)) if status == Status::NO_SPACE => {
+        Err(AttemptError::Final(status)) if status == Status::NO_SPACE => {
             job.run_blocking(term, |request| request.confirm())?
         }
         other => other?,

@@ -5,7 +5,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::messages::HeaderResponse;
-use crate::protocols::etcd::service::job::{Job, Outcome, Setback, message};
+use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome, message};
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::storage::files::membership::Role;
@@ -26,10 +26,10 @@ pub(super) fn move_leader(job: &Job, target: u64, term: u64) -> Outcome {
     let mut voters = position.members().iter().filter(|member| member.role == Role::Voter);
     let voter = voters.find(|voter| u64::from(voter.number.0) == target).ok_or(BAD_TARGET)?;
     let action = MemberAction::Change(MembershipCommand::Transfer(voter.number));
-    match request_membership_change(job.services.node(), action).map_err(|fault| job.setback(fault))? {
+    match request_membership_change(job.services.node(), action).map_err(|fault| job.error_for(fault))? {
         CommandVerdict::Done(_) => Ok(message(&HeaderResponse { header: Some(job.header(term)) })),
         CommandVerdict::Refused(reason) => Err(Status::new(Code::FailedPrecondition, reason).into()),
-        _ => Err(Setback::Passing(Status::TIMED_OUT)),
+        _ => Err(AttemptError::Retryable(Status::TIMED_OUT)),
     }
 }
 

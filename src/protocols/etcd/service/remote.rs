@@ -3,11 +3,13 @@
 use crate::forward::call::{CallEnd, ForwardedCall};
 use crate::forward::forwarder::Route;
 use crate::forward::outcomes::Fate;
+use crate::forward::verdict::{BatchEnd, BatchStatus, RequestKind, Verdict};
 use crate::protocols::etcd::call::ReplyMessage;
-use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
+use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::service::replies::chunks::ReplyChunks;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -17,8 +19,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct RemoteAttempt {
     call: ForwardedCall,
     check_at: Instant,
-    /// The link will bring no outcome.
-    is_lost: bool,
+    /// Set once the link will bring no reply.
+    end: Option<BatchEnd>,
 }
 
 /// The result of [`RemoteAttempt::poll`].
@@ -37,7 +39,7 @@ pub(super) enum RemoteStep {
 
 impl RemoteAttempt {
     pub(super) fn new(call: ForwardedCall, now: Instant) -> RemoteAttempt {
-        RemoteAttempt { call, check_at: now + CHECK_INTERVAL, is_lost: false }
+        RemoteAttempt { call, check_at: now + CHECK_INTERVAL, end: None }
     }
 
     /// Whether the leader may still be working on it.
@@ -46,24 +48,35 @@ impl RemoteAttempt {
     }
 
     pub(super) fn poll(&mut self, job: &Job, now: Instant) -> RemoteStep {
-        let end = if self.is_lost { None } else { self.poll_link(job, now) };
+        let end = if self.end.is_some() { None } else { self.poll_link(job, now) };
         match end.map(|end| step_after(end, job)) {
-            Some(Some(step)) => return step,
-            Some(None) => self.is_lost = true,
+            Some(Break(step)) => return step,
+            Some(Continue(end)) => self.end = Some(end),
             None if now < self.check_at => return RemoteStep::Pending(self.check_at),
             None => {}
         }
-        if let Some(step) = self.poll_log(job) {
-            return step;
-        }
-        // A node that stops applies nothing any more.
-        let awaits_log =
-            self.call.is_numbered() && now < job.deadline && !job.services.node().is_stopping.load(Relaxed);
-        if self.is_lost && !awaits_log {
-            return RemoteStep::Ended(Err(job.unknown_outcome()));
-        }
-        self.check_at = now + if self.is_lost { job.pause(now) } else { CHECK_INTERVAL };
-        RemoteStep::Pending(self.check_at)
+        let status = BatchStatus {
+            end: self.end,
+            follows_log: self.call.is_numbered() && !job.services.node().is_stopping.load(Relaxed),
+            has_partial_reply: false,
+            has_time: self.end.is_none() || now < job.deadline,
+        };
+        let kind = if job.operation.writes() { RequestKind::Write } else { RequestKind::Read };
+        let fate = self.poll_log(job).unwrap_or(Fate::Open);
+        let error = match (status.verdict(kind, &fate), fate) {
+            (Verdict::Wait, _) => {
+                self.check_at = now + if self.end.is_some() { job.pause(now) } else { CHECK_INTERVAL };
+                return RemoteStep::Pending(self.check_at);
+            }
+            (Verdict::Reply, Fate::Replied { index, bytes, .. }) => return RemoteStep::Logged { index, record: bytes },
+            (Verdict::Resend | Verdict::Refuse, _) => match self.end {
+                Some(BatchEnd::Congested) => AttemptError::Congested,
+                Some(BatchEnd::NotExecuted | BatchEnd::Withdrawn) => AttemptError::Retryable(Status::NO_LEADER),
+                _ => AttemptError::Retryable(Status::TIMED_OUT),
+            },
+            (Verdict::Reply | Verdict::Unknown | Verdict::Close, _) => AttemptError::Final(Status::TIMED_OUT),
+        };
+        RemoteStep::Ended(Err(error))
     }
 
     /// Returns the long reply that has begun to arrive.
@@ -80,27 +93,20 @@ impl RemoteAttempt {
 
     fn poll_link(&mut self, job: &Job, now: Instant) -> Option<CallEnd> {
         match self.call.poll_end() {
-            None if now >= self.check_at && self.is_in_vain(job, now) => Some(self.call.give_up()),
+            None if now >= self.check_at && self.should_stop_waiting(job, now) => Some(self.call.give_up()),
             end => end,
         }
     }
 
     /// Asks the log, unless the reply can be expected on the link: this node's history may be too short to build it.
-    fn poll_log(&mut self, job: &Job) -> Option<RemoteStep> {
-        let forwarder = job.services.host.forwarder()?;
-        let is_in_doubt = self.is_lost || (self.call.is_running() && forwarder.is_deposed(self.call.term()));
-        if !is_in_doubt || job.services.member().is_none() {
-            return None;
-        }
-        match self.call.poll_log(|term| forwarder.ask_for_fence(term))? {
-            Fate::Replied { index, bytes, .. } => Some(RemoteStep::Logged { index, record: bytes }),
-            Fate::NotExecuted => Some(RemoteStep::Ended(Err(Setback::Passing(Status::TIMED_OUT)))),
-            Fate::ReplyOmitted | Fate::Applied(_) | Fate::Open => None,
-        }
+    fn poll_log(&self, job: &Job) -> Option<Fate> {
+        let forwarder = job.services.host.forwarder().filter(|_| job.services.member().is_some())?;
+        let is_in_doubt = self.end.is_some() || (self.call.is_running() && forwarder.is_deposed(self.call.term()));
+        is_in_doubt.then(|| self.call.poll_log(|term| forwarder.ask_for_fence(term)))
     }
 
     /// Whether to stop waiting for the link.
-    fn is_in_vain(&mut self, job: &Job, now: Instant) -> bool {
+    fn should_stop_waiting(&mut self, job: &Job, now: Instant) -> bool {
         let services = &job.services;
         let term = self.call.term();
         let writes = job.operation.writes();
@@ -116,8 +122,8 @@ impl RemoteAttempt {
     }
 }
 
-/// Returns `None` if the link leaves open whether the call has run.
-fn step_after(end: CallEnd, job: &Job) -> Option<RemoteStep> {
+/// Breaks with the leader's reply, or continues with the reason why the link has brought no reply.
+fn step_after(end: CallEnd, job: &Job) -> ControlFlow<RemoteStep, BatchEnd> {
     if let CallEnd::Replied(summary, ..) | CallEnd::Streaming(summary) = &end
         && let Some(headers) = job.services.headers.get()
     {
@@ -127,14 +133,12 @@ fn step_after(end: CallEnd, job: &Job) -> Option<RemoteStep> {
         CallEnd::Replied(summary, bytes, memory) => match wire::read_error(summary, &bytes) {
             None => Ok(ReplyMessage { bytes, rest: None, reservation: Some(Box::new(memory)) }),
             // The leader sends only a code and a text; see `wire`.
-            Some(status) if status == Status::TIMED_OUT => return None,
-            Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
+            Some(status) if status == Status::TIMED_OUT => return Continue(BatchEnd::Broken),
+            Some(status) if status == Status::NO_LEADER => return Continue(BatchEnd::NotExecuted),
             Some(status) => Err(status.into()),
         },
-        CallEnd::Streaming(_) => return Some(RemoteStep::Streaming),
-        CallEnd::NotExecuted => Err(Setback::Passing(Status::NO_LEADER)),
-        CallEnd::Congested => Err(Setback::Congested),
-        CallEnd::Lost => return None,
+        CallEnd::Streaming(_) => return Break(RemoteStep::Streaming),
+        CallEnd::Unanswered(end) => return Continue(end),
     };
-    Some(RemoteStep::Ended(outcome))
+    Break(RemoteStep::Ended(outcome))
 }

@@ -7,7 +7,7 @@ use crate::forward::forwarder::Route;
 use crate::forward::read_point::{self, PendingRead, ReadState};
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::service::attempt::Attempt;
-use crate::protocols::etcd::service::job::{Job, Setback};
+use crate::protocols::etcd::service::job::{AttemptError, Job};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::operation::{Operation, Placement};
 use crate::protocols::etcd::service::remote::{RemoteAttempt, RemoteStep};
@@ -151,15 +151,15 @@ impl Unary {
                         self.state = state;
                         continue;
                     }
-                    Err(setback) => Err(setback),
+                    Err(error) => Err(error),
                 },
                 UnaryState::Here { attempt, is_leader } => match attempt.poll(&self.job) {
                     None if now < deadline + GRACE => return UnaryStep::Pending(deadline + GRACE),
                     None => Err(Status::TIMED_OUT.into()),
                     // The user or the revision may be too new for this node.
-                    Some(Err(Setback::Final(status))) if !*is_leader && self.is_tried_here_first() => {
+                    Some(Err(AttemptError::Final(status))) if !*is_leader && self.is_tried_here_first() => {
                         self.has_failed_here = true;
-                        Err(Setback::Passing(status))
+                        Err(AttemptError::Retryable(status))
                     }
                     Some(outcome) => outcome,
                 },
@@ -195,9 +195,9 @@ impl Unary {
             };
             let (status, pause) = match outcome {
                 Ok(message) => return UnaryStep::Done(Ok(message)),
-                Err(Setback::Final(status)) => return UnaryStep::Done(Err(status)),
-                Err(Setback::Passing(status)) => (status, self.job.pause(now)),
-                Err(Setback::Congested) => (Status::TOO_MANY_REQUESTS, CONGESTION_PAUSE),
+                Err(AttemptError::Final(status)) => return UnaryStep::Done(Err(status)),
+                Err(AttemptError::Retryable(status)) => (status, self.job.pause(now)),
+                Err(AttemptError::Congested) => (Status::TOO_MANY_REQUESTS, CONGESTION_PAUSE),
             };
             self.tried_for += now.saturating_duration_since(self.tried_at);
             if !self.may_retry(&status, now) {
@@ -223,7 +223,7 @@ impl Unary {
     }
 
     /// Starts an attempt, here or at the leader.
-    fn start(&mut self, now: Instant) -> Result<UnaryState, Setback> {
+    fn start(&mut self, now: Instant) -> Result<UnaryState, AttemptError> {
         self.tried_at = now;
         let job = &self.job;
         let services = &job.services;
@@ -246,7 +246,7 @@ impl Unary {
                 if matches!(job.operation, Operation::Read(_))
                     && services.node().outlet.memory.output.is_exhausted() =>
             {
-                Err(Setback::Passing(Status::TIMED_OUT))
+                Err(AttemptError::Retryable(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
                 if self.is_tried_here_first()
@@ -265,11 +265,11 @@ impl Unary {
                 let memory = output.reservation();
                 let call =
                     ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
-                let call = call.ok_or(Setback::Passing(Status::NO_LEADER))?;
+                let call = call.ok_or(AttemptError::Retryable(Status::NO_LEADER))?;
                 Ok(UnaryState::Forwarded(RemoteAttempt::new(call, now)))
             }
             Route::Relay => Err(Status::old_leader().into()),
-            Route::None => Err(Setback::Passing(Status::NO_LEADER)),
+            Route::None => Err(AttemptError::Retryable(Status::NO_LEADER)),
         }
     }
 

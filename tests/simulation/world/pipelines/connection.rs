@@ -2,7 +2,7 @@
 //! own, so a fate that the log never reveals shows as a client that a healed cluster leaves waiting.
 
 use apexkv::dispatch::write::reply_by_result;
-use apexkv::forward::outcomes::{Fate, Knowledge};
+use apexkv::forward::outcomes::Fate;
 use apexkv::storage::files::feature::Feature;
 use apexkv::storage::files::membership::LEVEL_MAX;
 use apexkv_client::protocol::Status;
@@ -119,7 +119,7 @@ impl World {
         };
         let process = self.members[node].running_mut();
         let is_term_over = self.oracle.term_of(process.store.applied().max(1)) > sent.term;
-        if process.pipelines.outcomes.knowledge(first) != Knowledge::Complete {
+        if process.pipelines.outcomes.fates(first).any(|fate| *fate == Fate::Open) {
             assert!(!is_term_over, "{node} has applied a later term, and does not know the fate of {first:?}");
             return None;
         }
