@@ -10,6 +10,7 @@ use crate::replica::event::{self, ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
+use crate::runtime::deadline::Deadline;
 use crate::service::fault::Fault;
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, timeout_ms};
 use crate::service::replies::format::Encoded;
@@ -52,7 +53,7 @@ pub(crate) struct Blocking<'a> {
     pub(super) node: &'a NodeContext,
     pub(super) attached: &'a Attached,
     pub(super) principal: &'a Principal,
-    deadline: Instant,
+    deadline: Deadline,
     /// See [`Blocking::bind`].
     term: Option<u64>,
     id: Option<RequestId>,
@@ -68,8 +69,17 @@ impl<'a> Blocking<'a> {
         timeout_ms: u32,
     ) -> Result<Blocking<'a>, Failure> {
         pipeline.wait_for_replies()?;
+        Blocking::until(pipeline, node, principal, Deadline::timeout_ms(Instant::now(), timeout_ms).frozen())
+    }
+
+    /// Like [`Blocking::begin`], for a client without earlier requests.
+    pub(crate) fn until(
+        pipeline: &'a mut Pipeline,
+        node: &'a NodeContext,
+        principal: &'a Principal,
+        deadline: Deadline,
+    ) -> Result<Blocking<'a>, Failure> {
         let attached = node.attached.get().ok_or(Fault::NO_LEADER)?;
-        let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
         let mut request = Blocking { pipeline, node, attached, principal, deadline, term: None, id: None };
         request.check(|_, _| Feature::Leases.require(node.level()).map_err(Fault::from))?;
         Ok(request)
@@ -257,7 +267,7 @@ impl<'a> Blocking<'a> {
         if self.pipeline.replies.with(|slots| slots.is_closed()) {
             return None;
         }
-        self.deadline.checked_duration_since(Instant::now())
+        Some(self.node.shared.long_work.time_left(self.deadline, Instant::now())).filter(|left| !left.is_zero())
     }
 
     /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to

@@ -25,7 +25,6 @@ use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
 
 /// What the executor runs for a client.
 #[derive(Debug)]
@@ -204,7 +203,10 @@ impl Job for ExecutorJob {
     }
 
     fn is_abandoned(&self) -> bool {
-        matches!(self, ExecutorJob::Client(job) if job.is_abandoned())
+        match self {
+            ExecutorJob::Client(job) => job.is_abandoned(),
+            ExecutorJob::Solo(job) => job.is_abandoned.load(Relaxed),
+        }
     }
 
     fn may_be_killed(&self) -> bool {
@@ -242,10 +244,10 @@ impl Job for ExecutorJob {
 }
 
 /// Sends a solo job to the executor, or finishes it if that has stopped.
-pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Instant) {
+pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Deadline) {
     static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
     let client = NEXT_CLIENT.fetch_add(1, Relaxed);
-    let commands = Commands { client, jobs: vec![ExecutorJob::Solo(job)], deadline: Deadline::fixed(deadline) };
+    let commands = Commands { client, jobs: vec![ExecutorJob::Solo(job)], deadline };
     if let Err(unsent) = executor.send(Message::Commands(commands))
         && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
         && let Some(ExecutorJob::Solo(job)) = jobs.pop()

@@ -8,6 +8,7 @@ use crate::service::users::caller::Principal;
 use crate::storage::files::origin::RequestId;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 /// The work of a solo job.
 pub(crate) trait SoloProcedure: Send + Sync {
@@ -31,22 +32,25 @@ pub(crate) trait SoloProcedure: Send + Sync {
 
 pub(crate) struct SoloJob {
     pub(super) principal: Arc<Principal>,
-    /// It runs only in this term.
+    /// The job runs only in this term.
     pub(super) term: u64,
     pub(super) numbered: Option<NumberedRequest>,
+    /// Set once nobody waits for the reply.
+    pub(super) is_abandoned: Arc<AtomicBool>,
     pub(super) procedure: Box<dyn SoloProcedure>,
 }
 
 impl SoloJob {
-    /// With an `id`, its entry names it.
+    /// The job's log entry records `id`.
     pub(crate) fn new(
         procedure: Box<dyn SoloProcedure>,
         principal: Arc<Principal>,
         term: u64,
         id: Option<RequestId>,
+        is_abandoned: Arc<AtomicBool>,
     ) -> SoloJob {
         let numbered = id.map(|id| NumberedBatch::new(id, [true]).request(id.number));
-        SoloJob { principal, term, numbered, procedure }
+        SoloJob { principal, term, numbered, is_abandoned, procedure }
     }
 
     /// See [`SoloProcedure::finish`].

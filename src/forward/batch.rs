@@ -94,8 +94,7 @@ impl ForwardedBatch {
             context,
             has_scripts: history.is_resend,
             follows_gap: history.has_gap,
-            is_call: false,
-            first: None,
+            ..BatchHeader::default()
         };
         let mut payload = Vec::with_capacity(128 + requests[0].memory());
         let mut taken = Vec::new();

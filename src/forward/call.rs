@@ -12,6 +12,7 @@ use crate::forward::outbound::{DEPOSED_TIMEOUT, Outbound, Recipient, leader_time
 use crate::forward::outcomes::Fate;
 use crate::forward::verdict::BatchEnd;
 use crate::raft::NodeId;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::promise::Waker;
 use crate::service::budgets::memory::Reservation;
 use crate::service::replies::chunks::{NextChunk, ReplyChunks};
@@ -41,7 +42,7 @@ pub(crate) struct InboundCall {
     pub(crate) id: Option<RequestId>,
     /// What the protocol needs to decode the request.
     pub(crate) context: u64,
-    pub(crate) deadline: Instant,
+    pub(crate) deadline: Deadline,
     pub(crate) principal: Arc<Principal>,
     pub(crate) request: Vec<u8>,
     pub(crate) path: ReturnPath,
@@ -54,6 +55,11 @@ pub(crate) struct ReturnPath {
 }
 
 impl ReturnPath {
+    /// Whether the other node has cancelled the call, or its link has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.replies.with(|slots| slots.is_closed())
+    }
+
     /// Sends the reply, as fast as the other node grants credit. Never blocks.
     pub(crate) fn reply(&self, summary: ReplySummary, mut bytes: Vec<u8>, rest: Option<Box<dyn ReplyChunks>>) {
         let length = bytes.len() + rest.as_ref().map_or(0, |rest| rest.remaining());
@@ -89,6 +95,8 @@ pub(crate) struct CallRequest<'a> {
     pub(crate) writes: bool,
     /// A longer reply ends the call as [`CallEnd::Streaming`].
     pub(crate) collected_max: usize,
+    /// The time until the client's own deadline.
+    pub(crate) client_time_left: Option<Duration>,
 }
 
 /// A call in flight, at the client's node. Dropping it tells the leader to send no more of the reply.
@@ -108,7 +116,7 @@ impl ForwardedCall {
     pub(crate) fn send(
         link: Arc<Outbound>,
         term: u64,
-        CallRequest { context, bytes, writes, collected_max }: CallRequest<'_>,
+        CallRequest { context, bytes, writes, collected_max, client_time_left }: CallRequest<'_>,
         principal: &Principal,
         time_left: Duration,
         memory: Reservation,
@@ -120,6 +128,7 @@ impl ForwardedCall {
             client: NO_CLIENT,
             term,
             timeout_ms,
+            client_ms: link.takes_client_deadlines.then(|| client_time_left.map_or(u32::MAX, leader_timeout_ms)),
             context,
             has_scripts: false,
             follows_gap: false,
@@ -163,7 +172,12 @@ impl ForwardedCall {
         self.reply.state.lock().progress
     }
 
-    /// Whether the leader may still be working on it.
+    /// Returns when the leader last reported long work that extends the call's timeout, if that was after `time`.
+    pub(crate) fn leader_progress_after(&self, time: Instant) -> Option<Instant> {
+        self.link.progress_after(time).filter(|_| self.link.takes_client_deadlines && self.is_running())
+    }
+
+    /// Whether the leader may still be working on the call.
     pub(crate) fn is_running(&self) -> bool {
         let state = self.reply.state.lock();
         state.progress.is_none() && state.end.is_none()

@@ -122,9 +122,10 @@ impl Forwarder {
 }
 
 impl LinkService for Forwarder {
-    fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error {
+    fn dialed(&self, peer: NodeId, features: u64, stream: Arc<Stream>) -> io::Error {
         let link = Arc::new(Outbound::new(
             peer,
+            features,
             Arc::clone(&self.node),
             Arc::clone(&self.position),
             Arc::clone(&self.outcomes),

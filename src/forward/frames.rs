@@ -14,12 +14,14 @@
 //!     21    … chunk
 //! ```
 
+use crate::runtime::deadline::Deadline;
 use crate::service::users::caller::is_certifiable;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::origin::RequestId;
 use apexkv_client::user::Hash;
 use byteorder::{ByteOrder, LE};
+use std::time::{Duration, Instant};
 
 pub(super) const HEADER_BYTES: usize = 21;
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
@@ -147,12 +149,14 @@ fn crc(chunk: &[u8]) -> u32 {
 }
 
 /// What the leader needs to know besides the requests of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct BatchHeader {
     /// Identifies the client on the sending node.
     pub(super) client: u64,
     pub(super) term: u64,
     pub(super) timeout_ms: u32,
+    /// The time until the deadline of a call's client, or `u32::MAX`. Only for a leader with `TAKES_CLIENT_DEADLINES`.
+    pub(super) client_ms: Option<u32>,
     /// What the protocol needs to decode the requests and encode their replies.
     pub(super) context: u64,
     /// The requests include the source of every script that the sending node has. Otherwise the leader stops at the
@@ -169,6 +173,7 @@ pub(super) struct BatchHeader {
 /// The bits of the last flag byte of a [`BatchHeader`].
 const IS_CALL: u8 = 1;
 const IS_NUMBERED: u8 = 2;
+const HAS_CLIENT_DEADLINE: u8 = 4;
 
 /// Parses the id of a request. The numbers after it cannot overflow.
 pub(super) fn read_request_id(fields: &mut Fields<'_>) -> Result<RequestId, Malformed> {
@@ -176,6 +181,13 @@ pub(super) fn read_request_id(fields: &mut Fields<'_>) -> Result<RequestId, Malf
 }
 
 impl BatchHeader {
+    pub(super) fn call_deadline(self, arrived: Instant) -> Deadline {
+        let timeout = Deadline::timeout_ms(arrived, self.timeout_ms);
+        // A node that sends one number has merged the two parts.
+        self.client_ms
+            .map_or(timeout.frozen(), |ms| timeout.with_fixed(Some(arrived + Duration::from_millis(ms.into()))))
+    }
+
     pub(super) fn write(self, identity: &ClientIdentity, out: &mut Vec<u8>) {
         out.put_u64(self.client);
         out.put_u64(self.term);
@@ -183,9 +195,13 @@ impl BatchHeader {
         out.put_u32(self.timeout_ms);
         let call = if self.is_call { IS_CALL } else { 0 };
         let numbered = if self.first.is_some() { IS_NUMBERED } else { 0 };
-        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), call | numbered]);
+        let client_deadline = if self.client_ms.is_some() { HAS_CLIENT_DEADLINE } else { 0 };
+        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), call | numbered | client_deadline]);
         if let Some(first) = self.first {
             out.extend(first.key());
+        }
+        if let Some(ms) = self.client_ms {
+            out.put_u32(ms);
         }
         match identity {
             ClientIdentity::Anonymous => out.push(0),
@@ -210,16 +226,18 @@ impl BatchHeader {
             timeout_ms: fields.u32()?,
             has_scripts: fields.flag()?,
             follows_gap: fields.flag()?,
-            is_call: false,
-            first: None,
+            ..BatchHeader::default()
         };
         let bits = fields.u8()?;
-        if bits & !(IS_CALL | IS_NUMBERED) != 0 {
+        if bits & !(IS_CALL | IS_NUMBERED | HAS_CLIENT_DEADLINE) != 0 {
             return Err(Malformed(format!("a batch with the flags {bits:#04x}")));
         }
         header.is_call = bits & IS_CALL != 0;
         if bits & IS_NUMBERED != 0 {
             header.first = Some(read_request_id(fields)?);
+        }
+        if bits & HAS_CLIENT_DEADLINE != 0 {
+            header.client_ms = Some(fields.u32()?);
         }
         let identity = match fields.u8()? {
             0 => ClientIdentity::Anonymous,

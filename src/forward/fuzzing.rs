@@ -84,8 +84,9 @@ fn chunks(mut list: &[u8]) -> Vec<u8> {
 fn follow(stream: &Arc<Stream>, decode: DecodeBatch) -> io::Error {
     let node = node();
     let principal = Principal::new(&node.users, ClientIdentity::Anonymous);
-    let link = Arc::new(Outbound::new(PEER, Arc::clone(&node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1)))));
-    let request = CallRequest { context: 0, bytes: b"", writes: false, collected_max: 64 };
+    let link =
+        Arc::new(Outbound::new(PEER, 0, Arc::clone(&node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1)))));
+    let request = CallRequest { context: 0, bytes: b"", writes: false, collected_max: 64, client_time_left: None };
     let memory = Share::new(1 << 20, Arc::default()).reservation();
     let wake = Arc::new(|| ()) as _;
     let call = ForwardedCall::send(Arc::clone(&link), 1, request, &principal, Duration::from_secs(1), memory, &wake);

@@ -194,7 +194,7 @@ impl InboundReader<'_> {
                 term: header.term,
                 id: header.first,
                 context: header.context,
-                deadline: Instant::now() + Duration::from_millis(header.timeout_ms.into()),
+                deadline: header.call_deadline(Instant::now()),
                 principal,
                 request: payload,
                 path: ReturnPath { replies, _reserved: reserved },

@@ -10,8 +10,10 @@ use crate::forward::outcomes::Outcomes;
 use crate::forward::read_point::ReadPoints;
 use crate::forward::verdict::BatchEnd;
 use crate::net::stream::Stream;
+use crate::peers::wire::handshake::TAKES_CLIENT_DEADLINES;
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
+use crate::service::limits::timeout_ms;
 use crate::service::pubsub::{self, ChannelMessage, Leader, Voter};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Malformed};
@@ -41,8 +43,8 @@ const MARGIN: Duration = Duration::from_millis(100);
 pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Returns the timeout at the leader for requests that have this much time left here.
-pub(super) fn leader_timeout_ms(left: Duration) -> u32 {
-    (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1)
+pub(crate) fn leader_timeout_ms(left: Duration) -> u32 {
+    timeout_ms(left.saturating_sub(MARGIN).max(left / 2))
 }
 
 /// A batch in flight, as the link's reader sees it. No method blocks.
@@ -70,6 +72,7 @@ struct Synced {
 /// A link to a voter.
 pub(crate) struct Outbound {
     peer: NodeId,
+    pub(super) takes_client_deadlines: bool,
     node: Arc<NodeContext>,
     pub(super) outbox: Arc<Outbox>,
     pub(crate) read_points: Arc<ReadPoints>,
@@ -99,6 +102,7 @@ impl Voter for Outbound {
 impl Outbound {
     pub(super) fn new(
         peer: NodeId,
+        features: u64,
         node: Arc<NodeContext>,
         position: Arc<PublishedPosition>,
         outcomes: Arc<Mutex<Outcomes>>,
@@ -108,6 +112,7 @@ impl Outbound {
         Outbound {
             read_points: ReadPoints::new(peer, Arc::clone(&node), position, Arc::clone(&outbox)),
             peer,
+            takes_client_deadlines: features & TAKES_CLIENT_DEADLINES != 0,
             node,
             outbox,
             last_batch: AtomicU64::new(0),

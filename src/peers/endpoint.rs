@@ -5,7 +5,8 @@ use crate::net::stream::Stream;
 use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{
-    Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, TAKES_CRASH_REPORTS, bare_hello,
+    Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, TAKES_CLIENT_DEADLINES,
+    TAKES_CRASH_REPORTS, bare_hello,
 };
 use crate::raft::NodeId;
 use crate::storage::files::identity::Identity;
@@ -36,7 +37,11 @@ impl LocalEndpoint {
         let address = if self.address == self.id { String::new() } else { self.address.clone() };
         Hello {
             address,
-            features: SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | OFFERS_FORWARDING | TAKES_CRASH_REPORTS,
+            features: SUPPORTS_LEVEL_2
+                | SUPPORTS_LEVEL_3
+                | OFFERS_FORWARDING
+                | TAKES_CRASH_REPORTS
+                | TAKES_CLIENT_DEADLINES,
             ..bare_hello(&self.id, &self.client_address, self.identity, Vec::new(), link)
         }
     }

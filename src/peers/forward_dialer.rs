@@ -73,7 +73,7 @@ impl ForwardDialer {
             log::info!(target: "forward_restored", "the forwarding link to {} is open again", self.to.id);
         }
         let opened = Instant::now();
-        let error = self.service.dialed(self.to.peer, stream);
+        let error = self.service.dialed(self.to.peer, welcome.features, stream);
         let cause = if error.get_ref().is_some() {
             error.to_string()
         } else if error.kind() == ErrorKind::UnexpectedEof {

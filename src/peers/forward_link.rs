@@ -24,8 +24,8 @@ use std::time::Duration;
 /// or this node stops; the method must then return soon. Calls of the same method for the same peer never overlap.
 pub(crate) trait LinkService: Send + Sync {
     /// Serves a link that this node dialed to `peer`. Runs on the dialer's thread until the link closes, and returns
-    /// the cause.
-    fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
+    /// the cause. `features` are the bits of the peer's welcome.
+    fn dialed(&self, peer: NodeId, features: u64, stream: Arc<Stream>) -> io::Error;
     /// Serves a link that `peer` dialed. Runs on that connection's thread until the link closes, and returns the cause.
     fn accepted(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 pub(crate) struct Deadline<T = Instant> {
     /// The last progress, and the length of the timeout.
     timeout: Option<(T, Duration)>,
-    fixed: Option<T>,
+    pub(crate) fixed: Option<T>,
 }
 
 impl<T: Copy + Ord + Add<Duration, Output = T> + Sub<Output = Duration>> Deadline<T> {
@@ -25,6 +25,10 @@ impl<T: Copy + Ord + Add<Duration, Output = T> + Sub<Output = Duration>> Deadlin
 
     pub(crate) fn fixed(end: T) -> Self {
         Deadline { timeout: None, fixed: Some(end) }
+    }
+
+    pub(crate) fn with_fixed(self, fixed: Option<T>) -> Self {
+        Deadline { fixed: fixed.or(self.fixed), ..self }
     }
 
     /// Restarts the timeout at `time`, unless the last progress is later.

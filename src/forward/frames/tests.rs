@@ -22,6 +22,7 @@ fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
 #[test]
 fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
     let header = BatchHeader {
+        client_ms: None,
         client: 1,
         term: 2,
         timeout_ms: 3,
@@ -68,6 +69,7 @@ fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
     {
         let [has_scripts, follows_gap, is_call] = [0, 1, 2].map(|other| other == flag);
         let header = BatchHeader {
+            client_ms: None,
             client: 1,
             term: 2,
             timeout_ms: 3,
@@ -99,6 +101,7 @@ fn this_release_sends_the_chunks_and_headers_of_0_3_0() {
         frames.push(bytes);
     }
     let numbered = BatchHeader {
+        client_ms: None,
         client: 1,
         term: 2,
         timeout_ms: 3,
@@ -121,6 +124,7 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
     let mut read = 0;
     let mut refused = 0;
     let batch = BatchHeader {
+        client_ms: Some(7),
         client: 1,
         term: 2,
         timeout_ms: 3,
@@ -156,4 +160,16 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
         }
     }
     assert!(read > 100 && refused > 100, "{read} batch headers were read, and {refused} refused");
+}
+
+#[test]
+fn a_call_gets_the_grace_only_up_to_a_client_deadline_that_its_node_has_sent() {
+    let arrived = Instant::now();
+    for (client_ms, seconds) in [(None, 5), (Some(2_000), 2), (Some(9_000), 9), (Some(u32::MAX), 65)] {
+        let mut bytes = Vec::new();
+        BatchHeader { timeout_ms: 5_000, client_ms, ..BatchHeader::default() }
+            .write(&ClientIdentity::Anonymous, &mut bytes);
+        let (header, _) = BatchHeader::read(&mut Fields::new(&bytes)).expect("valid");
+        assert_eq!(header.call_deadline(arrived).end(Duration::from_secs(60)) - arrived, Duration::from_secs(seconds));
+    }
 }

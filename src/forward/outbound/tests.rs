@@ -34,7 +34,7 @@ fn link() -> Outbound {
         backups: Default::default(),
         is_stopping: Default::default(),
     };
-    Outbound::new(NodeId(1), Arc::new(node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1))))
+    Outbound::new(NodeId(1), 0, Arc::new(node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1))))
 }
 
 fn receive(link: &Outbound, kind: FrameKind, parts: &[&[u8]]) {

@@ -10,7 +10,7 @@ use crate::peers::port::PENDING_MAX;
 use crate::peers::wire::frame;
 use crate::peers::wire::handshake::{
     FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3,
-    TAKES_CRASH_REPORTS,
+    TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS,
 };
 use crate::peers::*;
 use crate::runtime::mailbox::{Receiver, unbounded};
@@ -30,7 +30,7 @@ struct Dialed {
 }
 
 impl LinkService for Echo {
-    fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error {
+    fn dialed(&self, peer: NodeId, _: u64, stream: Arc<Stream>) -> io::Error {
         let (sender, echoes) = unbounded();
         let _ = self.0.send(Dialed { peer, stream: Arc::clone(&stream), echoes });
         each_byte(&stream, |byte| sender.send(byte).map_err(|_| io::Error::other("the test has dropped the link")))
@@ -96,7 +96,12 @@ fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream
     let (mut stream, Greeting::Welcome(welcome)) = dial(site, hello) else { panic!("the hello is refused") };
     assert_eq!(
         welcome.features,
-        OFFERS_FORWARDING | FORWARD_LINK | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS
+        OFFERS_FORWARDING
+            | FORWARD_LINK
+            | SUPPORTS_LEVEL_2
+            | SUPPORTS_LEVEL_3
+            | TAKES_CRASH_REPORTS
+            | TAKES_CLIENT_DEADLINES
     );
     assert_eq!(welcome.invitation, None);
     stream.write_all(&[acceptance(bootstrap), vec![7]].concat()).expect("the connection is open");
@@ -189,7 +194,10 @@ fn a_node_without_a_service_offers_a_link_but_grants_none() {
     let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else {
         panic!("refused")
     };
-    assert_eq!(welcome.features, OFFERS_FORWARDING | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS);
+    assert_eq!(
+        welcome.features,
+        OFFERS_FORWARDING | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS | TAKES_CLIENT_DEADLINES
+    );
     assert_closed(&mut stream);
 }
 

@@ -6,9 +6,9 @@ use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
 use serde_json::json;
 
-/// Reads the key `hot`, takes 200 ms, and writes.
+/// Reads the key `hot`, takes so many seconds, and writes.
 const LONG: &str = "local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end \
-                    redis.call('get', 'hot') local began = now() while now() < began + 0.2 do end \
+                    redis.call('get', 'hot') local began = now() while now() < began + ARGV[1] do end \
                     return redis.call('incr', 'runs')";
 const ENDLESS: &str = "redis.call('get', 'hot') redis.call('incr', 'runs') while true do end";
 
@@ -23,7 +23,7 @@ fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
     let connect = || Redis::connect(&etcd.cluster.nodes[follower].client_address).expect("the port is open");
     let start = |script: &'static str| {
         let mut redis = connect();
-        std::thread::spawn(move || redis.call(&["EVAL", script, "0"]).expect("it is answered"))
+        std::thread::spawn(move || redis.call(&["EVAL", script, "0", "0.2"]).expect("it is answered"))
     };
     let mut clients = [etcd.gateway(leader), etcd.gateway(follower)];
     let lease = number(&call(&mut clients[0], "lease/grant", &json!({"TTL": 600}))["ID"]);
@@ -52,4 +52,40 @@ fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
         long.is_finished()
     });
     assert_eq!(long.join().expect("it ends"), Reply::Number(1));
+}
+
+#[test]
+fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
+    let mut etcd = Etcd::new(3);
+    for node in &mut etcd.cluster.nodes {
+        node.flags.extend(["--request-timeout".to_owned(), "2s".to_owned()]);
+    }
+    let etcd = etcd.start();
+    let [leader, follower, _] = etcd.roles();
+    let mut redis = Redis::connect(&etcd.cluster.nodes[follower].client_address).expect("the port is open");
+    let script = std::thread::spawn(move || redis.call(&["EVAL", LONG, "0", "3"]).expect("it is answered"));
+    std::thread::scope(|scope| {
+        for node in [leader, follower] {
+            let script = &script;
+            let mut putter = etcd.gateway(node);
+            scope.spawn(move || {
+                wait_until("the script has ended", || {
+                    call(&mut putter, "kv/put", &pair("hot", "late"));
+                    script.is_finished()
+                });
+            });
+            // A revocation waits for its keys to expire, and the script postpones that.
+            let mut revoker = etcd.gateway(node);
+            scope.spawn(move || {
+                wait_until("the script has ended", || {
+                    let mut put = pair(&format!("leased{node}"), "");
+                    put["lease"] = call(&mut revoker, "lease/grant", &json!({"TTL": 600}))["ID"].clone();
+                    call(&mut revoker, "kv/put", &put);
+                    call(&mut revoker, "lease/revoke", &json!({"ID": put["lease"]}));
+                    script.is_finished()
+                });
+            });
+        }
+    });
+    assert_eq!(script.join().expect("it ends"), Reply::Number(1));
 }

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::executor::fixture::Node as ExecutorNode;
-use crate::executor::inbox;
+use crate::executor::inbox::ExecutorJob;
+use crate::executor::solo::SoloJob;
 use crate::protocols::etcd::messages::ResponseHeader;
-use crate::runtime::mailbox;
 use crate::service::budgets::memory::Share;
 use crate::service::users::Users;
 use crate::service::users::identity::ClientIdentity;
@@ -67,12 +67,9 @@ impl Node {
         let Plan::Write(write) = plan else { panic!("the request does not write") };
         let pending = Pending::default();
         let filled = Arc::clone(&pending);
-        let (sender, receiver) = mailbox::unbounded();
-        write.submit(&sender, Arc::clone(&self.principal), TERM, None, Instant::now(), move |done| {
-            *filled.lock() = done.ok()
-        });
-        let Some(inbox::Message::Commands(commands)) = receiver.try_iter().next() else { panic!("no job was sent") };
-        self.add(commands.jobs);
+        let procedure = write.procedure(&self.principal, move |done| *filled.lock() = done.ok());
+        let job = SoloJob::new(procedure, Arc::clone(&self.principal), TERM, None, Arc::default());
+        self.add(vec![ExecutorJob::Solo(job)]);
         pending
     }
 

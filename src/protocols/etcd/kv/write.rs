@@ -8,26 +8,22 @@ use super::context::{Context, Failure};
 use super::decide::{self, Changes, Decision};
 use super::scan::{Halt, Scanner};
 use super::{access, reply, shape};
-use crate::executor::inbox;
-use crate::executor::solo::{SoloJob, SoloProcedure};
+use crate::executor::solo::SoloProcedure;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::crash;
-use crate::runtime::mailbox::Sender;
 use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
-use crate::storage::files::origin::RequestId;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::NEVER;
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
-use std::time::Instant;
 
 /// The Raft thread computes the CRC of a chained put again, and a long record cannot be marked as one.
 const CHAINED_BYTES_MAX: usize = 24 << 10;
@@ -66,25 +62,20 @@ impl Write {
         if let WriteRequest::Keys(request) = &*self.request { shape::list_bytes(request) } else { 0 }
     }
 
-    /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that
-    /// is unknown. With an `id`, its entry names it, and has a record for [`Write::logged`].
-    pub(in crate::protocols::etcd) fn submit(
+    /// Returns the work for the executor, whose thread calls `done`. After any fault except `Unknown`, the write had
+    /// no effect.
+    pub(in crate::protocols::etcd) fn procedure(
         &self,
-        executor: &Sender<inbox::Message>,
-        principal: Arc<Principal>,
-        term: u64,
-        id: Option<RequestId>,
-        deadline: Instant,
+        principal: &Arc<Principal>,
         done: impl FnOnce(Result<Executed, Fault>) + Send + Sync + 'static,
-    ) {
-        let procedure = WriteProcedure {
+    ) -> Box<dyn SoloProcedure> {
+        Box::new(WriteProcedure {
             fingerprint: self.fingerprint,
             request: Arc::clone(&self.request),
-            principal: Arc::clone(&principal),
+            principal: Arc::clone(principal),
             decision: Mutex::new(Err(Status::TIMED_OUT)),
             done,
-        };
-        inbox::submit_solo(executor, SoloJob::new(Box::new(procedure), principal, term, id), deadline);
+        })
     }
 
     /// Returns it as executed by the applied entry `index`, whose origin has this `record`.

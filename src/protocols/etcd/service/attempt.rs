@@ -1,6 +1,8 @@
 //! One try to run a unary call on this node.
 
 use crate::dispatch::nonblocking;
+use crate::executor::inbox::submit_solo;
+use crate::executor::solo::SoloJob;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
@@ -14,7 +16,7 @@ use crate::storage::files::feature::Feature;
 use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How often a reply that waits for memory is tried again.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -51,20 +53,16 @@ impl Attempt {
                 let executed = Arc::clone(&promise);
                 let outlet = Arc::clone(&node.outlet);
                 let began = job.began;
-                write.blamed_as(job.fingerprint).submit(
-                    &attached.solo_executor,
-                    Arc::clone(&job.principal),
-                    term,
-                    job.id,
-                    job.deadline,
-                    move |result| {
-                        outlet.memory.in_flight.release(cost);
-                        if result.is_ok() {
-                            outlet.metrics.write_duration.observe(began.elapsed());
-                        }
-                        executed.fulfil(result);
-                    },
-                );
+                let procedure = write.blamed_as(job.fingerprint).procedure(&job.principal, move |result| {
+                    outlet.memory.in_flight.release(cost);
+                    if result.is_ok() {
+                        outlet.metrics.write_duration.observe(began.elapsed());
+                    }
+                    executed.fulfil(result);
+                });
+                let solo =
+                    SoloJob::new(procedure, Arc::clone(&job.principal), term, job.id, Arc::clone(&job.is_abandoned));
+                submit_solo(&attached.solo_executor, solo, job.deadline());
                 Attempt::Executor(term, promise)
             }
             Operation::Lease(operation) if is_user() => {
@@ -87,7 +85,7 @@ impl Attempt {
             }
             _ => {
                 let confirmation = Promise::new(&job.wake);
-                nonblocking::confirm(node, attached, term, job.deadline, Arc::clone(&confirmation));
+                nonblocking::confirm(node, attached, term, job.expires_at(Instant::now()), Arc::clone(&confirmation));
                 Attempt::Confirmation(term, confirmation)
             }
         })
@@ -225,7 +223,7 @@ fn reply_to_operation(job: &Job, term: u64, executed: Option<&kv::Executed>, is_
         values: &attached.values,
         output,
         header,
-        deadline: job.deadline,
+        deadline: job.expires_at(Instant::now()),
         is_brief,
         streamer: (job.may_stream && !is_brief).then(|| node.shared.streamer(&attached.values, output)),
     };

@@ -13,7 +13,10 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How often the open calls are checked for cancellation.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 fn reply(services: &Services, path: &ReturnPath, mut result: std::result::Result<ReplyMessage, Status>) {
     let applied = services.member().map_or(0, |(attached, _)| attached.values.store.applied());
@@ -65,6 +68,7 @@ fn run(services: &Arc<Services>, inbox: &Inbox) {
     let wake: Waker = Arc::new(move || thread.unpark());
     let mut arrived = Vec::new();
     let mut open = Vec::new();
+    let mut check_at = Instant::now();
     while !inbox.is_closed.load(SeqCst) {
         std::mem::swap(&mut arrived, &mut inbox.calls.lock());
         for InboundCall { peer, term, id, context, deadline, principal, request, path } in arrived.drain(..) {
@@ -76,10 +80,14 @@ fn run(services: &Arc<Services>, inbox: &Inbox) {
             }
         }
         let now = Instant::now();
+        if now >= check_at {
+            open.retain(|(call, path)| !path.is_closed() || call.cancel());
+            check_at = now + CANCEL_CHECK_INTERVAL;
+        }
         let mut next = None;
         open.retain_mut(|(call, path)| match call.poll(now) {
             UnaryStep::Pending(time) => {
-                next = Some(next.map_or(time, |next: Instant| next.min(time)));
+                next = Some(next.unwrap_or(check_at).min(time));
                 true
             }
             UnaryStep::Done(result) => {

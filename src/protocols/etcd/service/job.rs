@@ -11,14 +11,15 @@ use crate::protocols::etcd::service::operation::Operation;
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::raft::NodeId;
 use crate::replica::outcome::Cause;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::promise::Waker;
 use crate::service::bans::RequestLabel;
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::limits::timeout_ms;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
 use crate::storage::files::origin::RequestId;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -44,10 +45,10 @@ pub(super) struct Job {
     /// False for a client of the JSON gateway, which translates whole replies.
     pub(super) may_stream: bool,
     pub(super) began: Instant,
-    pub(super) deadline: Instant,
+    pub(super) deadline: Mutex<Deadline>,
     pub(super) wake: Waker,
     /// Nobody waits for the reply, so work that has not begun is skipped.
-    pub(super) is_abandoned: AtomicBool,
+    pub(super) is_abandoned: Arc<AtomicBool>,
     /// Covers the request, which a queued task keeps after the call has ended.
     pub(super) _memory: Reservation,
 }
@@ -56,9 +57,9 @@ pub(super) struct Job {
 #[derive(Debug)]
 pub(super) enum AttemptError {
     Final(Status),
-    /// It had no effect, and a later one may succeed. The status is the call's if none does.
+    /// The attempt had no effect. If no retry succeeds, the call ends with this status.
     Retryable(Status),
-    /// It had no effect, because the leader had no memory for it. A later one may succeed.
+    /// The leader had no memory for the attempt, which had no effect.
     Congested,
 }
 
@@ -71,8 +72,23 @@ impl From<Status> for AttemptError {
 pub(super) type Outcome = Result<ReplyMessage, AttemptError>;
 
 impl Job {
+    pub(super) fn deadline(&self) -> Deadline {
+        let deadline = *self.deadline.lock();
+        if self.is_abandoned.load(Relaxed) { deadline.after_hang_up(None) } else { deadline }
+    }
+
+    /// Returns the end of the deadline, with the present grace.
+    pub(super) fn expires_at(&self, now: Instant) -> Instant {
+        let deadline = self.deadline();
+        deadline.end(self.services.node().shared.long_work.grace_for(deadline, now))
+    }
+
+    pub(super) fn time_left(&self, now: Instant) -> Duration {
+        self.services.node().shared.long_work.time_left(self.deadline(), now)
+    }
+
     pub(super) fn is_over(&self) -> bool {
-        self.is_abandoned.load(Relaxed) || Instant::now() >= self.deadline
+        self.is_abandoned.load(Relaxed) || self.time_left(Instant::now()).is_zero()
     }
 
     /// Fails if the call has crashed another node, as its previous attempt may have.
@@ -110,8 +126,7 @@ impl Job {
     ) -> Result<T, AttemptError> {
         let node = self.services.node();
         let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
-        let timeout_ms = timeout_ms(self.deadline.saturating_duration_since(Instant::now()));
-        let request = Blocking::begin(&mut pipeline, node, &self.principal, timeout_ms);
+        let request = Blocking::until(&mut pipeline, node, &self.principal, self.deadline());
         request.and_then(|mut request| steps(&mut request)).map_err(|failure| match failure {
             Failure::Fault(fault) => self.error_for(fault),
             Failure::Closed => Status::TIMED_OUT.into(),
@@ -127,7 +142,7 @@ impl Job {
         }
     }
 
-    /// Translates a fault. **For a write, only one that rules out an effect is passing, or has another status than
+    /// Translates a fault. **For a write, only a fault that rules out an effect is retryable, or has another status than
     /// "request timed out".**
     pub(super) fn error_for(&self, fault: Fault) -> AttemptError {
         match fault.kind {

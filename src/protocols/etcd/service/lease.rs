@@ -30,7 +30,7 @@ pub(super) fn answer_logged(operation: &LeaseOperation, job: &Job, key: &[u8]) -
     }
     let (attached, _) = job.member();
     let is_stopping = &job.services.node().is_stopping;
-    let time_left = || job.deadline.checked_duration_since(Instant::now()).filter(|_| !is_stopping.load(Relaxed));
+    let time_left = || Some(job.time_left(Instant::now())).filter(|left| !left.is_zero() && !is_stopping.load(Relaxed));
     lease::wait_for_keys(&attached.values.store, id, time_left).map_err(|_| Status::TIMED_OUT)?;
     Ok(message(&LeaseRevokeResponse { header: Some(job.header(0)) }))
 }

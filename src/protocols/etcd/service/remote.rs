@@ -59,7 +59,7 @@ impl RemoteAttempt {
             end: self.end,
             follows_log: self.call.is_numbered() && !job.services.node().is_stopping.load(Relaxed),
             has_partial_reply: false,
-            has_time: self.end.is_none() || now < job.deadline,
+            has_time: self.end.is_none() || now < job.expires_at(now),
         };
         let kind = if job.operation.writes() { RequestKind::Write } else { RequestKind::Read };
         let fate = self.poll_log(job).unwrap_or(Fate::Open);
@@ -110,12 +110,17 @@ impl RemoteAttempt {
         let services = &job.services;
         let term = self.call.term();
         let writes = job.operation.writes();
+        if let Some(progress) = self.call.leader_progress_after(job.began) {
+            let mut deadline = job.deadline.lock();
+            *deadline = deadline.after_progress(progress);
+        }
+        let is_late = now >= job.expires_at(now);
         match self.call.progress() {
             // A large reply may take longer than the timeout, as long as it keeps arriving.
-            Some(progress) if now > progress + services.node().shared.limits.request_timeout => true,
+            Some(progress) if job.deadline().after_progress(progress).has_passed(now, Duration::ZERO) => true,
             // There is no other way to this reply.
-            Some(_) if now >= job.deadline || (writes && !self.call.is_numbered()) => false,
-            None if now >= job.deadline => true,
+            Some(_) if is_late || (writes && !self.call.is_numbered()) => false,
+            None if is_late => true,
             None if !writes => !matches!(services.route(), Route::Link(_, current) if current == term),
             _ => services.is_deposed(term) && self.call.note_deposed(now),
         }

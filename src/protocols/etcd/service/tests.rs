@@ -10,6 +10,7 @@ use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::{PutRequest, RangeRequest, Request, RequestOp, TxnRequest};
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::mailbox::unbounded;
 use crate::runtime::workers::BoxedTask;
 use crate::service::budgets::memory::ClientMemory;
@@ -114,7 +115,7 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
 fn the_call_of_another_node_is_returned_at_once() {
     let services = services();
     let now = Instant::now();
-    let origin = Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: now + Duration::from_secs(3_600) };
+    let origin = Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: Deadline::timeout(now, TIMEOUT) };
     let (times, error) = polls(put(&services, origin, 1).expect("it fits"), now);
     assert_eq!((times.len(), error), (1, Some(Status::NO_LEADER)));
 }
@@ -172,7 +173,8 @@ fn leader() -> Arc<Services> {
 /// Creates a serializable read that another node has forwarded.
 fn get(services: &Arc<Services>, key: &str) -> Unary {
     let principal = Principal::new(&services.node().users, Default::default());
-    let origin = Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: Instant::now() + TIMEOUT };
+    let origin =
+        Origin::Peer { peer: NodeId(2), term: 1, id: None, deadline: Deadline::timeout(Instant::now(), TIMEOUT) };
     let request = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }.encode_to_vec();
     Unary::new(
         Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) },
@@ -234,4 +236,22 @@ fn a_txn_is_charged_for_its_decoded_operations() {
         (0..1_000).map_while(|_| Unary::new(sender.clone(), Method::Txn, request.clone()).ok()).collect();
     let fitting = services.node().outlet.memory.session.limit() / (128 * size_of::<RequestOp>());
     assert!((fitting / 2..=fitting + 1).contains(&waiting.len()), "{} calls", waiting.len());
+}
+
+#[test]
+fn long_work_extends_the_timeout_of_a_call_but_not_beyond_its_deadline_or_its_cancellation() {
+    let timeout = services().node().shared.limits.request_timeout;
+    let hour = Duration::from_secs(3_600);
+    for (deadline, is_cancelled, waits) in [(hour, false, true), (timeout, false, false), (hour, true, false)] {
+        let services = services();
+        let began = Instant::now();
+        services.node().shared.long_work.proceed(Default::default(), began, began + hour, hour);
+        let deadline = Some(began + deadline);
+        let origin = Origin::Client { is_grpc: true, deadline, requires_leader: false, leaves_at: Standing::Withdrawn };
+        let mut call = put(&services, origin, 1).expect("it fits");
+        if is_cancelled {
+            call.cancel();
+        }
+        assert_eq!(matches!(call.poll(began + hour / 2), UnaryStep::Pending(_)), waits);
+    }
 }

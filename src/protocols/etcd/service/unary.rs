@@ -15,6 +15,7 @@ use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::crash;
+use crate::runtime::deadline::Deadline;
 use crate::runtime::promise::Waker;
 use crate::service::bans::RequestLabel;
 use crate::service::cluster::standing::Standing;
@@ -23,14 +24,14 @@ use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::RequestId;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// The pause after the leader had no memory for a request. Such a request is large.
 const CONGESTION_PAUSE: Duration = Duration::from_millis(100);
 /// The threads that work for a call answer by its deadline, unless the node is stopping. The call waits this much
 /// longer.
-const GRACE: Duration = Duration::from_millis(200);
+const ANSWER_MARGIN: Duration = Duration::from_millis(200);
 
 /// A follower passes a longer reply on as it arrives. It can then no longer try again if the leader fails.
 const COLLECTED_BYTES_MAX: usize = 16 << 20;
@@ -41,7 +42,7 @@ pub(super) enum Origin {
     /// A client of this node, with its own deadline.
     Client { deadline: Option<Instant>, requires_leader: bool, leaves_at: Standing, is_grpc: bool },
     /// Another node. The call runs only in this term, and is returned with "no leader" if it cannot.
-    Peer { peer: NodeId, term: u64, id: Option<RequestId>, deadline: Instant },
+    Peer { peer: NodeId, term: u64, id: Option<RequestId>, deadline: Deadline },
 }
 
 /// Who makes a call, and who polls it.
@@ -104,12 +105,11 @@ impl Unary {
         let decode = || Operation::decode(method, &message, &node.shared.limits);
         let operation = node.shared.bans.guard(label, &|| fingerprint, decode).map_err(Status::banned)??;
         memory.resize(memory.bytes() + operation.list_bytes());
-        let latest = began + node.shared.limits.request_timeout;
-        let (peer, deadline) = match origin {
-            Origin::Client { deadline, .. } => (None, deadline.map_or(latest, |deadline| deadline.min(latest))),
-            Origin::Peer { peer, deadline, .. } => (Some(peer), deadline),
+        let timeout = Deadline::timeout(began, node.shared.limits.request_timeout);
+        let (peer, id, deadline) = match origin {
+            Origin::Client { deadline, .. } => (None, None, timeout.with_fixed(deadline)),
+            Origin::Peer { peer, id, deadline, .. } => (Some(peer), id, deadline),
         };
-        let id = if let Origin::Peer { id, .. } = origin { id } else { None };
         let job = Arc::new(Job {
             services,
             method,
@@ -120,9 +120,9 @@ impl Unary {
             id,
             may_stream: !matches!(origin, Origin::Client { is_grpc: false, .. }),
             began,
-            deadline,
+            deadline: deadline.into(),
             wake,
-            is_abandoned: AtomicBool::new(false),
+            is_abandoned: Arc::default(),
             _memory: memory,
         });
         Ok(Unary {
@@ -139,8 +139,8 @@ impl Unary {
 
     /// Advances the call. It must not be polled again once it is done.
     pub(super) fn poll(&mut self, now: Instant) -> UnaryStep {
-        let deadline = self.job.deadline;
         loop {
+            let deadline = self.job.expires_at(now);
             let outcome = match &mut self.state {
                 UnaryState::Paused(until, Some(_)) if now < *until => return UnaryStep::Pending(*until),
                 UnaryState::Paused(_, reason) if now >= deadline => {
@@ -154,7 +154,7 @@ impl Unary {
                     Err(error) => Err(error),
                 },
                 UnaryState::Here { attempt, is_leader } => match attempt.poll(&self.job) {
-                    None if now < deadline + GRACE => return UnaryStep::Pending(deadline + GRACE),
+                    None if now < deadline + ANSWER_MARGIN => return UnaryStep::Pending(deadline + ANSWER_MARGIN),
                     None => Err(Status::TIMED_OUT.into()),
                     // The user or the revision may be too new for this node.
                     Some(Err(AttemptError::Final(status))) if !*is_leader && self.is_tried_here_first() => {
@@ -203,7 +203,7 @@ impl Unary {
             if !self.may_retry(&status, now) {
                 return UnaryStep::Done(Err(status));
             }
-            self.state = UnaryState::Paused((now + pause).min(deadline), Some(status));
+            self.state = UnaryState::Paused((now + pause).min(self.job.expires_at(now)), Some(status));
         }
     }
 
@@ -218,7 +218,8 @@ impl Unary {
         match &self.state {
             UnaryState::Paused(..) | UnaryState::AwaitingReadPoint(_) => false,
             UnaryState::Here { attempt, .. } => attempt.is_running(),
-            UnaryState::Forwarded(attempt) => attempt.is_running(),
+            // Dropping the attempt tells the leader, which could otherwise keep the call behind long work.
+            UnaryState::Forwarded(attempt) => attempt.is_running() && !self.job.time_left(Instant::now()).is_zero(),
         }
     }
 
@@ -261,10 +262,11 @@ impl Unary {
                     bytes: &self.message,
                     writes: job.operation.writes(),
                     collected_max: if job.may_stream { COLLECTED_BYTES_MAX } else { output.limit() },
+                    client_time_left: job.deadline().fixed.map(|end| end.saturating_duration_since(now)),
                 };
                 let memory = output.reservation();
                 let call =
-                    ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
+                    ForwardedCall::send(link, term, request, &job.principal, job.time_left(now), memory, &job.wake);
                 let call = call.ok_or(AttemptError::Retryable(Status::NO_LEADER))?;
                 Ok(UnaryState::Forwarded(RemoteAttempt::new(call, now)))
             }
@@ -300,7 +302,7 @@ impl Unary {
             Origin::Client { requires_leader, .. } => !requires_leader || is_within_election,
             Origin::Peer { .. } => false,
         };
-        now < self.job.deadline && (waits_for_leader || *status != Status::NO_LEADER)
+        now < self.job.expires_at(now) && (waits_for_leader || *status != Status::NO_LEADER)
     }
 }
 
