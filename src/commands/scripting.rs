@@ -25,6 +25,8 @@ const NOT_IN_SCRIPTS: [(&str, isize); 28] = [
     ("unsubscribe", -1), ("unwatch", 1), ("slowlog", -2), ("watch", -2), ("waitaof", 4),
     ("ssubscribe", -2), ("sunsubscribe", -1),
 ];
+/// A check for torn reads costs at least a look at the clock.
+const POLLS_PER_CHECK: u64 = 8;
 const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
     "EXISTS <sha1> [<sha1> ...]: whether the leader has these scripts in its cache.",
@@ -116,7 +118,7 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let shared = txn.shared;
     let budget = *txn.meter()?.budget();
     let must_stop = shared.running_script.begin(txn.permissions, Instant::now());
-    let mut host = TxnHost { txn, read_only, find, held_bytes: 0 };
+    let mut host = TxnHost { txn, read_only, find, held_bytes: 0, polls: 0 };
     let result = lua::run(script, Invocation { keys, arguments, budget, must_stop, host: &mut host });
     let held_bytes = host.held_bytes;
     txn.meter()?.release(held_bytes);
@@ -144,14 +146,21 @@ struct TxnHost<'a, 't> {
     find: Find,
     /// The bytes that the meter holds for the script.
     held_bytes: usize,
+    polls: u64,
 }
 
 impl ScriptHost for TxnHost<'_, '_> {
     fn command(&mut self, args: Args<'_>) -> CommandResult<'static> {
+        self.poll()?;
         match self.txn.briefly(|txn| call(txn, args, self.read_only, self.find)) {
             Err(Stop::Error(fault)) => Ok(fault.into()),
             other => other,
         }
+    }
+
+    fn poll(&mut self) -> Result<(), Stop> {
+        self.polls += 1;
+        if self.polls.is_multiple_of(POLLS_PER_CHECK) { self.txn.check_reads() } else { Ok(()) }
     }
 
     fn memory_limit(&mut self, used: usize) -> usize {

@@ -17,7 +17,9 @@ use crate::storage::files::record::{self, Operation};
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
 use crate::storage::recovery::OpenedStorage;
+use std::cell::Cell;
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
@@ -33,9 +35,10 @@ pub(crate) fn deadline_at(ms: u64) -> Deadline {
     Deadline::fixed(time(ms))
 }
 
-/// A host whose clock stands still.
+/// A host whose clock stands still unless a test moves it.
 #[derive(Default)]
 pub(crate) struct StillHost {
+    pub(crate) now_ms: Rc<Cell<u64>>,
     pub(crate) is_batch_long: bool,
     pub(crate) start: Option<BatchStart>,
     pub(crate) submitted: Vec<BatchEntries>,
@@ -43,7 +46,7 @@ pub(crate) struct StillHost {
 
 impl BatchClock for StillHost {
     fn now(&self) -> Instant {
-        time(0)
+        time(self.now_ms.get())
     }
 
     fn is_batch_long(&self) -> bool {

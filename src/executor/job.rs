@@ -89,6 +89,8 @@ pub(crate) struct ScheduledJob<J> {
     pub(super) retry: Retry,
     /// Whether a long run of it has been aborted.
     pub(super) has_aborted: bool,
+    /// How many runs have ended early because of torn reads.
+    pub(super) torn_runs: u32,
     /// Set if it must not run again, even if its group conflicts.
     pub(super) final_abort: Option<Box<FinalAbort>>,
 }
@@ -104,7 +106,15 @@ pub(super) struct FinalAbort {
 
 impl<J> ScheduledJob<J> {
     pub(crate) fn new(job: J, deadline: Deadline) -> ScheduledJob<J> {
-        ScheduledJob { job, deadline, has_begun: false, retry: Retry::Together, has_aborted: false, final_abort: None }
+        ScheduledJob {
+            job,
+            deadline,
+            has_begun: false,
+            retry: Retry::Together,
+            has_aborted: false,
+            torn_runs: 0,
+            final_abort: None,
+        }
     }
 
     pub(super) fn is_killed(&self) -> bool {

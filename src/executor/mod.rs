@@ -21,7 +21,6 @@
 //! | `turn`, `source` | the steps of an executor's turn, and the store as a batch sees it; no threads or clocks |
 //! | `inbox`, `thread` | an executor thread and its messages |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
-//! | `past_state` | validates a long run without writes against the state that it has read |
 //! | `reservations`, `reserved_keys` | the keys that a command reserves after conflicts, and the writers that wait for them |
 
 pub(crate) mod entries;
@@ -32,7 +31,6 @@ pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod numbered;
 mod pace;
-mod past_state;
 mod ran;
 pub(crate) mod reservations;
 pub(crate) mod reserved_keys;

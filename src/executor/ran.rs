@@ -77,6 +77,8 @@ pub(super) struct RanCommand<J: Job> {
     pub(super) is_recorded: bool,
     /// Whether its result is that of SCRIPT KILL.
     is_killed: bool,
+    /// Whether the run has ended early, so that its group must run again.
+    pub(super) has_torn_reads: bool,
 }
 
 impl<J: Job> RanCommand<J> {
@@ -110,7 +112,16 @@ impl<J: Job> RanCommand<J> {
             }
             _ => {}
         }
-        RanCommand { client, task: Some(task), result, effects, is_patient, is_recorded, is_killed }
+        RanCommand {
+            client,
+            task: Some(task),
+            result,
+            effects,
+            is_patient,
+            is_recorded,
+            is_killed,
+            has_torn_reads: false,
+        }
     }
 
     /// Whether it needs an entry even if it changes no key, because its node would otherwise resend it.

@@ -6,12 +6,15 @@ use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::prefixes::Prefixes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// After more conflicts than this, a transaction that lists keys reserves all keys. Each retry may list other prefixes,
 /// or writes elsewhere may push the start of the run out of the history.
 const LISTING_CONFLICTS_MAX: u32 = 4;
 /// After more conflicts than this, a long command reserves all keys: each retry may use different keys.
 pub(super) const LONG_CONFLICTS_MAX: u32 = 1;
+/// For how long the retry after torn reads has its keys.
+const BRIEF_RESERVATION: Duration = Duration::from_secs(1);
 
 /// The ranges that a group depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +41,17 @@ pub(super) enum Repetition {
     Long,
     /// A long run was aborted, and the next run probably will be too. No writer waits for such a run.
     Futile,
+    /// The run has ended early because of torn reads. The script may be endless anyway, so writers wait only briefly.
+    Torn,
+}
+
+/// When writers stop waiting for a row. They check the time themselves, since the executor is busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lapse {
+    At(Instant),
+    /// The time is set when the retry begins.
+    DuringRetry,
+    Never,
 }
 
 /// One row of the table.
@@ -47,8 +61,10 @@ pub(crate) struct KeyReservation {
     term: u64,
     pub(crate) keys: Arc<[Key]>,
     pub(crate) ranges: Option<ReadRanges>,
-    /// Whether no key may expire. Keys under listed prefixes never expire meanwhile.
-    pub(crate) postpones_all_expiry: bool,
+    /// Whether no key may expire. Otherwise only the keys under listed prefixes wait.
+    postpones_all_expiry: bool,
+    /// A row that lapses postpones no expiry, because the replica has no clock for that.
+    pub(super) lapse: Lapse,
 }
 
 impl KeyReservation {
@@ -60,6 +76,12 @@ impl KeyReservation {
         repetition: Repetition,
         conflicts: u32,
     ) -> Option<KeyReservation> {
+        let row = |ranges, postpones_all_expiry, lapse| {
+            Some(KeyReservation { term, keys: Arc::clone(keys), ranges, postpones_all_expiry, lapse })
+        };
+        if repetition == Repetition::Torn {
+            return row(ranges.cloned(), false, Lapse::DuringRetry);
+        }
         let has_listed = matches!(ranges, Some(ReadRanges::Listed(_)));
         let is_long = repetition == Repetition::Long;
         // A listing may take long, and under steady writes its second run would fail like the first.
@@ -72,13 +94,12 @@ impl KeyReservation {
         // Writes to the counted range have waited, so keys must be expiring there.
         let is_starved_by_expiry = matches!(ranges, Some(ReadRanges::Counted(_))) && is_starving;
         let ranges = if reserves_all { Some(ReadRanges::Listed(Prefixes::all_databases())) } else { ranges.cloned() };
-        let postpones_all_expiry = is_long || is_starved_by_expiry;
-        Some(KeyReservation { term, keys: Arc::clone(keys), ranges, postpones_all_expiry })
+        row(ranges, is_long || is_starved_by_expiry, Lapse::Never)
     }
 
     /// Whether the retry must wait for the writes that are already on their way to the log.
     fn needs_barrier(&self) -> bool {
-        self.postpones_all_expiry
+        self.postpones_all_expiry || self.lapse != Lapse::Never
     }
 
     /// Whether the retry precedes all other commands. These could add a key to a reserved range before each attempt.
@@ -119,13 +140,21 @@ impl KeyReservations {
         *self = KeyReservations { has_changed: true, ..KeyReservations::default() };
     }
 
+    /// Notes that the retries begin `now`.
+    pub(super) fn start_lapses(&mut self, now: Instant) {
+        for row in self.rows.values_mut().filter(|row| row.lapse == Lapse::DuringRetry) {
+            row.lapse = Lapse::At(now + BRIEF_RESERVATION);
+            self.has_changed = true;
+        }
+    }
+
     /// Returns the keys whose expiry must wait.
     pub(crate) fn postponed_expiry(&self) -> Prefixes {
         if self.rows.values().any(|row| row.postpones_all_expiry) {
             return Prefixes::all_databases();
         }
         let listed = self.rows.values().filter_map(|row| match &row.ranges {
-            Some(ReadRanges::Listed(prefixes)) => Some(prefixes),
+            Some(ReadRanges::Listed(prefixes)) if row.lapse == Lapse::Never => Some(prefixes),
             _ => None,
         });
         listed.flat_map(Prefixes::iter).collect()

@@ -4,13 +4,13 @@
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
-use crate::executor::past_state::has_read_one_state;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
 use crate::executor::source::{BatchSource, BatchStart};
 use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
 use crate::keyspace::overlay::{Base, Overlay, OwnedMessage};
+use crate::keyspace::past_state::{ReadChecks, has_read_one_state};
 use crate::keyspace::txn::Stop;
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Cause, Outcome};
@@ -36,6 +36,8 @@ const IN_FLIGHT_BYTES_MAX: u64 = 32 << 20;
 const WAITS_MAX: u32 = 8;
 /// A transaction that lists keys is starved after more waits than this, even for the same key.
 const LISTING_WAITS_MAX: u32 = 1;
+/// After so many early ends, a command runs unchecked. It may need more time than a brief reservation gives.
+const TORN_RUNS_MAX: u32 = 3;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
@@ -278,7 +280,7 @@ impl<J: Job> Scheduler<J> {
         if must_read_replies {
             queue.progress = Some(self.now);
         }
-        if must_read_replies || queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key)) {
+        if must_read_replies || queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key, self.now)) {
             self.parked.push(client);
             // No write must wait for a client that does not read, and the executors must not wait for each other.
             self.reservations.release(client);
@@ -286,7 +288,7 @@ impl<J: Job> Scheduler<J> {
         }
         let busy = |key: &[u8]| match self.busy.get_key_value(key) {
             Some((key, _)) => Some(Arc::clone(key)),
-            None => self.other.has_reserved(key).then(|| Key::from(key)),
+            None => self.other.has_reserved(key, self.now).then(|| Key::from(key)),
         };
         let mut group = None;
         let mut has_answered = false;
@@ -307,13 +309,17 @@ impl<J: Job> Scheduler<J> {
             let runs = busy_key.is_none();
             let is_first = !batch.has_run;
             let mut has_listed = false;
+            let mut has_torn_reads = false;
             let mut abort = None;
             let ran = match busy_key {
                 Some(key) => Err(key),
                 None => {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
+                    let can_confirm = start.term > 0;
+                    let is_checked = can_confirm && task.torn_runs < TORN_RUNS_MAX;
+                    let read_checks = is_checked.then(|| ReadChecks::since(start.applied));
                     let mut base =
-                        Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm: start.term > 0 };
+                        Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm, read_checks };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
                     let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
                     if let Err(Stop::Abort(fault)) = &result
@@ -322,6 +328,7 @@ impl<J: Job> Scheduler<J> {
                         abort = Some(fault.clone());
                     }
                     batch.has_run = true;
+                    has_torn_reads = overlay.has_torn_reads;
                     has_listed = overlay.has_listed();
                     if let Some(key) = overlay.listed_among(self.busy.keys()) {
                         result = Err(Stop::KeyBusy(Arc::clone(key)));
@@ -329,7 +336,9 @@ impl<J: Job> Scheduler<J> {
                     overlay.finish(result)
                 }
             };
-            if let Some(fault) = abort
+            if has_torn_reads {
+                task.torn_runs += 1;
+            } else if let Some(fault) = abort
                 && node.long_run_time().is_some()
             {
                 note_long_abort(task, &fault, start.term);
@@ -367,7 +376,8 @@ impl<J: Job> Scheduler<J> {
                 Stop::Error(fault) | Stop::Abort(fault) => fault,
                 other => unreachable!("the overlay view never ends a command with {other:?}"),
             });
-            let ran = RanCommand::new(client, task, result, effects, group);
+            let mut ran = RanCommand::new(client, task, result, effects, group);
+            ran.has_torn_reads = has_torn_reads;
             if ran.effects.cell.is_none() {
                 has_answered = true;
                 queue.progress = Some(self.now);
@@ -420,13 +430,20 @@ impl<J: Job> Scheduler<J> {
             let slot = self.last_slot;
             footprint.set_listed(&cells.listed);
             let needs_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
+            let has_torn_reads = commands.iter().any(|command| command.has_torn_reads);
             // A listing is validated here even if it gets an entry, so that the Raft thread has little left to search.
-            let valid_at = if needs_entry && cells.listed.is_empty() {
+            let valid_at = if has_torn_reads {
+                None
+            } else if needs_entry && cells.listed.is_empty() {
                 Some(start.applied)
             } else {
                 validate(&footprint, &cells.listed, node, start).or_else(|| {
                     let store = node.store().filter(|_| long_run_time.is_some() && !needs_entry)?;
-                    has_read_one_state(&footprint, &cells, store, start.applied).then_some(start.applied)
+                    // Permissions must hold even now.
+                    let users: Vec<_> = footprint.user_versions().collect();
+                    let is_allowed = node.validate(&users, Some(start.applied), footprint.is_open);
+                    (is_allowed && has_read_one_state(&footprint.cells, &cells, store, start.applied))
+                        .then_some(start.applied)
                 })
             };
             let has_entry = needs_entry && valid_at.is_some();
@@ -474,6 +491,7 @@ impl<J: Job> Scheduler<J> {
             self.bytes += bytes;
             let ranges = ranges_to_reserve(&footprint, &cells.listed, node);
             let repetition = match long_run_time {
+                _ if has_torn_reads => Repetition::Torn,
                 Some(_) => Repetition::after_long_run(&commands, &footprint, node),
                 None => Repetition::Cheap,
             };
@@ -485,7 +503,7 @@ impl<J: Job> Scheduler<J> {
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
-                None if self.other.has_reserved(&key) => self.parked.push(client),
+                None if self.other.has_reserved(&key, self.now) => self.parked.push(client),
                 None => self.turns.push_back(client),
             }
         }
@@ -621,7 +639,10 @@ impl<J: Job> Scheduler<J> {
         for client in clients {
             let queue = self.queues.get_mut(&client).expect("it had commands in flight");
             queue.in_flight = false;
-            queue.conflicts = if is_conflict { queue.conflicts + 1 } else { 0 };
+            // An early end is cheap, and must not lead to a reservation of all keys.
+            if group.repetition != Repetition::Torn {
+                queue.conflicts = if is_conflict { queue.conflicts + 1 } else { 0 };
+            }
             if has_succeeded {
                 queue.progress = Some(self.now);
             }

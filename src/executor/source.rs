@@ -91,6 +91,10 @@ impl KeySource for StoreSource<'_> {
         Some(self.values)
     }
 
+    fn run_time(&self) -> Duration {
+        self.clock.now() - self.began
+    }
+
     fn count(&mut self) -> u64 {
         self.values.store.keys()
     }
@@ -102,11 +106,11 @@ impl KeySource for StoreSource<'_> {
 
 impl BatchSource for StoreSource<'_> {
     fn is_late(&self) -> bool {
-        self.clock.now() - self.began > BATCH_TIME
+        self.run_time() > BATCH_TIME
     }
 
     fn long_run_time(&self) -> Option<Duration> {
-        self.clock.is_batch_long().then(|| self.clock.now() - self.began)
+        self.clock.is_batch_long().then(|| self.run_time())
     }
 
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool {

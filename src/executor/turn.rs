@@ -138,6 +138,8 @@ impl ExecutorCore {
         if !self.scheduler.has_turns() {
             return false;
         }
+        self.scheduler.reservations.start_lapses(self.scheduler.now);
+        self.publish_reservations();
         let Some(start) = host.begin_batch() else { return false };
         let began = host.now();
         self.pace.begin_batch(&self.shared, began);

@@ -13,7 +13,7 @@ use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub(crate) use crate::keyspace::entry::Key;
@@ -256,6 +256,17 @@ impl Cells {
             cell = self.all[cell].group;
         }
         cell
+    }
+
+    /// Returns all cells of the groups that a run would [`Cells::join`], in the order of their lookups.
+    pub(crate) fn in_groups_of(
+        &self,
+        touched: &[(usize, CellState)],
+        earlier: Option<usize>,
+    ) -> impl Iterator<Item = &Cell> {
+        let groups: BTreeSet<_> =
+            touched.iter().map(|(cell, _)| *cell).chain(earlier).map(|cell| self.group(cell)).collect();
+        self.all.iter().filter(move |cell| groups.contains(&self.group(cell.group)))
     }
 
     /// Whether further commands fit into the record of a cell's group.

@@ -29,6 +29,7 @@ pub(crate) mod guards;
 pub(crate) mod meter;
 pub(crate) mod multi;
 pub(crate) mod overlay;
+pub(crate) mod past_state;
 mod presence;
 mod replies;
 pub(crate) mod session;

@@ -10,6 +10,7 @@ use crate::keyspace::element_changes::ElementChanges;
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
+use crate::keyspace::past_state::ReadChecks;
 use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
@@ -31,8 +32,8 @@ use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, leas
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::store::Store;
-use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The memory of a key that a run uses, besides its bytes: its cell, its state before the run, and its operations.
 const KEY_OVERHEAD: usize = 448;
@@ -65,6 +66,11 @@ pub(crate) trait KeySource {
         None
     }
 
+    /// Returns for how long the batch has run.
+    fn run_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the number of client keys.
     fn count(&mut self) -> u64;
 
@@ -82,6 +88,8 @@ pub(crate) struct Base<'a> {
     pub(crate) expired_at: u64,
     /// Whether ReadIndex is available, so that a group without writes needs no entry.
     pub(crate) can_confirm: bool,
+    /// `None` if the run must not end early.
+    pub(crate) read_checks: Option<ReadChecks>,
 }
 
 /// A channel, and a message for it.
@@ -131,6 +139,8 @@ pub(crate) struct Overlay<'a, 'b> {
     /// Bytes of the stored strings that it keeps in memory.
     cached_bytes: usize,
     has_listed: bool,
+    /// Whether [`KeyspaceView::check_reads`] has ended the run, which must then count as a conflict.
+    pub(crate) has_torn_reads: bool,
     /// Whether the run reads the applied state itself, where an overdue key still exists.
     is_solo: bool,
     effects: RunEffects,
@@ -159,6 +169,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             logged_bytes: 0,
             cached_bytes: 0,
             has_listed: false,
+            has_torn_reads: false,
             is_solo: false,
             effects: RunEffects::default(),
             balance: None,
@@ -453,13 +464,9 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// Changes by other groups are ignored, because their entries may still fail.
     fn presence(&mut self, database: u8) -> (&mut DatabasePresence, &mut dyn KeySource) {
         let presence = self.presence.get_or_insert_with(|| {
-            let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
-            let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
             let mut presence = Presence::default();
-            for (number, cell) in self.cells.all.iter().enumerate() {
-                if groups.contains(&self.cells.group(number)) {
-                    presence.note(cell);
-                }
+            for cell in self.cells.in_groups_of(&self.touched, self.earlier) {
+                presence.note(cell);
             }
             presence
         });
@@ -541,6 +548,21 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.meter.charge(elements, bytes)
+    }
+
+    fn check_reads(&mut self) -> Result<(), Stop> {
+        let source = &*self.base.source;
+        let run_time = source.run_time();
+        let checks = self.base.read_checks.as_mut().filter(|checks| run_time >= checks.due);
+        let Some((checks, store)) = checks.zip(source.store()) else { return Ok(()) };
+        let used: Vec<&Cell> = self.cells.in_groups_of(&self.touched, self.earlier).collect();
+        if !checks.find_torn_reads(&used, self.cells, store, run_time) {
+            return Ok(());
+        }
+        self.has_torn_reads = true;
+        // Without a cell, the run would have no group to conflict, and its client would get this error.
+        self.anchor();
+        Err(Stop::Abort("the script has read keys from different states".into()))
     }
 
     fn meter(&mut self) -> Result<&mut Meter, Stop> {

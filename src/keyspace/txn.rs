@@ -147,6 +147,9 @@ pub(crate) trait KeyspaceView {
     fn was_changed_in_batch(&self, _key: &[u8]) -> bool {
         false
     }
+    fn check_reads(&mut self) -> Result<(), Stop> {
+        Ok(())
+    }
     fn note_delivery(&mut self) {}
     fn run_again(&mut self) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
@@ -292,6 +295,11 @@ impl<'t> Txn<'t> {
     /// Returns the account of the run's time and memory. Only the executor has one.
     pub(crate) fn meter(&mut self) -> Result<&mut Meter, Stop> {
         self.view.meter()
+    }
+
+    /// Fails if a long run has read keys from different states. Code that could loop on such reads calls this often.
+    pub(crate) fn check_reads(&mut self) -> Result<(), Stop> {
+        self.view.check_reads()
     }
 
     /// Runs `work`, which frees all the memory that it is charged for.

@@ -33,7 +33,7 @@ pub(super) struct Commands<'a> {
     pub(super) watchdog: &'a Watchdog,
     pub(super) resp3: &'a Cell<bool>,
     pub(super) host: &'a mut dyn ScriptHost,
-    /// Why a command has ended the script.
+    /// Why the host has ended the script.
     pub(super) halt: Option<Stop>,
     /// The reply that is being converted.
     pub(super) reply: Reply<'static>,
@@ -70,6 +70,7 @@ unsafe extern "C-unwind" fn hook(state: *mut ffi::lua_State, _: *mut ffi::lua_De
     // SAFETY: as in `call`. Lua gives a hook free slots, and `c/hooks.c` lets a hook collect garbage.
     unsafe {
         let commands = CURRENT.get().cast::<Commands<'_>>().as_mut().expect("the hook is set only while a script runs");
+        commands.poll_host();
         let must_end = commands.watchdog.check(commands.lua).is_err();
         if must_end {
             // If only some instructions failed, a script that catches errors could run forever.
@@ -93,6 +94,15 @@ impl Commands<'_> {
         unsafe { ffi::lua_sethook(state, None, 0, 0) };
         CURRENT.set(ptr::null_mut());
         result
+    }
+
+    fn poll_host(&mut self) {
+        if !self.watchdog.has_fired()
+            && let Err(halt) = self.host.poll()
+        {
+            self.halt = Some(halt);
+            self.watchdog.stop();
+        }
     }
 
     /// Runs a command, and stores its reply. It raises no Lua error, but returns the text of one.

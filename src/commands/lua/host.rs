@@ -12,6 +12,11 @@ pub(crate) trait ScriptHost {
     /// Notes that the script now uses `used` bytes, and returns how many bytes the script may use in total. The limit
     /// may rise or fall from call to call, also below `used`.
     fn memory_limit(&mut self, used: usize) -> usize;
+
+    /// Called every few hundred instructions. An error ends the script, and `pcall` cannot catch that error.
+    fn poll(&mut self) -> Result<(), Stop> {
+        Ok(())
+    }
 }
 
 /// A host whose memory limit never changes.

@@ -17,6 +17,7 @@ fn a_reservation_grows_with_the_conflicts_and_the_cost_of_a_retry() {
     for (repetition, expected) in [
         (Repetition::Cheap, ["--kkkk", "--kkkK", "-kkkka"]),
         (Repetition::Long, ["-KAAAA"; 3]),
+        (Repetition::Torn, ["kkkkkk"; 3]),
         (Repetition::Futile, ["------"; 3]),
     ] {
         let found = [None, Some(&counted), Some(&listed)].map(|ranges| escalation(ranges, repetition));

@@ -63,3 +63,26 @@ fn only_writes_inside_a_reserved_range_wait() {
     assert!(wait(b"a", 900).is_some() && wait(b"d", 900).is_some());
     assert_eq!(wait(b"c", 10), None);
 }
+
+#[test]
+fn a_brief_reservation_lapses_during_the_retry_without_the_help_of_its_executor() {
+    let other = OtherExecutor::default();
+    let mut record = Vec::new();
+    encode_operations(&mut record, &[Operation::Set { key: b"a", value: b"" }]);
+    let row = |repetition| KeyReservation::choose(1, &[b"a"[..].into()].into(), None, repetition, 1).expect("a row");
+    let now = Instant::now();
+    let is_blocked = |table: &KeyReservations, ms| {
+        let time = now + Duration::from_millis(ms);
+        other.reserved.publish(other.kind, table, &Store::default());
+        assert_eq!(other.reserved.blocks(&record, time), other.has_reserved(b"a", time));
+        other.has_reserved(b"a", time)
+    };
+    let mut table = KeyReservations::default();
+    table.reserve(2, row(Repetition::Torn));
+    assert!(is_blocked(&table, 5_000), "the retry has not begun");
+    table.start_lapses(now);
+    assert!(is_blocked(&table, 999) && !is_blocked(&table, 1_000));
+    assert!(other.reserved.wait(&record, 600_000).is_some() && now.elapsed() >= Duration::from_secs(1));
+    table.reserve(1, row(Repetition::Long));
+    assert!(is_blocked(&table, 5_000), "another client has the key for its whole run");
+}

@@ -1,6 +1,7 @@
 //! Transactions that list keys or abort, while other entries are applied during and after their runs.
 
 mod long_runs;
+mod torn_reads;
 
 use crate::executor::fixture::{StillHost, deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
@@ -98,6 +99,8 @@ struct Leader {
     scheduler: Scheduler<Transaction>,
     clients: u64,
     has_long_runs: bool,
+    /// For how long the current batch has run.
+    batch_ms: Rc<Cell<u64>>,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     in_flight: Vec<(Slot, Option<Vec<u8>>)>,
     finished: Finished<Transaction>,
@@ -113,6 +116,7 @@ impl Leader {
             scheduler: Scheduler::new(time(0)),
             clients: 0,
             has_long_runs: false,
+            batch_ms: Rc::default(),
             in_flight: Vec::new(),
             finished: Vec::new(),
         }
@@ -125,10 +129,12 @@ impl Leader {
 
     /// Runs batches until every transaction waits.
     fn run(&mut self) {
-        let clock = &StillHost { is_batch_long: self.has_long_runs, ..StillHost::default() };
+        let clock =
+            &StillHost { is_batch_long: self.has_long_runs, now_ms: Rc::clone(&self.batch_ms), ..StillHost::default() };
         let mut source = StoreSource { values: &self.values, began: time(0), clock };
         let shared = SharedState::default();
         loop {
+            self.batch_ms.set(0);
             let applied = self.values.store.applied();
             let start = BatchStart { term: 1, applied, level: self.level, expired_at: NOW, ..BatchStart::default() };
             let Some(entries) = self.scheduler.run(&mut source, start, &shared, &mut self.finished) else { return };

@@ -89,3 +89,35 @@ fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
     });
     assert_eq!(script.join().expect("it ends"), Reply::Number(1));
 }
+
+/// Never ends if it reads two values of the pair. Its loop has no command, and catches all errors.
+const NEEDS_ONE_STATE: &str = "local left = redis.call('get', 'left') for _ = 1, 2e6 do end \
+                               local right = redis.call('get', 'right') \
+                               while left ~= right do pcall(function() while true do end end) end \
+                               return redis.call('incr', 'runs')";
+
+#[test]
+fn no_script_loops_on_half_of_an_mset_or_a_txn() {
+    let mut etcd = Etcd::new(3);
+    for node in &mut etcd.cluster.nodes {
+        node.flags.extend(["--command-time".to_owned(), "3600s".to_owned()]);
+    }
+    let etcd = etcd.start();
+    let [leader, follower, _] = etcd.roles();
+    let connect = |node: usize| Redis::connect(&etcd.cluster.nodes[node].client_address).expect("the port is open");
+    let mut writer = connect(leader);
+    let mut gateway = etcd.gateway(leader);
+    for run in 1..=8 {
+        let mut redis = connect(if run % 2 == 0 { leader } else { follower });
+        let script = std::thread::spawn(move || redis.call(&["EVAL", NEEDS_ONE_STATE, "0"]).expect("it is answered"));
+        for value in (0..).take_while(|_| !script.is_finished()).map(|count| format!("{run}.{count}")) {
+            if run <= 4 {
+                assert_eq!(writer.run(&format!("MSET left {value} right {value}")), Reply::ok());
+            } else {
+                let puts = ["left", "right"].map(|key| json!({"requestPut": pair(key, &value)}));
+                call(&mut gateway, "kv/txn", &json!({"success": puts}));
+            }
+        }
+        assert_eq!(script.join().expect("it ends"), Reply::Number(run));
+    }
+}
