@@ -86,7 +86,9 @@ impl SwarmProgress {
 
     /// Returns the kinds of compaction, repair and other events that no seed has covered.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
-        self.counts.coverage().into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+        let mut counts = self.counts.clone();
+        let missing = COUNTERS.iter().filter(|(_, number, is_covered)| *is_covered && *number(&mut counts) == 0);
+        missing.map(|(label, ..)| *label).collect()
     }
 
     /// Returns the kinds of membership changes that no seed has covered.
@@ -118,7 +120,7 @@ impl SwarmProgress {
         }
         let seconds = self.begun.elapsed().as_secs_f64();
         let mut sums: Vec<(&str, u64)> =
-            COUNTERS.iter().map(|(what, number)| (*what, *number(&mut self.counts))).collect();
+            COUNTERS.iter().map(|(what, number, _)| (*what, *number(&mut self.counts))).collect();
         sums.push(("entries committed", self.committed));
         eprintln!("\nwhat happened\n{}", table(&sums));
         let mut faults: Vec<(&str, u64)> = self.counts.faults.iter().map(|(kind, count)| (*kind, *count)).collect();
