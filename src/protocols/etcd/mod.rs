@@ -17,6 +17,8 @@ mod watch;
 
 pub(crate) use header::Headers;
 pub(crate) use kv::compact_revision;
+#[cfg(test)]
+pub(crate) use kv::fixture::put_procedure;
 pub(crate) use metrics::EtcdMetrics;
 pub(crate) use service::{ForwardedCalls, Services};
 pub(crate) use transport::{refusal, serve};

@@ -31,6 +31,11 @@ pub(crate) enum PipelineCommand {
     IncrementShared,
     /// Writes that key directly, so that such entries are refused.
     ResetShared,
+    /// Reads a pair of shared keys and etcd's key, works for so many milliseconds, and increments.
+    Script(u64),
+    SetPair,
+    /// Always alone in its batch.
+    EtcdPut,
 }
 
 /// The keys of one connection, and what they must hold.
@@ -74,7 +79,7 @@ impl OwnKeys {
                 self.number = None;
                 Some(decimal(existed.into()))
             }
-            PipelineCommand::Increment | PipelineCommand::IncrementShared => {
+            PipelineCommand::Increment | PipelineCommand::IncrementShared | PipelineCommand::Script(_) => {
                 self.number = Some(self.number.unwrap_or(0) + 1);
                 self.number.map(decimal)
             }
@@ -83,7 +88,8 @@ impl OwnKeys {
                 Some(decimal(self.list.len() as u64))
             }
             PipelineCommand::Pop => self.list.pop_front().map(|item| item.to_le_bytes().to_vec()),
-            PipelineCommand::ResetShared => Some(b"OK".to_vec()),
+            PipelineCommand::EtcdPut => Some(Vec::new()),
+            PipelineCommand::ResetShared | PipelineCommand::SetPair => Some(b"OK".to_vec()),
         }
     }
 }

@@ -208,6 +208,9 @@ counts! {
     /// Requests that a later term, or a fence, has shown not to be executed.
     resent_after_term: "resent after a term",
     resent_after_fence: "resent after a fence",
+    pipelines_refused: "pipelined requests refused",
+    long_runs: "long runs",
+    reservation_waits: "waits for reserved keys",
     pipelines_timed_out: "pipelines timed out",
     /// Operations in the histories that were checked.
     checked: "operations checked",

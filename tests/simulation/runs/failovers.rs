@@ -3,11 +3,11 @@
 use crate::simulation::plan::{Death, Fault, LEADER, MILLISECOND, PipelinePlan, Release, SECOND};
 use crate::simulation::runs::schedules::three_nodes;
 use crate::simulation::runs::{agree, wait_for};
-use crate::simulation::world::World;
 use crate::simulation::world::pipelines::pipelines_are_answered;
+use crate::simulation::world::{SimEvent, World};
 
 /// Returns three nodes whose only clients send pipelines.
-fn busy_nodes(link_faults: u64) -> World {
+fn busy_nodes(link_faults: u64, timeout_ms: u32, script_ms: u64) -> World {
     let mut world = three_nodes(|plan| {
         plan.clients = 0;
         plan.admission_control = true;
@@ -17,7 +17,8 @@ fn busy_nodes(link_faults: u64) -> World {
         plan.settings.append_bytes = 1 << 20;
         plan.settings.window_bytes = 1 << 20;
     });
-    world.plan.pipelines = Some(PipelinePlan { think: (100, 5 * MILLISECOND), link_faults });
+    world.plan.pipelines =
+        Some(PipelinePlan { think: (100, 5 * MILLISECOND), link_faults, timeout_ms, hang_ups: 0, script_ms });
     for node in 0..3 {
         world.connect_pipelines(node);
     }
@@ -35,7 +36,7 @@ fn settle(world: &mut World) {
 
 /// Injects a fault several times, each time while pipelines are in flight.
 fn endure(fault: Fault) -> World {
-    let mut world = busy_nodes(0);
+    let mut world = busy_nodes(0, 5_000, 0);
     for _ in 0..10 {
         world.quiet = false;
         world.run_until(world.now + 40 * MILLISECOND);
@@ -72,10 +73,30 @@ fn a_deposed_leader_returns_the_writes_that_its_successor_overwrites() {
 
 #[test]
 fn pipelines_outlive_broken_links() {
-    let mut world = busy_nodes(100);
+    let mut world = busy_nodes(100, 5_000, 0);
     world.run_until(world.now + 4 * SECOND);
     settle(&mut world);
     let counts = &world.counts;
     assert!(counts.replies_from_log > 0 && counts.resent_after_fence > 0, "{counts:?}");
     assert!(world.oracle.numbered.refused_entries > 0);
+}
+
+#[test]
+fn no_request_times_out_behind_scripts_that_take_longer_than_the_timeout() {
+    let mut world = busy_nodes(0, 500, 2_000);
+    world.run_until(world.now + 30 * SECOND);
+    settle(&mut world);
+    let counts = &world.counts;
+    assert!(counts.long_runs > 10 && counts.reservation_waits > 0 && counts.pipelines_refused == 0, "{counts:?}");
+}
+
+#[test]
+fn reservations_end_with_the_term_of_a_leader_that_is_cut_off_during_a_script() {
+    let mut world = busy_nodes(0, 5_000, 500);
+    for round in 1..=15 {
+        world.schedule(world.now + round * 2 * SECOND, SimEvent::Fault(Fault::Sever { node: LEADER, time: SECOND }));
+    }
+    world.run_until(world.now + 32 * SECOND);
+    settle(&mut world);
+    assert!(world.counts.reservation_waits > 0 && world.counts.elections > 10, "{:?}", world.counts);
 }

@@ -70,9 +70,12 @@ impl Traffic {
         self.in_flight.remove(&(client, slot));
     }
 
-    /// Records that the replica receives a batch. Oversized batches are exempt from the ordering check.
+    /// Records that the replica receives a batch. Oversized batches are exempt from the ordering check, and so are
+    /// an executor's barriers, which all have the same slot.
     pub(crate) fn arrives(&mut self, batch: &ClientBatch<u64>) {
-        if self.admission.is_oversized(batch.records.len()) {
+        if self.admission.is_oversized(batch.records.len())
+            || matches!(batch.requests[..], [Request::Write { slot: 0 }])
+        {
             return;
         }
         for request in batch.requests.iter().filter(|request| !matches!(request, Request::Lookup { .. })) {

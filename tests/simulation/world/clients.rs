@@ -6,20 +6,22 @@
 use crate::simulation::world::follower_reads::READ_POINTS;
 use std::collections::BTreeMap;
 
+use apexkv::executor::inbox::Message;
 use apexkv::replica::event::{ClientBatch, Event, Request, Slot, TransactionReads};
 use apexkv::replica::outcome::{Outcome, Reply};
 use apexkv::replica::permissions::Permissions;
 use apexkv::replica::reads::EarlyRead;
 use apexkv::replica::time::LeaderTimeSample;
+use apexkv::service::scripts::long_work::ExecutorKind;
 use apexkv::storage::index::state::Located;
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
-use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
+use crate::simulation::world::executors::{EXECUTOR, SOLO_EXECUTOR};
 use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{ClientAction, TwoKeyTransaction, key_bytes};
 use crate::simulation::world::pipelines::{FENCES, PIPELINES};
-use crate::simulation::world::requests::{DIRECT, SCHEDULER};
+use crate::simulation::world::requests::DIRECT;
 use crate::simulation::world::{SimEvent, World};
 
 /// A request that awaits its reply.
@@ -126,7 +128,7 @@ impl World {
         if let Some(node) = node.filter(|_| commands > 0 && !self.quiet)
             && self.random.per_mille(commands)
         {
-            self.send_command(number, node);
+            self.send_command(node);
         }
         if let Some(node) = node.filter(|_| self.plan.admission_control && !self.quiet)
             && self.random.per_mille(50)
@@ -388,7 +390,7 @@ impl World {
 
     /// Handles a node's reply to a request.
     pub(crate) fn answer(&mut self, node: usize, reply: Reply<u64>) {
-        let reads_state = matches!(reply.client, EXECUTOR | DIRECT | SCHEDULER | PIPELINES);
+        let reads_state = matches!(reply.client, DIRECT | PIPELINES);
         // A reply must not overtake one that is blocked.
         if reads_state && (self.is_partial(node) || !self.blocked.is_empty()) {
             let incarnation = self.members[node].incarnations;
@@ -399,26 +401,17 @@ impl World {
     }
 
     pub(super) fn take_reply(&mut self, node: usize, reply: Reply<u64>) {
-        if reply.client == EXECUTOR {
-            return self.answer_executor(node, reply.slot, &reply.outcome);
-        }
-        if reply.client == DISPATCHER {
-            return self.answer_dispatcher(reply.slot, &reply.outcome);
-        }
-        if reply.client == DIRECT {
-            return self.answer_direct(node, reply.slot, &reply.outcome);
-        }
-        if reply.client == SCHEDULER {
-            return self.answer_scheduler(node, reply.slot, &reply.outcome);
-        }
-        if reply.client == PIPELINES {
-            return self.answer_pipelined_write(node, reply.slot, &reply.outcome);
-        }
-        if reply.client == READ_POINTS {
-            return self.confirm_read_point(reply.slot, &reply.outcome);
-        }
-        if reply.client == FENCES {
-            return;
+        match reply.client {
+            EXECUTOR | SOLO_EXECUTOR => {
+                let kind = if reply.client == EXECUTOR { ExecutorKind::Commands } else { ExecutorKind::Solo };
+                return self.send_to_executor(node, kind, Message::Answered(vec![(reply.slot, reply.outcome)]));
+            }
+            DISPATCHER => return self.answer_dispatcher(reply.slot, &reply.outcome),
+            DIRECT => return self.answer_direct(node, reply.slot, &reply.outcome),
+            PIPELINES => return self.answer_pipelined_write(node, reply.slot, &reply.outcome),
+            READ_POINTS => return self.confirm_read_point(reply.slot, &reply.outcome),
+            FENCES => return,
+            _ => {}
         }
         let number = (reply.client >> 32) as usize;
         if self.clients[number].epoch != reply.client & 0xffff_ffff {

@@ -5,38 +5,30 @@
 //! * Clients append to strings and set TTLs on them. A string loses nothing, and keeps its TTL until it expires.
 //! * Clients list the keys. The list must reflect every write that was acknowledged before.
 
-use std::collections::BTreeMap;
-
-use apexkv::evaluator::program::Procedure;
-use apexkv::evaluator::update::{State, Update, When};
-use apexkv::evaluator::{self, PendingCommand, Source, Stored};
-use apexkv::replica::event::{ClientBatch, Event, Slot};
-use apexkv::replica::outcome::{Outcome, Reply, Value};
-use apexkv::storage::index::store::Store;
+use apexkv::commands;
+use apexkv::keyspace::args::Args;
+use apexkv::keyspace::command::Call;
+use apexkv::service::fault::FaultKind;
+use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::key_bytes;
+use crate::simulation::world::requests::Recipient;
 
-/// The client id of the executors' entries.
-pub(crate) const EXECUTOR: u64 = u64::MAX;
-/// The client id of the commands sent to executors.
-const COMMANDS: u64 = u64::MAX - 2;
 /// The number of counters, and of strings.
 const KEYS: u64 = 2;
-/// The maximum length of a string.
-pub(crate) const TEXT_MAX: usize = 400;
+/// Nothing is appended to a longer string.
+const TEXT_MAX: usize = 400;
 /// The TTLs that strings get, in milliseconds.
-const TTLS: [u64; 2] = [30, 1_000];
-/// The timeout of a command, in local milliseconds.
-const TIMEOUT: u64 = 2_000;
+pub(super) const TTLS: [u64; 2] = [30, 1_000];
 
 /// A command that awaits its reply.
 #[derive(Clone, Copy, Debug)]
-enum CounterCommand {
+pub(crate) enum CounterCommand {
     /// Adds 1 to this counter.
     Add(u64),
-    /// Appends the command's own number to this string.
-    Append(u64),
+    /// Appends these random bytes to this string.
+    Append(u64, [u8; 8]),
     /// Sets a new TTL on this string.
     Expire(u64),
     /// Lists the keys of plain requests. Holds the highest index that an earlier reply relied on.
@@ -54,40 +46,7 @@ struct IncrementTally {
 /// What the clients know about the counters and strings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
-    /// The number of the last command.
-    last: Slot,
-    open: BTreeMap<Slot, CounterCommand>,
     tallies: [IncrementTally; KEYS as usize],
-}
-
-/// The applied state of a node, as its executor reads it.
-struct AppliedState<'a> {
-    store: &'a Store,
-    /// Whether values may be unreadable.
-    corrupt: bool,
-}
-
-impl Source for AppliedState<'_> {
-    fn look(&mut self, key: &[u8]) -> Option<Stored> {
-        let located = self.store.lookup(key)?;
-        let mut value = Vec::new();
-        let read = self.store.read(key, &located, &mut value);
-        assert!(self.corrupt || read.is_ok(), "a counter cannot be read: {read:?}");
-        let read = read.map_err(|error| error.to_string());
-        Some(Stored { version: located.version, state: read.map(|()| State { value, life: located.life }) })
-    }
-
-    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
-        self.store.scan(prefix, after, limit, 20, true).entries.into_iter().map(|(key, _)| key).collect()
-    }
-
-    fn count(&mut self) -> u64 {
-        panic!("no command counts the keys")
-    }
-
-    fn is_late(&self) -> bool {
-        false
-    }
 }
 
 fn counter(number: u64) -> [u8; 2] {
@@ -100,146 +59,58 @@ fn text(number: u64) -> [u8; 2] {
 
 impl World {
     /// Sends a client's command to the node that it is connected to.
-    pub(crate) fn send_command(&mut self, client: usize, node: usize) {
+    pub(crate) fn send_command(&mut self, node: usize) {
         let number = self.random.below(KEYS);
-        let command = match self.random.below(5) {
-            0 | 1 => CounterCommand::Add(number),
-            2 => CounterCommand::Append(number),
-            3 => CounterCommand::Expire(number),
-            _ => CounterCommand::List(self.oracle.high_water),
+        let ttl = self.random.pick(&TTLS).to_string();
+        let suffix = self.random.number().to_le_bytes();
+        let version = self.oracle.model.version_at(&text(number), self.oracle.commit());
+        let has_room = version == 0 || self.oracle.model.value(&text(number), version).0.len() < TEXT_MAX;
+        let (command, parts): (_, &[&[u8]]) = match self.random.below(5) {
+            0 | 1 => (CounterCommand::Add(number), &[b"INCR", &counter(number)]),
+            2 if has_room => (CounterCommand::Append(number, suffix), &[b"APPEND", &text(number), &suffix]),
+            2 | 3 => (CounterCommand::Expire(number), &[b"PEXPIRE", &text(number), ttl.as_bytes()]),
+            _ => (CounterCommand::List(self.oracle.high_water), &[b"KEYS", b"k*"]),
         };
-        let ttl = *self.random.pick(&TTLS);
-        let now = self.members[node].local(self.now) / 1000;
-        let Some(process) = &mut self.members[node].process else { return };
-        let Some(permit) = process.traffic.enter(true) else { return };
-        self.counters.last += 1;
-        let slot = self.counters.last;
-        process.traffic.hold(permit, COMMANDS, [slot].into_iter());
-        let (keys, asked) = match command {
-            CounterCommand::Add(number) => {
-                self.counters.tallies[number as usize].sent += 1;
-                (vec![counter(number)], evaluator::Command::Update(Update::Add(1)))
-            }
-            CounterCommand::Append(number) => {
-                (vec![text(number)], evaluator::Command::Update(Update::Append(slot.to_le_bytes().to_vec().into())))
-            }
-            CounterCommand::Expire(number) => {
-                (vec![text(number)], evaluator::Command::Update(Update::Live { life: ttl, when: When::Always }))
-            }
-            CounterCommand::List(_) => (
-                Vec::new(),
-                evaluator::Command::Program(Procedure::new(|keys| {
-                    Ok(Value::List(keys.names(b"k")?.into_iter().map(|name| Value::Bytes(name.into())).collect()))
-                })),
-            ),
-        };
-        self.counters.open.insert(slot, command);
-        let (keys, deadline) = (keys.iter().map(|key| key[..].into()).collect(), now + TIMEOUT);
-        process.executor.ask(PendingCommand {
-            client: 0,
-            connection: client as u64,
-            slot,
-            keys,
-            command: asked,
-            deadline,
-            begun: false,
-            holder: None,
-        });
-        self.run_executor(node);
+        self.counters.tallies[number as usize].sent += u64::from(matches!(command, CounterCommand::Add(_)));
+        let call = Call { command: commands::find(parts[0]).expect("it exists"), args: Args::from_parts(parts) };
+        self.schedule_call(node, Recipient::Counter(command), call);
     }
 
-    /// Runs the waiting commands, as the executor thread does.
-    fn run_executor(&mut self, node: usize) {
-        let (now, moment) = (self.members[node].local(self.now) / 1000, self.moment(node));
-        let (corrupt, Some(process)) = (self.members[node].is_corrupt(), &mut self.members[node].process) else {
-            return;
-        };
-        let mut applied = AppliedState { store: &process.store, corrupt };
-        let mut replies = Vec::new();
-        process.executor.expire(now, &mut replies);
-        if let Some(batch) = process.executor.burst(&mut applied, &moment, now, &mut replies) {
-            if moment.term > 0 {
-                TTLS.iter().for_each(|ttl| self.oracle.expiries.record(self.now, moment.deadline(*ttl), *ttl));
-            }
-            process.inbox.push(Event::Client(ClientBatch {
-                client: EXECUTOR,
-                requests: batch.requests,
-                records: batch.records,
-                barrier: None,
-                deadline_ms: batch.deadline_ms,
-                timed: batch.timed,
-                rights: batch.rights,
-            }));
-            self.wake_soon(node);
-        }
-        self.check_command_replies(node, replies);
-    }
-
-    /// Handles a node's reply to an entry of its executor.
-    pub(crate) fn answer_executor(&mut self, node: usize, slot: Slot, outcome: &Outcome) {
-        let Some(process) = &mut self.members[node].process else { return };
-        let mut replies = Vec::new();
-        process.executor.answered(slot, outcome, &mut replies);
-        self.check_command_replies(node, replies);
-        self.run_executor(node);
-    }
-
-    fn check_command_replies(&mut self, node: usize, replies: Vec<Reply<u64>>) {
-        if let Some(process) = &mut self.members[node].process {
-            replies.iter().for_each(|reply| process.traffic.release(COMMANDS, reply.slot));
-        }
+    pub(super) fn counter_answered(&mut self, command: CounterCommand, reply: Reply<'_>, version: u64) {
         let model = &self.oracle.model;
-        for Reply { slot, outcome, .. } in replies {
-            let command = self
-                .counters
-                .open
-                .remove(&slot)
-                .unwrap_or_else(|| panic!("command {slot} is answered twice: {outcome:?}"));
-            match (command, outcome) {
-                (CounterCommand::Add(number), Outcome::Computed { version, number: sum }) => {
-                    let tally = &mut self.counters.tallies[number as usize];
-                    tally.done += 1;
-                    self.counts.additions += 1;
-                    // Later increments in the same entry may have changed the value again.
-                    let last = number_in(model.value(&counter(number), version).0);
-                    assert!(
-                        sum <= last && last < sum + tally.sent,
-                        "addition {slot} is told {sum}, and version {version} is {last}"
-                    );
-                }
-                (CounterCommand::Append(number), Outcome::Computed { version, number: length }) => {
-                    self.counts.appended += 1;
-                    let value = model.value(&text(number), version).0;
-                    let told = value.get(..length as usize).is_some_and(|told| told.ends_with(&slot.to_le_bytes()));
-                    assert!(told, "{slot} is told to end at {length} in version {version}, which is {value:?}");
-                }
-                (CounterCommand::Expire(number), Outcome::Written { version }) => {
-                    let expires_at = model.value(&text(number), version).1;
-                    assert!(
-                        self.oracle.expiries.is_recorded(expires_at),
-                        "{slot} has changed the expiry time in version {version}, which is {expires_at}"
-                    );
-                }
-                (
-                    CounterCommand::Add(number),
-                    Outcome::Busy(_) | Outcome::NotLeader { .. } | Outcome::Impossible(_),
-                ) => {
-                    self.counters.tallies[number as usize].without_effect += 1;
-                }
-                (CounterCommand::List(floor), Outcome::Told(told)) => {
-                    self.counts.lists += 1;
-                    let there = |key: &[u8; 2], position| model.version_at(key, position) > 0;
-                    let names = |position| {
-                        let keys = (0..self.plan.keys).map(key_bytes).filter(|key| there(key, position));
-                        Value::List(keys.map(|key| Value::Bytes(key.to_vec())).collect())
-                    };
-                    let known = (floor..=self.oracle.commit()).any(|position| names(position) == *told);
-                    assert!(known, "{slot} is told {told:?}, and from {floor} on, the keys were never these");
-                }
-                (CounterCommand::Expire(_), Outcome::NotFound) => {}
-                (_, Outcome::Busy(_) | Outcome::NotLeader { .. } | Outcome::Impossible(_) | Outcome::Unknown(_)) => {}
-                (command, other) => panic!("{command:?} {slot} is answered with {other:?}"),
+        match (command, reply) {
+            (CounterCommand::Add(number), Reply::Int(sum)) => {
+                let tally = &mut self.counters.tallies[number as usize];
+                tally.done += 1;
+                self.counts.additions += 1;
+                // Later increments in the same entry may have changed the value again.
+                let last = number_in(model.value(&counter(number), version).0) as i64;
+                assert!(sum <= last && last < sum + tally.sent as i64, "INCR is told {sum}, and {version} is {last}");
             }
+            (CounterCommand::Append(number, suffix), Reply::Int(length)) => {
+                self.counts.appended += 1;
+                let value = model.value(&text(number), version).0;
+                let told = value.get(..length as usize).is_some_and(|told| told.ends_with(&suffix));
+                assert!(told, "{suffix:?} is told to end at {length} in version {version}, which is {value:?}");
+            }
+            (CounterCommand::Expire(number), Reply::Int(1)) => {
+                let expires_at = model.value(&text(number), version).1;
+                assert!(self.oracle.expiries.is_recorded(expires_at), "PEXPIRE has set {expires_at} in {version}");
+            }
+            (CounterCommand::Add(number), Reply::Error(fault)) if fault.kind != FaultKind::Unknown => {
+                self.counters.tallies[number as usize].without_effect += 1;
+            }
+            (CounterCommand::List(floor), Reply::Array(told)) => {
+                self.counts.lists += 1;
+                let names = |position| {
+                    let keys = (0..self.plan.keys).map(key_bytes).filter(|key| model.version_at(key, position) > 0);
+                    format!("{:?}", keys.map(Reply::bytes).collect::<Vec<_>>())
+                };
+                let known = (floor..=self.oracle.commit()).any(|position| names(position) == format!("{told:?}"));
+                assert!(known, "KEYS is told {told:?}, and from {floor} on, the keys were never these");
+            }
+            (CounterCommand::Expire(_), Reply::Int(0)) | (_, Reply::Error(_)) => {}
+            (command, other) => panic!("{command:?} is answered with {other:?}"),
         }
     }
 

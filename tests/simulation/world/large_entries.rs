@@ -30,6 +30,7 @@ impl World {
             | SimEvent::Request { .. }
             | SimEvent::PollLeasedKeys { .. }
             | SimEvent::Pipeline { .. }
+            | SimEvent::Executor { .. }
             | SimEvent::FollowerRead { .. }
             | SimEvent::WatchRead { .. } => self.actor(event).is_some_and(|node| self.is_partial(node)),
             _ => false,

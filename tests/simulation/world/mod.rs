@@ -13,7 +13,7 @@
 //! | `repair` | corruption is found, and the log is quarantined and fetched again |
 //! | `log_repair` | a node fetches the lost entries of its log from its peers |
 //! | `clients`, `operations` | connections, pipelined batches, and the record of each operation |
-//! | `counters` | commands through the executor |
+//! | `executors`, `counters` | a member's executors, and clients whose commands run there |
 //! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `large_entries` | entries that are applied in parts, and the threads that wait for their end |
@@ -33,6 +33,7 @@ pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
+mod executors;
 mod follower_reads;
 mod large_entries;
 mod lasting_history;
@@ -57,10 +58,13 @@ pub(crate) mod watchers;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use apexkv::executor::fixture::time;
 use apexkv::peers::wire::handshake::{Hello, LinkClass};
 use apexkv::replica::outcome::Reply;
 use apexkv::replica::reads::EarlyRead;
+use apexkv::service::scripts::long_work::ExecutorKind;
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
 use apexkv::storage::index::state::Located;
 use apexkv::storage::recovery::directory::BootstrapRecord;
@@ -204,6 +208,11 @@ pub(crate) enum SimEvent {
         incarnation: u64,
         id: u64,
         recipient: Box<Recipient>,
+    },
+    Executor {
+        node: usize,
+        incarnation: u64,
+        kind: ExecutorKind,
     },
     Pipeline {
         node: usize,
@@ -428,7 +437,12 @@ impl World {
         self.queue.push(at, event);
     }
 
-    /// Runs all events that are due before `until`.
+    /// Returns the time on a node's own clock.
+    pub(crate) fn instant(&self, node: usize) -> Instant {
+        time(0) + Duration::from_micros(self.members[node].local(self.now))
+    }
+
+    /// Runs all events that are due before `until`. A script may work beyond that time.
     pub(crate) fn run_until(&mut self, until: Time) {
         while let Some((at, event)) = self.queue.pop_before(until) {
             self.now = self.now.max(at);
@@ -454,6 +468,7 @@ impl World {
             | SimEvent::Scrubbed { node, .. }
             | SimEvent::AskPeers { node, .. }
             | SimEvent::Pipeline { node, .. }
+            | SimEvent::Executor { node, .. }
             | SimEvent::FollowerRead { node, .. }
             | SimEvent::Repair { node, .. }
             | SimEvent::FlushWatermarks { node, .. } => Some(*node),
@@ -541,7 +556,11 @@ impl World {
             SimEvent::FollowerRead { node, incarnation, step } if self.alive(node, incarnation) => {
                 self.read_step(node, step)
             }
+            SimEvent::Executor { node, incarnation, kind } if self.alive(node, incarnation) => {
+                self.executor_turn(node, incarnation, kind)
+            }
             SimEvent::Answer { .. }
+            | SimEvent::Executor { .. }
             | SimEvent::FollowerRead { .. }
             | SimEvent::PollLeasedKeys { .. }
             | SimEvent::Pipeline { .. } => {}

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use apexkv::error::{Error, Result};
-use apexkv::evaluator::Evaluator;
 use apexkv::peers::members::identity::ThisNode;
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
@@ -25,6 +24,7 @@ use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::replica::start::recovered;
 use apexkv::replica::time::LeaderTimeSample;
 use apexkv::runtime::mailbox::{Receiver, Sender, two_lanes};
+use apexkv::service::session::{CollectionIds, SharedState};
 use apexkv::storage::Options;
 use apexkv::storage::compaction::hinter::Hinter;
 use apexkv::storage::compaction::merge::Merger;
@@ -50,7 +50,7 @@ use apexkv::storage::repair::{CorruptLog, OpenOutcome};
 use crate::simulation::faults::corruption::RolledBack;
 use crate::simulation::plan::{Plan, Time};
 use crate::simulation::world::admission::Traffic;
-use crate::simulation::world::counters::TEXT_MAX;
+use crate::simulation::world::executors::NodeExecutors;
 use crate::simulation::world::log_repair::Repairing;
 use crate::simulation::world::pipelines::NodePipelines;
 use crate::simulation::world::repair::InjectedCorruption;
@@ -174,7 +174,8 @@ pub(crate) struct NodeProcess {
     pub(crate) arriving: Option<Arriving>,
     /// The newest leader time that the Raft thread has published, and the local millisecond when it did.
     pub(crate) time: (LeaderTimeSample, u64),
-    pub(crate) executor: Evaluator<u64>,
+    pub(crate) shared: Arc<SharedState>,
+    pub(crate) executors: NodeExecutors,
     /// The requests of the clients with leases and sessions.
     pub(crate) coordination: Requests,
     pub(crate) pipelines: NodePipelines,
@@ -267,6 +268,10 @@ impl SimulatedNode {
             rolled_back: None,
             gone: false,
         }
+    }
+
+    pub(crate) fn running(&self) -> &NodeProcess {
+        self.process.as_ref().expect("the node runs")
     }
 
     pub(crate) fn running_mut(&mut self) -> &mut NodeProcess {
@@ -418,7 +423,11 @@ pub(crate) fn assemble(
         replica.maintenance.history_budget = HistoryBudget::Bytes(plan.budget_bytes);
         opened.store.history().set_limit(u64::MAX);
     }
+    // A random first id would keep a seed from repeating its run.
+    let shared = Arc::new(SharedState { collection_ids: CollectionIds(seed.into()), ..SharedState::default() });
     let process = NodeProcess {
+        executors: NodeExecutors::new(&shared, &opened.store),
+        shared,
         incarnation: member.incarnations,
         replica,
         writer,
@@ -448,8 +457,7 @@ pub(crate) fn assemble(
         scrubbing: None,
         arriving: None,
         time: (LeaderTimeSample::default(), 0),
-        executor: Evaluator::new(TEXT_MAX),
-        coordination: Requests::new(),
+        coordination: Requests::default(),
         pipelines,
         watches,
         has_new_release: member.has_new_release,

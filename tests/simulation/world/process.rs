@@ -6,6 +6,7 @@ use crate::simulation::world::follower_reads::ReadStep;
 use std::sync::Arc;
 
 use apexkv::error::Error;
+use apexkv::executor::fixture::time;
 use apexkv::raft::{EntryId, HardState};
 use apexkv::replica::actions::Actions;
 use apexkv::replica::event::{Event, ReplicaMessage};
@@ -15,12 +16,12 @@ use apexkv::storage::log::jobs::{Completion, Job};
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
-use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
+use crate::simulation::world::executors::{EXECUTOR, SOLO_EXECUTOR};
 use crate::simulation::world::log_repair::REQUEST_TIME;
 use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
 use crate::simulation::world::pipelines::{FENCES, PIPELINES};
-use crate::simulation::world::requests::{DIRECT, SCHEDULER};
+use crate::simulation::world::requests::DIRECT;
 use crate::simulation::world::{SimEvent, World};
 
 /// The maximum number of events that a Raft thread takes from its inbox before it flushes.
@@ -364,8 +365,8 @@ impl World {
             process.last_proposal = entry;
             process.traffic.proposed((client, slot), entry);
             match client {
-                EXECUTOR | DISPATCHER | DIRECT | PIPELINES | FENCES => {}
-                SCHEDULER => self.oracle.scheduled(entry),
+                DISPATCHER | DIRECT | PIPELINES | FENCES => {}
+                EXECUTOR | SOLO_EXECUTOR => self.oracle.scheduled(entry),
                 _ => self.oracle.proposed(entry, (slot >> 32) as usize),
             }
         }
@@ -377,6 +378,7 @@ impl World {
         let elapsed = local - process.ticked;
         if elapsed > 0 {
             process.ticked = local;
+            process.replica.grace = process.shared.long_work.grace(time(local));
             process.replica.tick_after_wait(elapsed, process.planned_wait);
             self.counts.events += 1;
             let is_new_second = local % 1000 < elapsed;
@@ -477,7 +479,6 @@ impl World {
         for reply in replies {
             self.answer(node, reply);
         }
-        self.wake_scheduler(node);
         if ask_peers {
             let time = self.random.spread(REQUEST_TIME);
             self.schedule(self.now + time, SimEvent::AskPeers { node, incarnation });

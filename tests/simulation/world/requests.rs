@@ -1,6 +1,6 @@
 //! The request path of the clients that use leases, sessions and lists.
 //!
-//! Native frames go through the real parser, and commands run over the real blind view or in the real scheduler. The
+//! Native frames go through the real parser, and commands run over the real blind view or in the real executor. The
 //! requests for which a connection thread waits are in `blocking`.
 
 use std::collections::BTreeMap;
@@ -10,51 +10,39 @@ use std::time::{Duration, Instant};
 use apexkv::commands;
 use apexkv::connection::protocol::{Context, Decoded, Protocol};
 use apexkv::dispatch::request::Action;
-use apexkv::executor::entries::BatchEntries;
-use apexkv::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
-use apexkv::executor::numbered::NumberedRequest;
-use apexkv::executor::scheduler::Scheduler;
-use apexkv::executor::source::{BatchSource, BatchStart};
+use apexkv::executor::inbox::{self, ClientJob, ClientWork, Commands, ExecutorJob, JobOrigin};
 use apexkv::keyspace::args::Args;
 use apexkv::keyspace::blind::{BlindProposal, BlindView};
 use apexkv::keyspace::command::{Call, flags};
-use apexkv::keyspace::database::stored_keys;
-use apexkv::keyspace::overlay::KeySource;
 use apexkv::keyspace::session::SessionWrite;
-use apexkv::keyspace::snapshot::load;
-use apexkv::keyspace::txn::{KeyEntry, Stop, Txn};
+use apexkv::keyspace::txn::Txn;
 use apexkv::protocols::native::Native;
 use apexkv::replica::event::{ClientBatch, Event, Request, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
-use apexkv::replica::reads::EarlyRead;
-use apexkv::runtime::metrics::Metrics;
-use apexkv::service::budgets::memory::Share;
+use apexkv::runtime::deadline::Deadline;
+use apexkv::service::budgets::memory::ClientMemory;
 use apexkv::service::fault::Fault;
-use apexkv::service::replies::reply::{Guards, Reply, StoredValue, WriteReply, WriteResult};
-use apexkv::service::replies::reply_queue::fixture::NoCluster;
+use apexkv::service::replies::reply::{Guards, Reply, WriteReply, WriteResult};
+use apexkv::service::replies::reply_queue::fixture::{NoCluster, outlet};
+use apexkv::service::replies::reply_queue::{Outlet, ReplyQueue};
 use apexkv::service::replies::slots::fault;
-use apexkv::service::replies::values::Values;
-use apexkv::service::session::{CollectionIds, SharedState};
+use apexkv::service::scripts::long_work::ExecutorKind;
+use apexkv::service::session::SharedState;
 use apexkv::service::users::Users;
 use apexkv::service::users::caller::Caller;
-use apexkv::storage::files::record::bind_term;
-use apexkv::storage::index::store::Store;
 use apexkv_client::protocol::{Extension, encode_raw_request};
 
-use crate::executor::fixture::{deadline_at, time};
 use crate::simulation::plan::{MILLISECOND, Time};
 use crate::simulation::world::blocking::BlockingRequest;
+use crate::simulation::world::counters::{CounterCommand, TTLS};
 use crate::simulation::world::leases::LeaseRequest;
-use crate::simulation::world::pipelines::commands::FORMAT;
 use crate::simulation::world::sessions::SESSION_TTL_MS;
 use crate::simulation::world::{SimEvent, World};
 
 /// The client id of the requests that go straight to the Raft thread.
 pub(crate) const DIRECT: u64 = u64::MAX - 3;
-/// The client id of the schedulers' entries.
-pub(crate) const SCHEDULER: u64 = u64::MAX - 4;
-/// The client id of the calls in a scheduler.
+/// The client id of the calls in an executor.
 const CALLS: u64 = u64::MAX - 5;
 /// The timeout of a request, in local milliseconds.
 const TIMEOUT_MS: u32 = 1_000;
@@ -81,6 +69,7 @@ impl Message {
 #[derive(Clone, Debug)]
 pub(crate) enum Recipient {
     Lease(LeaseRequest),
+    Counter(CounterCommand),
     Pipeline(Slot),
     Session {
         client: usize,
@@ -98,130 +87,42 @@ pub(crate) enum Pending {
     Blocking(BlockingRequest),
 }
 
-/// A call in a scheduler.
-pub(super) struct CallJob {
-    pub(super) call: Call<'static>,
-    /// Its slot in admission control, unless its recipient keeps that.
-    pub(super) slot: Option<Slot>,
-    pub(super) recipient: Recipient,
-    /// If set, it runs only in this term, and is patient.
-    pub(super) term: Option<u64>,
-    pub(super) numbered: Option<NumberedRequest>,
-}
-
-impl Job for CallJob {
-    type Output = Reply<'static>;
-
-    fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Reply<'static>, Stop> {
-        if self.term.is_some_and(|own| own != term) {
-            return Err(Stop::Abort(Fault::NO_LEADER));
-        }
-        self.call.run(txn).and_then(|reply| txn.detach(reply))
-    }
-
-    fn permissions(&self) -> Permissions {
-        Permissions::Root
-    }
-
-    fn likely_key(&self) -> Option<&[u8]> {
-        self.call.args.get(1)
-    }
-
-    fn memory(reply: &Reply<'static>) -> usize {
-        reply.memory()
-    }
-
-    fn is_patient(&self) -> bool {
-        self.term.is_some()
-    }
-
-    fn numbered(&self) -> Option<&NumberedRequest> {
-        self.numbered.as_ref()
-    }
-
-    fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
-        let reply = result.cloned().unwrap_or_else(|fault| fault.clone().into());
-        FORMAT.append(&reply, out) as u8
-    }
-}
-
-/// The applied state, as a scheduler reads it.
-struct StoreSource(Values);
-
-impl KeySource for StoreSource {
-    fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        Ok(self.0.store.lookup(key).map(KeyEntry::from))
-    }
-
-    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
-        load(&self.0, stored)
-    }
-
-    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
-        stored_keys(&self.0.store, prefix, after, limit, usize::MAX).0
-    }
-
-    fn store(&self) -> Option<&Store> {
-        Some(&self.0.store)
-    }
-
-    fn count(&mut self) -> u64 {
-        self.0.store.keys()
-    }
-
-    fn removed_after(&self, key: &[u8], index: u64) -> bool {
-        self.0.store.removed_after(key, index)
-    }
-}
-
-impl BatchSource for StoreSource {
-    fn is_late(&self) -> bool {
-        false
-    }
-
-    fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, _: bool) -> bool {
-        self.0.store.is_unchanged(versions, absent_since)
-    }
-}
-
 /// The requests in flight in one process.
+#[derive(Default)]
 pub(crate) struct Requests {
     pub(super) last: Slot,
     pending: BTreeMap<Slot, (Recipient, Pending)>,
-    pub(super) scheduler: Scheduler<CallJob>,
+    pub(super) executing: BTreeMap<Slot, Recipient>,
 }
 
-impl Requests {
-    pub(crate) fn new() -> Requests {
-        Requests { last: 0, pending: BTreeMap::new(), scheduler: Scheduler::new(time(0)) }
-    }
-}
-
-/// What the parser and the commands need besides the keys. All nodes share it.
+/// The surroundings of a connection. All nodes share them.
 pub(crate) struct Frontend {
-    pub(super) shared: SharedState,
-    metrics: Metrics,
+    outlet: Arc<Outlet>,
     users: Users,
     caller: Caller,
 }
 
 impl Frontend {
     pub(crate) fn new() -> Frontend {
-        // A random first id would keep a seed from repeating its run.
-        let shared = SharedState { collection_ids: CollectionIds(0.into()), ..SharedState::default() };
-        Frontend { shared, metrics: Metrics::default(), users: Users::default(), caller: Caller::default() }
+        Frontend { outlet: outlet(ClientMemory::new(1 << 30)), users: Users::default(), caller: Caller::default() }
+    }
+
+    /// Returns a new connection, whose jobs run only in `term` unless that is 0.
+    pub(super) fn origin(&self, term: u64) -> Arc<JobOrigin> {
+        let replies = ReplyQueue::detached(&self.outlet);
+        Arc::new(JobOrigin { replies, principal: self.caller.principal(), term, may_restart: term > 0 })
     }
 
     /// Returns the call of a native frame, or `None` if the parser refuses it at this feature level.
-    fn decode(&self, frame: &[u8], level: u32) -> Option<Call<'static>> {
-        let (Frontend { shared, metrics, users, caller }, session_memory) = (self, &Share::new(0, Arc::default()));
+    fn decode(&self, shared: &SharedState, frame: &[u8], level: u32) -> Option<Call<'static>> {
+        let Frontend { outlet, users, caller } = self;
         let context = Context {
             shared,
             cluster: &NoCluster,
-            metrics,
+            metrics: &outlet.metrics,
             users,
             caller,
-            session_memory,
+            session_memory: &outlet.memory.session,
             is_remote: false,
             host: None,
             level,
@@ -264,7 +165,7 @@ impl World {
             Message::Blocking(request) if level >= 2 => return self.begin_blocking(node, recipient, request),
             Message::Blocking(_) => None,
             Message::Call(call) => (level >= 2).then_some(call),
-            Message::Native(frame) => self.frontend.decode(&frame, level),
+            Message::Native(frame) => self.frontend.decode(&process.shared, &frame, level),
             Message::Redis(parts) => {
                 commands::find(parts[0]).map(|command| Call { command, args: Args::from_parts(&parts) })
             }
@@ -276,17 +177,20 @@ impl World {
         }
     }
 
-    /// Publishes a node's leader time to the commands, and tells the oracle when a session that they renew now may
-    /// expire.
-    fn publish_time(&mut self, node: usize) {
+    /// Publishes a node's leader time to the commands, and tells the oracle when a session or a string that they
+    /// renew now may expire.
+    pub(super) fn publish_time(&mut self, node: usize) {
         let moment = self.moment(node);
         // The age is added here, and an instant in the future keeps the real clock from adding more.
-        self.frontend.shared.time.publish(
+        self.members[node].running().shared.time.publish(
             moment.term,
             moment.deadline(0) - 1,
             Instant::now() + Duration::from_secs(3_600),
         );
         if moment.term > 0 {
+            for ttl in TTLS {
+                self.oracle.expiries.record(self.now, moment.deadline(ttl), ttl);
+            }
             let write = SessionWrite {
                 id: SessionWrite::new_id((SESSION_TTL_MS / 1000) as u16, 0),
                 sequence: 1,
@@ -300,7 +204,7 @@ impl World {
 
     fn write_blind(&mut self, node: usize, level: u32, recipient: Recipient, call: &Call<'_>) {
         self.publish_time(node);
-        let shared = &self.frontend.shared;
+        let shared = &self.members[node].running().shared;
         let mut view = BlindView::new(&shared.time);
         view.level = level;
         let stop = call.run(&mut Txn::new(&mut view, &Permissions::Root, shared)).err();
@@ -360,111 +264,32 @@ impl World {
         self.reply(node, recipient, reply);
     }
 
-    fn schedule_call(&mut self, node: usize, recipient: Recipient, call: Call<'static>) {
+    pub(super) fn schedule_call(&mut self, node: usize, recipient: Recipient, call: Call<'static>) {
         let Some(slot) = self.admit_request(node, CALLS, true) else {
             return self.reply(node, recipient, not_admitted());
         };
-        let deadline = self.members[node].local(self.now) / 1000 + u64::from(TIMEOUT_MS);
-        let Some(process) = &mut self.members[node].process else { return };
-        let job = CallJob { call, slot: Some(slot), recipient, term: None, numbered: None };
-        // Each call has a connection of its own.
-        process.coordination.scheduler.add(slot, ScheduledJob::new(job, deadline_at(deadline)));
-        self.run_scheduler(node, Vec::new());
+        self.members[node].running_mut().coordination.executing.insert(slot, recipient);
+        let job = ClientJob { origin: self.frontend.origin(0), slot, work: ClientWork::Call(call), numbered: None };
+        let deadline = Deadline::timeout_ms(self.instant(node), TIMEOUT_MS).frozen();
+        let commands = Commands { client: slot, jobs: vec![ExecutorJob::Client(job)], deadline };
+        self.send_to_executor(node, ExecutorKind::Commands, inbox::Message::Commands(commands));
     }
 
-    /// Handles the Raft thread's outcome for a group of a scheduler.
-    pub(crate) fn answer_scheduler(&mut self, node: usize, slot: Slot, outcome: &Outcome) {
-        let Some(process) = &mut self.members[node].process else { return };
-        let mut finished = Vec::new();
-        process.coordination.scheduler.answered(slot, outcome, &mut finished);
-        self.run_scheduler(node, finished);
-    }
-
-    /// Lets a scheduler notice deadlines and the end of a term. A deposed leader does not answer its entries at once.
-    pub(crate) fn wake_scheduler(&mut self, node: usize) {
-        if self.is_partial(node) {
-            return;
+    /// Handles an executor's reply. `version` is the index of the job's entry, or 0.
+    pub(super) fn answer_executed(&mut self, node: usize, slot: Slot, reply: Reply<'static>, version: u64) {
+        let process = self.members[node].running_mut();
+        process.traffic.release(CALLS, slot);
+        match process.coordination.executing.remove(&slot).expect("a job is answered once") {
+            Recipient::Counter(command) => self.counter_answered(command, reply, version),
+            recipient => self.reply(node, recipient, reply),
         }
-        if self.members[node].process.as_ref().is_some_and(|process| !process.coordination.scheduler.is_idle()) {
-            self.run_scheduler(node, Vec::new());
-        }
-    }
-
-    /// Runs the waiting calls and answers the finished ones, as the executor thread does.
-    fn run_scheduler(&mut self, node: usize, mut finished: Finished<CallJob>) {
-        while self.run_batch(node, &mut finished) {}
-        for (CallJob { slot, recipient, .. }, outcome) in finished {
-            if let (Some(process), Some(slot)) = (&mut self.members[node].process, slot) {
-                process.traffic.release(CALLS, slot);
-            }
-            let reply = match outcome {
-                JobOutcome::Done { mut output, version, .. } => {
-                    output.resolve_version(version);
-                    output
-                }
-                JobOutcome::Error(fault) => fault.into(),
-                JobOutcome::Failed(outcome) => failure(&outcome, true),
-            };
-            self.reply(node, recipient, reply);
-        }
-    }
-
-    /// Runs one batch, and returns whether any call ran.
-    fn run_batch(&mut self, node: usize, finished: &mut Finished<CallJob>) -> bool {
-        self.publish_time(node);
-        let (time, member) = (self.moment(node), &mut self.members[node]);
-        let (now, is_corrupt) = (member.local(self.now) / 1000, member.is_corrupt());
-        let Some(process) = &mut member.process else { return false };
-        let (term, shared) = (process.read_queue.serving(), &self.frontend.shared);
-        let overdue =
-            process.read_queue.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
-        let level = process.read_queue.level();
-        let start =
-            BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level };
-        let on_corruption = Arc::new(move |error: &_| assert!(is_corrupt, "{node} cannot read a value: {error}"));
-        let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
-        let scheduler = &mut process.coordination.scheduler;
-        scheduler.now = apexkv::executor::fixture::time(now);
-        scheduler.note_serving(term, finished);
-        scheduler.expire(finished);
-        // All nodes share the frontend, but each knows only its own fences.
-        *shared.fences.lock() = std::mem::take(&mut process.pipelines.fences);
-        let entries = scheduler.run(&mut source, start, shared, finished);
-        process.pipelines.fences = std::mem::take(&mut *shared.fences.lock());
-        let Some(entries) = entries else { return false };
-        let BatchEntries {
-            requests,
-            mut records,
-            confirmations,
-            timed,
-            timeout_ms: deadline_ms,
-            permissions: rights,
-            ..
-        } = entries;
-        let incarnation = process.incarnation;
-        if !requests.is_empty() {
-            bind_term(&mut records, term);
-            process.inbox.push(Event::Client(ClientBatch {
-                client: SCHEDULER,
-                requests,
-                records,
-                barrier: None,
-                deadline_ms,
-                timed,
-                rights,
-            }));
-            self.wake_soon(node);
-        }
-        for slot in confirmations {
-            self.enqueue_read(node, incarnation, EarlyRead { client: SCHEDULER, slot, term, deadline_ms });
-        }
-        true
     }
 
     /// Gives a node's reply to its client.
     pub(crate) fn reply(&mut self, node: usize, recipient: Recipient, reply: Reply<'static>) {
         match recipient {
             Recipient::Queue(number) => number.into_iter().for_each(|number| self.queue_answered(number, &reply)),
+            Recipient::Counter(command) => self.counter_answered(command, reply, 0),
             Recipient::Listing(floor) => self.listing_answered(floor, &reply),
             Recipient::Lease(request) => self.lease_answered(node, &request, reply),
             Recipient::Pipeline(slot) => self.note_pipelined_reply(node, slot, &reply),

@@ -3,9 +3,10 @@
 use super::*;
 use crate::executor::fixture::Node as ExecutorNode;
 use crate::executor::inbox::ExecutorJob;
-use crate::executor::solo::SoloJob;
-use crate::protocols::etcd::messages::ResponseHeader;
+use crate::executor::solo::{SoloJob, SoloProcedure};
+use crate::protocols::etcd::messages::{PutRequest, ResponseHeader};
 use crate::service::budgets::memory::Share;
+use crate::service::fault::Fault;
 use crate::service::users::Users;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::record::Operation;
@@ -99,4 +100,14 @@ impl Node {
             }
         }
     }
+}
+
+/// Returns a Put for the simulator's executor.
+pub(crate) fn put_procedure(
+    key: &[u8],
+    principal: &Arc<Principal>,
+    done: impl FnOnce(Option<Fault>) + Send + Sync + 'static,
+) -> Box<dyn SoloProcedure> {
+    let put = Request::RequestPut(PutRequest { key: key.to_vec(), ..PutRequest::default() });
+    Write::new(WriteRequest::Keys(put), key.len()).procedure(principal, |result| done(result.err()))
 }

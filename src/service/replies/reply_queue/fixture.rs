@@ -62,8 +62,11 @@ pub(crate) fn queue(id: u64) -> (Arc<ReplyQueue>, Arc<Collected>) {
 }
 
 pub(crate) fn queue_in(id: u64, memory: &ClientMemory) -> (Arc<ReplyQueue>, Arc<Collected>) {
-    let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: memory.clone(), flusher };
     let sink = Arc::new(Collected::default());
-    (Arc::new(ReplyQueue::new(id, sink.clone(), Arc::new(outlet))), sink)
+    (Arc::new(ReplyQueue::new(id, sink.clone(), outlet(memory.clone()))), sink)
+}
+
+pub(crate) fn outlet(memory: ClientMemory) -> Arc<Outlet> {
+    let flusher = Flusher::new().expect("a descriptor");
+    Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory, flusher })
 }

@@ -1,19 +1,24 @@
 //! The commands of pipelines as real calls, and the encoding of their replies.
 
 use apexkv::commands;
+use apexkv::dispatch::request::{Action, Request};
 use apexkv::keyspace::args::Args;
 use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
+use apexkv::keyspace::txn::{Stop, Txn};
 use apexkv::service::fault::FaultKind;
 use apexkv::service::replies::format::{ReplyFormat, ReplyWriter};
 use apexkv::service::replies::reply::Reply;
 use apexkv_client::protocol::Status;
 
 use crate::simulation::oracles::pipelines::{DATABASE, OwnKeys, PipelineCommand, decimal};
+use crate::simulation::plan::MILLISECOND;
 use crate::simulation::random::Random;
+use crate::simulation::world::executors::WORKED;
 
 pub(crate) const FORMAT: ReplyFormat = ReplyFormat::new(encode, 0);
 const SHARED: &[u8] = b"shared";
+pub(super) const ETCD_KEY: &[u8] = b"put";
 
 static INCREMENT_SHARED: Command = Command::new("incrshared", 2, KeySpec::First, WRITE, |txn, args| {
     call(&[b"INCR", SHARED]).run(txn)?;
@@ -21,6 +26,27 @@ static INCREMENT_SHARED: Command = Command::new("incrshared", 2, KeySpec::First,
     let reply = own.run(txn)?;
     txn.detach(reply)
 });
+
+static SCRIPT: Command = Command::new("script", 3, KeySpec::First, WRITE, |txn, args| {
+    let ms: u64 = args.text(2).parse().expect("a number");
+    txn.in_database(0).get(ETCD_KEY)?;
+    let left = txn.get(b"left")?.map(|entry| entry.version);
+    work(txn, ms.min(20))?;
+    if left != txn.get(b"right")?.map(|entry| entry.version) {
+        work(txn, 1_000)?;
+        return Ok(Reply::bytes("half of an MSET"));
+    }
+    work(txn, ms)?;
+    call(&[b"INCR", &args[1]]).run(txn).and_then(|reply| txn.detach(reply))
+});
+
+fn work(txn: &mut Txn<'_>, ms: u64) -> Result<(), Stop> {
+    for _ in 0..ms / 10 {
+        WORKED.set(10 * MILLISECOND);
+        txn.check_reads()?;
+    }
+    Ok(())
+}
 
 /// An encoded reply. `NotLeader` means that the request is returned, and `Busy` that it is refused.
 #[derive(Clone, Debug)]
@@ -30,8 +56,6 @@ pub(super) struct PipelineReply {
 }
 
 impl PipelineReply {
-    pub(super) const RETURNED: PipelineReply = PipelineReply { status: Status::NotLeader, bytes: Vec::new() };
-
     pub(super) fn of(reply: &Reply<'_>) -> PipelineReply {
         let mut bytes = Vec::new();
         let status = FORMAT.append(reply, &mut bytes);
@@ -54,7 +78,10 @@ fn encode(out: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {
 }
 
 /// Pops outnumber pushes, so that many find the list empty.
-pub(super) fn draw(random: &mut Random) -> PipelineCommand {
+pub(super) fn draw(random: &mut Random, script_ms: u64) -> PipelineCommand {
+    if random.per_mille(10) {
+        return PipelineCommand::Script(random.between((0, script_ms)));
+    }
     let value = random.below(1_000_000);
     *random.pick(&[
         PipelineCommand::Get,
@@ -67,12 +94,13 @@ pub(super) fn draw(random: &mut Random) -> PipelineCommand {
         PipelineCommand::Pop,
         PipelineCommand::IncrementShared,
         PipelineCommand::ResetShared,
+        PipelineCommand::SetPair,
     ])
 }
 
-pub(super) fn call_of(command: PipelineCommand, keys: &OwnKeys) -> Call<'static> {
+pub(super) fn request_of(command: PipelineCommand, keys: &OwnKeys, timeout_ms: u32) -> Request<'static> {
     let OwnKeys { number_key, list_key, .. } = keys;
-    match command {
+    let call = match command {
         PipelineCommand::Get => call(&[b"GET", number_key]),
         PipelineCommand::Set(value) => call(&[b"SET", number_key, &decimal(value)]),
         PipelineCommand::SetIfAbsent(value) => call(&[b"SETNX", number_key, &decimal(value)]),
@@ -82,7 +110,12 @@ pub(super) fn call_of(command: PipelineCommand, keys: &OwnKeys) -> Call<'static>
         PipelineCommand::Pop => call(&[b"LPOP", list_key]),
         PipelineCommand::IncrementShared => Call { command: &INCREMENT_SHARED, ..call(&[b"INCR", number_key]) },
         PipelineCommand::ResetShared => call(&[b"SET", SHARED, b"0"]),
-    }
+        PipelineCommand::Script(ms) => Call { command: &SCRIPT, ..call(&[b"INCRBY", number_key, &decimal(ms)]) },
+        PipelineCommand::SetPair => call(&[b"MSET", b"left", b"", b"right", b""]),
+        // Stands for a write that needs an executor. The leader runs a real Put in its place.
+        PipelineCommand::EtcdPut => call(&[b"INCR", ETCD_KEY]),
+    };
+    Request { action: Action::Call(call), format: FORMAT, timeout_ms }
 }
 
 fn call(parts: &[&[u8]]) -> Call<'static> {

@@ -4,31 +4,38 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use apexkv::dispatch::request::{Action, Request};
+use apexkv::dispatch::request::Request;
 use apexkv::dispatch::write::{WriteBatch, WriteNumbers, reply_by_result};
-use apexkv::executor::job::ScheduledJob;
+use apexkv::executor::inbox::{ClientJob, ClientWork, Commands, ExecutorJob, JobOrigin, Message};
 use apexkv::executor::numbered::{NumberedBatch, NumberedRequest};
-use apexkv::keyspace::command::Call;
-use apexkv::keyspace::command::flags::{BLIND, WRITE};
+use apexkv::executor::solo::SoloJob;
+use apexkv::keyspace::command::flags::BLIND;
+use apexkv::protocols::etcd::put_procedure;
 use apexkv::replica::event::{self, ClientBatch, Event, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
+use apexkv::runtime::deadline::Deadline;
+use apexkv::service::fault::Fault;
+use apexkv::service::limits::timeout_ms;
 use apexkv::service::replies::reply::{Reply, WriteResult};
+use apexkv::service::scripts::long_work::ExecutorKind;
 use apexkv::storage::files::membership::LEVEL_MAX;
 use apexkv::storage::files::origin::{RequestId, fence_record};
 use apexkv::storage::files::record::bind_term;
 use apexkv_client::protocol::Status;
 
-use crate::executor::fixture::deadline_at;
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::world::World;
-use crate::simulation::world::pipelines::commands::{FORMAT, PipelineReply};
+use crate::simulation::world::executors::FINISHED_PUT;
+use crate::simulation::world::pipelines::commands::{ETCD_KEY, FORMAT, PipelineReply};
 use crate::simulation::world::pipelines::{COMMANDS_MAX, FENCES, Forwarded, PIPELINES, PipelineEvent, SentBatch};
-use crate::simulation::world::requests::{CallJob, Recipient, failure};
+use crate::simulation::world::requests::{Recipient, failure};
 
-const TIMEOUT_MS: u32 = 5_000;
+const FENCE_TIMEOUT_MS: u32 = 5_000;
 
 pub(super) struct BatchRun {
+    pub(super) origin: Arc<JobOrigin>,
+    deadline: Deadline,
     numbered: Option<Arc<NumberedBatch>>,
     /// How many requests were dispatched.
     dispatched: usize,
@@ -47,7 +54,7 @@ impl SentBatch {
         if numbered.zip(self.id(start)).is_some_and(|(batch, id)| batch.has_read_before_write(id.number)) {
             return 0;
         }
-        self.calls[start..].iter().take_while(|call| call.command.has(BLIND)).count()
+        self.requests[start..].iter().take_while(|request| request.has(BLIND)).count()
     }
 }
 
@@ -63,68 +70,74 @@ fn place_of(slot: Slot) -> (usize, usize) {
 impl World {
     /// Dispatches the next part of a batch, or returns the rest.
     pub(super) fn run_pipeline(&mut self, node: usize, batch: usize) {
+        let now = self.instant(node);
         let process = self.members[node].running_mut();
         let sent = &mut self.sent_batches[batch];
-        if sent.run.is_none() {
-            let writes = sent.calls.iter().map(|call| call.command.has(WRITE));
-            let numbered = sent.id(0).map(|first| NumberedBatch::new(first, writes));
-            sent.run = Some(BatchRun { numbered, dispatched: 0, arrived: process.ticked });
-        }
-        let start = sent.replies.iter().flatten().count();
+        let first = sent.id(0);
+        let run = sent.run.get_or_insert_with(|| BatchRun {
+            origin: self.frontend.origin(sent.term),
+            deadline: Deadline::timeout_ms(now, sent.requests[0].timeout_ms),
+            numbered: first.map(|first| NumberedBatch::new(first, sent.requests.iter().map(Request::writes))),
+            dispatched: 0,
+            arrived: process.ticked,
+        });
+        let left = process.shared.long_work.time_left(run.deadline, now);
+        let start = run.dispatched;
         let direct = sent.direct_writes(start);
         let follows_returned = sent.replies.iter().flatten().any(|reply| reply.status == Status::NotLeader);
         let follows_unrecorded = sent.numbered(start).is_some_and(|request| request.follows_unrecorded());
-        if process.read_queue.serving() != sent.term || follows_returned || direct > 0 && follows_unrecorded {
-            sent.replies[start..].fill(Some(PipelineReply::RETURNED));
+        let is_returned =
+            process.read_queue.serving() != sent.term || follows_returned || direct > 0 && follows_unrecorded;
+        if is_returned || left.is_zero() {
+            let fault = if is_returned { Fault::NO_LEADER } else { Fault::overload("timed out") };
+            sent.replies[start..].fill(Some(PipelineReply::of(&fault.into())));
             return self.send_replies(node, batch);
         }
-        let Some(permit) = process.traffic.enter(true) else {
+        let numbers = sent.id(start).map_or(WriteNumbers::None, WriteNumbers::Logged);
+        let writes = &sent.requests[start..start + direct];
+        let built = WriteBatch::build(&process.shared, LEVEL_MAX, writes, &Permissions::Root, numbers);
+        let mut records = built.expect("these writes need no executor").records;
+        let is_blocked = process.executors.reserved.blocks(&records, now);
+        self.counts.reservation_waits += u64::from(is_blocked);
+        let Some(permit) = process.traffic.enter(true).filter(|_| !is_blocked) else {
             return self.schedule_step(node, 10 * MILLISECOND, PipelineEvent::Run { batch });
         };
         // Later requests piggyback on a command in the executor, unless they are too large.
         let piggybacks = self.random.per_mille(700);
-        let end = if direct == 0 && piggybacks { sent.calls.len() } else { start + direct.max(1) };
+        let end = if direct == 0 && piggybacks { sent.requests.len() } else { start + direct.max(1) };
         sent.run.as_mut().expect("it has arrived").dispatched = end;
-        process.traffic.hold(permit, PIPELINES, slot_of(batch, start)..slot_of(batch, end));
-        if direct > 0 {
-            self.write_directly(node, batch, start..end);
-        } else {
-            self.execute_part(node, batch, start..end);
+        let slots = slot_of(batch, start)..slot_of(batch, end);
+        process.traffic.hold(permit, PIPELINES, slots.clone());
+        if direct == 0 {
+            return self.execute_part(node, batch, start..end);
         }
-    }
-
-    fn write_directly(&mut self, node: usize, batch: usize, part: Range<usize>) {
-        let sent = &self.sent_batches[batch];
-        let request = |call: &Call<'_>| Request {
-            action: Action::Call(call.to_static()),
-            format: FORMAT,
-            timeout_ms: TIMEOUT_MS,
-        };
-        let requests: Vec<_> = sent.calls[part.clone()].iter().map(request).collect();
-        let numbers = sent.id(part.start).map_or(WriteNumbers::None, WriteNumbers::Logged);
-        let built = WriteBatch::build(&self.frontend.shared, LEVEL_MAX, &requests, &Permissions::Root, numbers);
-        let mut records = built.expect("these writes need no executor").records;
         bind_term(&mut records, sent.term);
-        self.propose_records(node, PIPELINES, slot_of(batch, part.start)..slot_of(batch, part.end), records);
+        self.propose_records(node, PIPELINES, slots, records, timeout_ms(left));
     }
 
     fn execute_part(&mut self, node: usize, batch: usize, part: Range<usize>) {
         let sent = &self.sent_batches[batch];
-        let deadline = self.members[node].local(self.now) / MILLISECOND + u64::from(TIMEOUT_MS);
-        let scheduler = &mut self.members[node].running_mut().coordination.scheduler;
-        // The other clients of the scheduler count up from 1.
-        let client = u64::MAX - batch as u64;
+        let BatchRun { origin, deadline, .. } = sent.run.as_ref().expect("it has arrived");
+        let in_flight = &mut self.members[node].running_mut().coordination;
+        let is_put = sent.requests[0].subject() == ETCD_KEY;
+        let mut jobs = Vec::new();
         for at in part {
-            let job = CallJob {
-                call: sent.calls[at].clone(),
-                slot: None,
-                recipient: Recipient::Pipeline(slot_of(batch, at)),
-                term: Some(sent.term),
-                numbered: sent.numbered(at),
-            };
-            scheduler.add(client, ScheduledJob::new(job, deadline_at(deadline)));
+            in_flight.last += 1;
+            let slot = in_flight.last;
+            in_flight.executing.insert(slot, Recipient::Pipeline(slot_of(batch, at)));
+            jobs.push(if is_put {
+                let put = put_procedure(ETCD_KEY, &origin.principal, move |fault| FINISHED_PUT.set((slot, fault)));
+                ExecutorJob::Solo(SoloJob::new(put, origin.principal.clone(), sent.term, sent.id(at), Arc::default()))
+            } else {
+                let work = ClientWork::Call(sent.requests[at].call().expect("it is a call").clone());
+                let numbered = sent.numbered(at).map(|request| (request, FORMAT));
+                ExecutorJob::Client(ClientJob { origin: origin.clone(), slot, work, numbered })
+            });
         }
-        self.wake_scheduler(node);
+        // The other clients of the executor count up from 1.
+        let commands = Commands { client: u64::MAX - batch as u64, jobs, deadline: *deadline };
+        let kind = if is_put { ExecutorKind::Solo } else { ExecutorKind::Commands };
+        self.send_to_executor(node, kind, Message::Commands(commands));
     }
 
     pub(super) fn propose_fence(&mut self, node: usize, term: u64, id: RequestId) {
@@ -132,19 +145,19 @@ impl World {
         if process.read_queue.serving() != term {
             return;
         }
-        process.pipelines.fences.raise(id);
+        process.shared.fences.lock().raise(id);
         process.coordination.last += 1;
         let slot = process.coordination.last;
-        self.propose_records(node, FENCES, slot..slot + 1, fence_record(id, term));
+        self.propose_records(node, FENCES, slot..slot + 1, fence_record(id, term), FENCE_TIMEOUT_MS);
     }
 
-    fn propose_records(&mut self, node: usize, client: u64, slots: Range<Slot>, records: Vec<u8>) {
+    fn propose_records(&mut self, node: usize, client: u64, slots: Range<Slot>, records: Vec<u8>, deadline_ms: u32) {
         self.members[node].running_mut().inbox.push(Event::Client(ClientBatch {
             client,
             requests: slots.map(|slot| event::Request::Write { slot }).collect(),
             records,
             barrier: None,
-            deadline_ms: TIMEOUT_MS,
+            deadline_ms,
             timed: 0,
             rights: Permissions::Root,
         }));
@@ -159,28 +172,32 @@ impl World {
             _ => return self.note_pipelined_reply(node, slot, &failure(outcome, true)),
         };
         let (batch, at) = place_of(slot);
-        let reply = reply_by_result(&self.frontend.shared, LEVEL_MAX, &self.sent_batches[batch].calls[at], result);
+        let Some(process) = &self.members[node].process else { return };
+        let call = self.sent_batches[batch].requests[at].call().expect("it is a call");
+        let reply = reply_by_result(&process.shared, LEVEL_MAX, call, result);
         self.note_pipelined_reply(node, slot, &reply.expect("it has taken the direct path"));
     }
 
     pub(crate) fn note_pipelined_reply(&mut self, node: usize, slot: Slot, reply: &Reply<'_>) {
+        let instant = self.instant(node);
         let now = self.members[node].local(self.now) / MILLISECOND;
         let Some(process) = &mut self.members[node].process else { return };
         process.traffic.release(PIPELINES, slot);
         let (batch, at) = place_of(slot);
         let sent = &mut self.sent_batches[batch];
-        let run = sent.run.as_ref().expect("it has arrived");
+        let run = sent.run.as_mut().expect("it has arrived");
         let encoded = PipelineReply::of(reply);
         // A pause of the node can count twice: in the executor, and in the replica that gets the rest of the time.
         let waited = now - run.arrived;
-        let is_late = waited >= u64::from(TIMEOUT_MS / 2);
+        let is_late = waited >= u64::from(sent.requests[at].timeout_ms / 2);
         assert!(encoded.status != Status::Unknown || is_late, "{node} answers {reply:?} after only {waited} ms");
-        if encoded.status == Status::Ok && process.leads != Some(sent.term) {
-            self.counts.replies_of_deposed += 1;
+        if encoded.status == Status::Ok {
+            run.deadline = run.deadline.after_progress(instant);
+            self.counts.replies_of_deposed += u64::from(process.leads != Some(sent.term));
         }
         let earlier = sent.replies[at].replace(encoded);
         assert!(earlier.is_none(), "request {at} of batch {batch} is answered twice");
-        if run.dispatched < sent.calls.len() && sent.replies[..run.dispatched].iter().all(Option::is_some) {
+        if run.dispatched < sent.requests.len() && sent.replies[..run.dispatched].iter().all(Option::is_some) {
             let delay = self.random.spread((1, 5 * MILLISECOND));
             self.schedule_step(node, delay, PipelineEvent::Run { batch });
         }

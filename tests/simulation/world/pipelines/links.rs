@@ -68,6 +68,13 @@ impl World {
         self.schedule_step(receiver, delay, message);
     }
 
+    /// Whether the leader's pings about long work arrive.
+    pub(super) fn reports_progress(&mut self, id: LinkId) -> bool {
+        let is_heard = self.open_link(id).is_some_and(|link| !link.is_silent) && !self.is_blocked(id.to, id.from);
+        let leader = self.members[id.to].process.as_ref().filter(|process| process.read_queue.serving() > 0);
+        is_heard && leader.is_some_and(|process| !process.replica.grace.timeouts.is_zero())
+    }
+
     pub(super) fn ask_for_fence(&mut self, id: LinkId, term: u64) {
         let now = self.now;
         let Some(link) = self.open_link(id).filter(|link| link.next_fence_at <= now) else { return };

@@ -1,6 +1,6 @@
 //! Redis clients that stay at their node and send pipelines, which it runs itself or forwards.
 //!
-//! `Outcomes`, origins, fences, `NumberedBatch`, the scheduler and the replica's patient writes are the real code. The
+//! The executors, deadlines, reservations, `Outcomes`, fences and the verdict on resending are the real code. The
 //! threads that wait around them in the server are events here.
 //!
 //! | module | contents |
@@ -17,9 +17,8 @@ mod links;
 
 use std::collections::BTreeMap;
 
+use apexkv::dispatch::request::Request;
 use apexkv::forward::outcomes::Outcomes;
-use apexkv::keyspace::command::Call;
-use apexkv::replica::fences::Fences;
 use apexkv::storage::files::origin::RequestId;
 
 use crate::simulation::plan::Time;
@@ -58,7 +57,7 @@ pub(crate) enum PipelineEvent {
 /// A batch, as both of its ends see it.
 pub(crate) struct SentBatch {
     term: u64,
-    calls: Vec<Call<'static>>,
+    requests: Vec<Request<'static>>,
     /// `None` if it runs on its client's node.
     forwarded: Option<Forwarded>,
     /// Set once it has arrived.
@@ -84,20 +83,13 @@ impl SentBatch {
 /// The part of a process that serves pipelines.
 pub(crate) struct NodePipelines {
     pub(crate) outcomes: Outcomes,
-    /// The fences that its executor knows.
-    pub(crate) fences: Fences,
     connections: Vec<PipelineConnection>,
     links: BTreeMap<usize, ForwardLink>,
 }
 
 impl NodePipelines {
     pub(crate) fn new(source: u64) -> NodePipelines {
-        NodePipelines {
-            outcomes: Outcomes::new(source),
-            fences: Fences::default(),
-            connections: Vec::new(),
-            links: BTreeMap::new(),
-        }
+        NodePipelines { outcomes: Outcomes::new(source), connections: Vec::new(), links: BTreeMap::new() }
     }
 }
 
@@ -108,7 +100,7 @@ impl World {
             return;
         }
         for connection in 0..CONNECTIONS_PER_NODE {
-            let new = PipelineConnection::new(self.random.number());
+            let new = self.new_connection(node);
             self.pipelines_of(node).connections.push(new);
             self.schedule_step(node, 1, PipelineEvent::Turn { connection });
         }
