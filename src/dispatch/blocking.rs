@@ -10,7 +10,6 @@ use crate::replica::event::{self, ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
-use crate::runtime::deadline::Deadline;
 use crate::service::fault::Fault;
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, timeout_ms};
 use crate::service::replies::format::Encoded;
@@ -53,7 +52,7 @@ pub(crate) struct Blocking<'a> {
     pub(super) node: &'a NodeContext,
     pub(super) attached: &'a Attached,
     pub(super) principal: &'a Principal,
-    deadline: Deadline,
+    deadline: Instant,
     /// See [`Blocking::bind`].
     term: Option<u64>,
     id: Option<RequestId>,
@@ -69,17 +68,8 @@ impl<'a> Blocking<'a> {
         timeout_ms: u32,
     ) -> Result<Blocking<'a>, Failure> {
         pipeline.wait_for_replies()?;
-        Blocking::until(pipeline, node, principal, Deadline::timeout_ms(Instant::now(), timeout_ms).frozen())
-    }
-
-    /// Like [`Blocking::begin`], for a client without earlier requests.
-    pub(crate) fn until(
-        pipeline: &'a mut Pipeline,
-        node: &'a NodeContext,
-        principal: &'a Principal,
-        deadline: Deadline,
-    ) -> Result<Blocking<'a>, Failure> {
         let attached = node.attached.get().ok_or(Fault::NO_LEADER)?;
+        let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
         let mut request = Blocking { pipeline, node, attached, principal, deadline, term: None, id: None };
         request.check(|_, _| Feature::Leases.require(node.level()).map_err(Fault::from))?;
         Ok(request)
@@ -90,11 +80,6 @@ impl<'a> Blocking<'a> {
     pub(crate) fn bind(&mut self, term: u64, id: Option<RequestId>) {
         self.term = Some(term);
         self.id = id;
-    }
-
-    /// Whether it goes on waiting when this node is deposed.
-    pub(super) fn is_patient(&self) -> bool {
-        self.term.is_some()
     }
 
     /// Runs a check against this node's state, and returns its result with the client's permissions. The state may be
@@ -267,7 +252,7 @@ impl<'a> Blocking<'a> {
         if self.pipeline.replies.with(|slots| slots.is_closed()) {
             return None;
         }
-        Some(self.node.shared.long_work.time_left(self.deadline, Instant::now())).filter(|left| !left.is_zero())
+        self.deadline.checked_duration_since(Instant::now())
     }
 
     /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to

@@ -119,26 +119,23 @@ pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure>
 pub(crate) fn revoke(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
     let result = remove(request, id);
     if let Ok(()) | Err(Failure::Fault(Fault { kind: FaultKind::LeaseGone, .. })) = result {
-        let node = request.node;
-        let may_wait = || node.serving() > 0 || (request.is_patient() && !node.is_stopping.load(Relaxed));
-        wait_for_keys(&request.attached.values.store, id, || request.time_left().filter(|_| may_wait()))?;
+        let mut pause = POLL_MIN;
+        while has_orphans(&request.attached.values.store, id) {
+            let left = request.time_left().filter(|_| request.node.serving() > 0);
+            std::thread::sleep(pause.min(left.ok_or(Fault::new(FaultKind::Unknown, KEYS_REMAIN))?));
+            pause = POLL_MAX.min(pause * 3 / 2);
+        }
     }
     result
 }
 
-/// Waits, in any role, until this node has applied the deletion of a removed lease's keys.
-pub(crate) fn wait_for_keys(store: &Store, id: u64, time_left: impl Fn() -> Option<Duration>) -> Result<(), Fault> {
-    let mut pause = POLL_MIN;
-    // The id is granted again only once they are gone.
-    while store.has_leased_keys(id) && store.lookup(&lease_key(id)).is_none() {
-        let left = time_left().ok_or(Fault::new(FaultKind::Unknown, KEYS_REMAIN))?;
-        std::thread::sleep(pause.min(left));
-        pause = POLL_MAX.min(pause * 3 / 2);
-    }
-    Ok(())
+/// Whether a removed lease still has keys on this node. The id is granted again only once they are gone.
+pub(crate) fn has_orphans(store: &Store, id: u64) -> bool {
+    store.has_leased_keys(id) && store.lookup(&lease_key(id)).is_none()
 }
 
-fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
+/// Removes a lease. Its keys may follow in a later entry.
+pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
     for _ in 0..ATOMIC_ATTEMPTS {
         let mut memory = request.node.outlet.memory.output.reservation();
         // Only its owner may have the keys listed. It may renew the lease meanwhile.

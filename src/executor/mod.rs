@@ -7,7 +7,7 @@
 //! proceed. If a condition fails, the group's commands run again. The throughput of a hot counter is therefore not
 //! limited by the commit latency, and a client's commands keep their order.
 //!
-//! Solo jobs have their own thread and scheduler, so that they wait for no script. To each scheduler, the other's
+//! Solo jobs have their own thread and scheduler, so that they run beside scripts. To each scheduler, the other's
 //! entries are like direct writes: they may cause conflicts, and they wait while their keys are reserved.
 //!
 //! | file | contents |

@@ -2,6 +2,7 @@
 //! scheduler has one table of reservations, with a row per client.
 
 use crate::keyspace::cells::Key;
+use crate::storage::files::reserved::split_database;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::prefixes::Prefixes;
 use std::collections::BTreeMap;
@@ -80,7 +81,15 @@ impl KeyReservation {
             Some(KeyReservation { term, keys: Arc::clone(keys), ranges, postpones_all_expiry, lapse })
         };
         if repetition == Repetition::Torn {
-            return row(ranges.cloned(), false, Lapse::DuringRetry);
+            // The script may be endless, so it must not hold up the writes to a whole database.
+            let is_narrow = |prefix: &&[u8]| split_database(prefix).is_some_and(|(_, name)| !name.is_empty());
+            let ranges = match ranges {
+                Some(ReadRanges::Listed(prefixes)) => {
+                    Some(ReadRanges::Listed(prefixes.iter().filter(is_narrow).collect()))
+                }
+                other => other.cloned(),
+            };
+            return row(ranges, false, Lapse::DuringRetry);
         }
         let has_listed = matches!(ranges, Some(ReadRanges::Listed(_)));
         let is_long = repetition == Repetition::Long;

@@ -209,7 +209,7 @@ impl<J: Job> Scheduler<J> {
 
     /// Whether a batch might find a command to run.
     pub(super) fn has_turns(&self) -> bool {
-        !self.turns.is_empty() || self.starved.is_some()
+        if self.starved.is_some() { self.open.is_empty() } else { !self.turns.is_empty() }
     }
 
     /// Whether a timed-out command may still commit, and would then have to publish messages.
@@ -247,7 +247,7 @@ impl<J: Job> Scheduler<J> {
         finished: &mut Finished<J>,
     ) -> Option<BatchEntries> {
         self.note_serving(start.term, finished);
-        if self.starved.is_some() && !self.open.is_empty() {
+        if !self.has_turns() {
             return None;
         }
         if let Some(client) = self.starved.take() {

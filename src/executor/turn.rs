@@ -138,10 +138,10 @@ impl ExecutorCore {
         if !self.scheduler.has_turns() {
             return false;
         }
-        self.scheduler.reservations.start_lapses(self.scheduler.now);
-        self.publish_reservations();
         let Some(start) = host.begin_batch() else { return false };
         let began = host.now();
+        self.scheduler.reservations.start_lapses(began);
+        self.publish_reservations();
         self.pace.begin_batch(&self.shared, began);
         let mut source = StoreSource { values: &self.values, clock: host, began };
         let entries = self.scheduler.run(&mut source, start, &self.shared, finished);

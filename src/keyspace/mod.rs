@@ -12,7 +12,7 @@
 //! `cpu_budget` limit its time and memory. `session` and `guards` add the conditions of sessions and leases to a write.
 //! `collection` is what hashes, lists, sets, sorted sets and streams are made of, and `database` maps the Redis
 //! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other. `replies` copies or pins
-//! the values of a reply, and `balance` counts what a run adds and frees.
+//! the values of a reply, and `balance` counts what a run adds and frees. `past_state` finds torn reads.
 
 pub(crate) mod args;
 mod balance;

@@ -8,7 +8,9 @@ use crate::service::scripts::long_work::LONG_WORK;
 use crate::storage::index::store::Store;
 use std::time::Duration;
 
-/// The checks of a running script. The intervals double, so that a long script pays for few checks.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
+
+/// The checks of a running script. The intervals double at first, so that a long script pays for few checks.
 pub(crate) struct ReadChecks {
     /// The applied index before the batch's first lookup.
     began: u64,
@@ -25,7 +27,7 @@ impl ReadChecks {
 
     /// Whether the run must end. A run that still meets new keys goes on, or its retry would reserve too few keys.
     pub(super) fn find_torn_reads(&mut self, used: &[&Cell], cells: &Cells, store: &Store, run_time: Duration) -> bool {
-        self.due = 2 * run_time;
+        self.due = run_time + run_time.min(CHECK_INTERVAL_MAX);
         let size = used.iter().filter(|cell| cell.state.is_read).count() + cells.listed.iter().count();
         let has_grown = std::mem::replace(&mut self.read_set_size, size) != size;
         !has_grown && !has_read_one_state(used, cells, store, self.began)

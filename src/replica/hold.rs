@@ -57,7 +57,6 @@ impl WriteRefusal {
 #[derive(Debug)]
 pub(crate) struct HeldBatch<C> {
     pub(crate) batch: ClientBatch<C>,
-    /// In milliseconds since startup.
     pub(crate) deadline: Deadline<Duration>,
     /// The latest refusal of this batch, or of the one before it.
     pub(crate) refusal: WriteRefusal,

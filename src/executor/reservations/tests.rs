@@ -32,3 +32,10 @@ fn an_unchanged_row_needs_a_new_barrier_but_no_publication() {
     table.reserve(7, row);
     assert!(table.is_barrier_due && !table.has_changed);
 }
+
+#[test]
+fn torn_reads_reserve_no_whole_database() {
+    let all = ReadRanges::Listed(Prefixes::all_databases());
+    let row = KeyReservation::choose(1, &Arc::default(), Some(&all), Repetition::Torn, 0).expect("a row");
+    assert!(!row.ranges.is_some_and(|ranges| ranges.contains(b"key")));
+}

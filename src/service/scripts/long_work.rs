@@ -14,7 +14,7 @@ pub(crate) const LONG_WORK: Duration = Duration::from_millis(50);
 /// The grace is at most this many times `--command-time`.
 const GRACE_RUNS: u32 = 3;
 
-/// A node has two executor threads, so that etcd's writes wait for no script.
+/// A node has two executor threads, so that etcd's writes wait only for a script that has reserved their keys.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum ExecutorKind {
     #[default]

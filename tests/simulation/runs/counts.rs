@@ -209,6 +209,7 @@ counts! {
     resent_after_term: "resent after a term",
     resent_after_fence: "resent after a fence",
     pipelines_refused: "pipelined requests refused",
+    early_ends: "scripts ended early",
     long_runs: "long runs",
     reservation_waits: "waits for reserved keys",
     pipelines_timed_out: "pipelines timed out",

@@ -87,7 +87,8 @@ fn no_request_times_out_behind_scripts_that_take_longer_than_the_timeout() {
     world.run_until(world.now + 30 * SECOND);
     settle(&mut world);
     let counts = &world.counts;
-    assert!(counts.long_runs > 10 && counts.reservation_waits > 0 && counts.pipelines_refused == 0, "{counts:?}");
+    assert!(counts.long_runs > 10 && counts.reservation_waits > 0 && counts.early_ends > 0, "{counts:?}");
+    assert_eq!(counts.pipelines_refused, 0);
 }
 
 #[test]

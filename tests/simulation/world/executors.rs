@@ -1,6 +1,7 @@
 //! The hosts of a node's two real executors. While a script works, the rest of the world goes on within that turn.
 
 use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -31,6 +32,7 @@ thread_local! {
     pub(super) static WORKED: Cell<Time> = const { Cell::new(0) };
     /// The slot and the outcome of the etcd put that has just finished.
     pub(super) static FINISHED_PUT: Cell<(Slot, Option<Fault>)> = const { Cell::new((0, None)) };
+    pub(super) static EARLY_ENDS: Cell<u64> = const { Cell::new(0) };
     static READ_ERROR: Cell<Option<String>> = const { Cell::new(None) };
 }
 
@@ -59,6 +61,9 @@ impl NodeExecutors {
     }
 }
 
+/// Unwinds the turn of a process that has died.
+struct Died;
+
 struct Host<'a> {
     world: RefCell<&'a mut World>,
     node: usize,
@@ -76,6 +81,9 @@ impl BatchClock for Host<'_> {
         while world.now < until {
             world.run_until(until);
             until = world.members[self.node].paused_until;
+        }
+        if !world.alive(self.node, self.incarnation) {
+            resume_unwind(Box::new(Died));
         }
         READ_ERROR.set(own_error);
         world.instant(self.node)
@@ -101,7 +109,7 @@ impl ExecutorHost for Host<'_> {
     fn submit(&mut self, entries: BatchEntries) {
         let world = self.world.get_mut();
         let (writes, reads) = entries.into_requests(self.client);
-        if let Some(writes) = writes.filter(|_| world.alive(self.node, self.incarnation)) {
+        if let Some(writes) = writes {
             world.members[self.node].running().inbox.push(Event::Client(writes));
             world.wake_soon(self.node);
         }
@@ -138,12 +146,14 @@ impl World {
         let messages = std::mem::take(&mut self.executor(node, kind).inbox);
         let client = [EXECUTOR, SOLO_EXECUTOR][kind as usize];
         let mut host = Host { began: self.instant(node), world: RefCell::new(self), node, incarnation, client };
-        let end = core.turn(messages, &mut host).expect("nothing stops an executor");
+        let end = match catch_unwind(AssertUnwindSafe(|| core.turn(messages, &mut host))) {
+            Ok(end) => end.expect("nothing stops an executor"),
+            Err(cause) if cause.is::<Died>() => return,
+            Err(violation) => resume_unwind(violation),
+        };
         self.counts.long_runs += u64::from(host.is_batch_long());
         let read_error = READ_ERROR.take();
-        if !self.alive(node, incarnation) {
-            return;
-        }
+        self.counts.early_ends += EARLY_ENDS.take();
         assert!(read_error.is_none() || self.members[node].is_corrupt(), "{node} cannot read a value: {read_error:?}");
         let executor = self.executor(node, kind);
         executor.core = Some(core);

@@ -5,7 +5,7 @@ use crate::executor::inbox::submit_solo;
 use crate::executor::solo::SoloJob;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome};
-use crate::protocols::etcd::service::operation::{Operation, Placement};
+use crate::protocols::etcd::service::operation::{LeaseOperation, Operation, Placement};
 use crate::protocols::etcd::service::{cluster, lease, login, maintenance};
 use crate::protocols::etcd::status::{Status, denial};
 use crate::runtime::crash;
@@ -21,11 +21,17 @@ use std::time::{Duration, Instant};
 /// How often a reply that waits for memory is tried again.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What an attempt waits for.
+/// What an attempt waits for, with the term in which the attempt has started.
 pub(super) enum Attempt {
     Confirmation(u64, Arc<Promise<Result<(), Fault>>>),
     Executor(u64, Arc<Promise<Result<kv::Executed, Fault>>>),
-    Worker(Arc<Promise<Outcome>>),
+    Worker(u64, Arc<Promise<Outcome>>),
+    /// The deletion of a revoked lease's keys, which a long script may postpone. Nothing wakes the call.
+    LeasedKeys {
+        term: u64,
+        id: u64,
+        has_existed: bool,
+    },
     /// It has ended. `None` once the outcome has been taken.
     Nothing(Option<Outcome>),
 }
@@ -67,13 +73,13 @@ impl Attempt {
             }
             Operation::Lease(operation) if is_user() => {
                 let operation = operation.clone();
-                Attempt::on_lease_worker(job, move |job| lease::run(&operation, job, term))
+                Attempt::on_lease_worker(job, term, move |job| lease::run(&operation, job, term))
             }
             &Operation::MoveLeader(target) if is_user() => {
-                Attempt::on_lease_worker(job, move |job| maintenance::move_leader(job, target, term))
+                Attempt::on_lease_worker(job, term, move |job| maintenance::move_leader(job, target, term))
             }
             Operation::Authenticate if is_user() && login::needs_key(&job.services) => {
-                Attempt::on_lease_worker(job, move |job| login::verify_first(job, term))
+                Attempt::on_lease_worker(job, term, move |job| login::verify_first(job, term))
             }
             // The write of an unauthenticated client gets here too: its denial is confirmed like a read.
             operation
@@ -108,9 +114,11 @@ impl Attempt {
         }
         match &job.operation {
             Operation::Write(write) => Attempt::answer(job, 0, Some(write.logged(index, &record))),
-            Operation::Lease(operation) => {
-                let operation = operation.clone();
-                Attempt::on_lease_worker(job, move |job| lease::answer_logged(&operation, job, &record))
+            Operation::Lease(LeaseOperation::Grant { ttl, .. }) => {
+                Attempt::Nothing(Some(lease::answer_logged_grant(job, *ttl, &record)))
+            }
+            Operation::Lease(LeaseOperation::Revoke(lease)) => {
+                Attempt::LeasedKeys { term: 0, id: lease.id as u64, has_existed: true }
             }
             _ => unreachable!("only writes are numbered"),
         }
@@ -122,7 +130,13 @@ impl Attempt {
             let (term, finished) = match self {
                 Attempt::Confirmation(term, promise) => (*term, promise.take()?.map(|()| None)),
                 Attempt::Executor(term, promise) => (*term, promise.take()?.map(Some)),
-                Attempt::Worker(promise) => return promise.take(),
+                Attempt::Worker(term, promise) => {
+                    *self = Attempt::after_worker(job, *term, promise.take()?);
+                    continue;
+                }
+                Attempt::LeasedKeys { term, id, has_existed } => {
+                    return lease::answer_revocation(job, *term, *id, *has_existed);
+                }
                 Attempt::Nothing(outcome) => return outcome.take(),
             };
             *self = match finished {
@@ -132,13 +146,24 @@ impl Attempt {
         }
     }
 
-    /// Whether another thread is working for it.
+    fn after_worker(job: &Job, term: u64, outcome: Outcome) -> Attempt {
+        // An earlier call may have removed the lease, and left the keys.
+        let is_gone = matches!(&outcome, Err(AttemptError::Final(status)) if *status == Status::LEASE_NOT_FOUND);
+        match &job.operation {
+            Operation::Lease(LeaseOperation::Revoke(lease)) if outcome.is_ok() || is_gone => {
+                Attempt::LeasedKeys { term, id: lease.id as u64, has_existed: !is_gone }
+            }
+            _ => Attempt::Nothing(Some(outcome)),
+        }
+    }
+
+    /// Whether another thread is working for the attempt.
     pub(super) fn is_running(&self) -> bool {
         match self {
             Attempt::Confirmation(_, promise) => !promise.is_fulfilled(),
             Attempt::Executor(_, promise) => !promise.is_fulfilled(),
-            Attempt::Worker(promise) => !promise.is_fulfilled(),
-            Attempt::Nothing(_) => false,
+            Attempt::Worker(_, promise) => !promise.is_fulfilled(),
+            Attempt::LeasedKeys { .. } | Attempt::Nothing(_) => false,
         }
     }
 
@@ -150,10 +175,10 @@ impl Attempt {
         }
         let promise = Promise::new(&job.wake);
         LargeReply { job: Arc::clone(job), term, executed, outcome: Arc::clone(&promise), is_waiting: false }.submit();
-        Attempt::Worker(promise)
+        Attempt::Worker(term, promise)
     }
 
-    fn on_lease_worker(job: &Arc<Job>, work: impl FnOnce(&Job) -> Outcome + Send + 'static) -> Attempt {
+    fn on_lease_worker(job: &Arc<Job>, term: u64, work: impl FnOnce(&Job) -> Outcome + Send + 'static) -> Attempt {
         let workers = &job.services.lease_workers;
         let job = Arc::clone(job);
         let promise = Promise::new(&job.wake);
@@ -163,7 +188,7 @@ impl Attempt {
             outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { work() });
         };
         workers.submit([Box::new(run) as BoxedTask]);
-        Attempt::Worker(promise)
+        Attempt::Worker(term, promise)
     }
 }
 

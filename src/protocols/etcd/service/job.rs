@@ -16,6 +16,7 @@ use crate::runtime::promise::Waker;
 use crate::service::bans::RequestLabel;
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::timeout_ms;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
 use crate::storage::files::origin::RequestId;
@@ -126,7 +127,8 @@ impl Job {
     ) -> Result<T, AttemptError> {
         let node = self.services.node();
         let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
-        let request = Blocking::until(&mut pipeline, node, &self.principal, self.deadline());
+        let timeout_ms = timeout_ms(self.time_left(Instant::now()));
+        let request = Blocking::begin(&mut pipeline, node, &self.principal, timeout_ms);
         request.and_then(|mut request| steps(&mut request)).map_err(|failure| match failure {
             Failure::Fault(fault) => self.error_for(fault),
             Failure::Closed => Status::TIMED_OUT.into(),

@@ -15,24 +15,25 @@ use crate::protocols::etcd::status::Status;
 use crate::service::fault::{Fault, FaultKind};
 use crate::storage::files::reserved::lease_of_key;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
 
 /// Runs an operation, provided that this node serves in `term`.
 pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     Ok(job.run_blocking(term, |request| reply(operation, request, job, term))??)
 }
 
-/// Answers a forwarded grant or revocation whose entry this node has applied. `key` is what its origin records.
-pub(super) fn answer_logged(operation: &LeaseOperation, job: &Job, key: &[u8]) -> Outcome {
-    let id = lease_of_key(key).ok_or(Status::TIMED_OUT)?;
-    if let LeaseOperation::Grant { ttl, .. } = *operation {
-        return Ok(granted(job.header(0), id, ttl));
-    }
+/// Answers a forwarded grant whose entry this node has applied. `key` is the record in the entry's origin.
+pub(super) fn answer_logged_grant(job: &Job, ttl: i64, key: &[u8]) -> Outcome {
+    Ok(granted(job.header(0), lease_of_key(key).ok_or(Status::TIMED_OUT)?, ttl))
+}
+
+/// Answers a revocation once this node has applied the deletion of the lease's keys.
+pub(super) fn answer_revocation(job: &Job, term: u64, id: u64, has_existed: bool) -> Option<Outcome> {
     let (attached, _) = job.member();
-    let is_stopping = &job.services.node().is_stopping;
-    let time_left = || Some(job.time_left(Instant::now())).filter(|left| !left.is_zero() && !is_stopping.load(Relaxed));
-    lease::wait_for_keys(&attached.values.store, id, time_left).map_err(|_| Status::TIMED_OUT)?;
-    Ok(message(&LeaseRevokeResponse { header: Some(job.header(0)) }))
+    if lease::has_orphans(&attached.values.store, id) {
+        return job.services.node().is_stopping.load(Relaxed).then_some(Err(Status::TIMED_OUT.into()));
+    }
+    let reply = LeaseRevokeResponse { header: Some(job.header(term)) };
+    Some(if has_existed { Ok(message(&reply)) } else { Err(Status::LEASE_NOT_FOUND.into()) })
 }
 
 fn granted(header: ResponseHeader, id: u64, ttl: i64) -> ReplyMessage {
@@ -62,8 +63,9 @@ fn reply(
             granted(job.header(term), id, ttl)
         }
         LeaseOperation::Revoke(LeaseRevokeRequest { id }) => {
-            lease::revoke(request, id as u64)?;
-            message(&LeaseRevokeResponse { header: header() })
+            lease::remove(request, id as u64)?;
+            // The client gets the reply of `answer_revocation`.
+            message(&LeaseRevokeResponse::default())
         }
         LeaseOperation::KeepAlive(LeaseKeepAliveRequest { id }) => {
             let ttl = unless_gone(lease::renew(request, id as u64))?.map_or(0, seconds);

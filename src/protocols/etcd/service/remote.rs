@@ -8,6 +8,7 @@ use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::service::job::{AttemptError, Job, Outcome};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
+use crate::runtime::deadline::Deadline;
 use crate::service::replies::chunks::ReplyChunks;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,6 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct RemoteAttempt {
     call: ForwardedCall,
     check_at: Instant,
+    /// The call's deadline before this leader reported any progress.
+    first_deadline: Deadline,
     /// Set once the link will bring no reply.
     end: Option<BatchEnd>,
 }
@@ -38,8 +41,8 @@ pub(super) enum RemoteStep {
 }
 
 impl RemoteAttempt {
-    pub(super) fn new(call: ForwardedCall, now: Instant) -> RemoteAttempt {
-        RemoteAttempt { call, check_at: now + CHECK_INTERVAL, end: None }
+    pub(super) fn new(call: ForwardedCall, job: &Job, now: Instant) -> RemoteAttempt {
+        RemoteAttempt { call, check_at: now + CHECK_INTERVAL, first_deadline: job.deadline(), end: None }
     }
 
     /// Whether the leader may still be working on it.
@@ -49,9 +52,16 @@ impl RemoteAttempt {
 
     pub(super) fn poll(&mut self, job: &Job, now: Instant) -> RemoteStep {
         let end = if self.end.is_some() { None } else { self.poll_link(job, now) };
+        let has_replied = matches!(end, Some(CallEnd::Replied(..)));
         match end.map(|end| step_after(end, job)) {
             Some(Break(step)) => return step,
-            Some(Continue(end)) => self.end = Some(end),
+            Some(Continue(end)) => {
+                self.end = Some(end);
+                // A read that has timed out at the leader, in spite of the grace, must not be retried for ever.
+                if has_replied && end == BatchEnd::Broken && !job.operation.writes() {
+                    *job.deadline.lock() = self.first_deadline;
+                }
+            }
             None if now < self.check_at => return RemoteStep::Pending(self.check_at),
             None => {}
         }

@@ -29,8 +29,7 @@ use std::time::{Duration, Instant};
 
 /// The pause after the leader had no memory for a request. Such a request is large.
 const CONGESTION_PAUSE: Duration = Duration::from_millis(100);
-/// The threads that work for a call answer by its deadline, unless the node is stopping. The call waits this much
-/// longer.
+/// The threads that work for a call usually answer by its deadline. The call waits this much longer.
 const ANSWER_MARGIN: Duration = Duration::from_millis(200);
 
 /// A follower passes a longer reply on as it arrives. It can then no longer try again if the leader fails.
@@ -154,6 +153,9 @@ impl Unary {
                     Err(error) => Err(error),
                 },
                 UnaryState::Here { attempt, is_leader } => match attempt.poll(&self.job) {
+                    None if now < deadline && matches!(attempt, Attempt::LeasedKeys { .. }) => {
+                        return UnaryStep::Pending(now + self.job.pause(now));
+                    }
                     None if now < deadline + ANSWER_MARGIN => return UnaryStep::Pending(deadline + ANSWER_MARGIN),
                     None => Err(Status::TIMED_OUT.into()),
                     // The user or the revision may be too new for this node.
@@ -268,7 +270,7 @@ impl Unary {
                 let call =
                     ForwardedCall::send(link, term, request, &job.principal, job.time_left(now), memory, &job.wake);
                 let call = call.ok_or(AttemptError::Retryable(Status::NO_LEADER))?;
-                Ok(UnaryState::Forwarded(RemoteAttempt::new(call, now)))
+                Ok(UnaryState::Forwarded(RemoteAttempt::new(call, job, now)))
             }
             Route::Relay => Err(Status::old_leader().into()),
             Route::None => Err(AttemptError::Retryable(Status::NO_LEADER)),

@@ -14,7 +14,7 @@ use apexkv_client::protocol::Status;
 use crate::simulation::oracles::pipelines::{DATABASE, OwnKeys, PipelineCommand, decimal};
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::random::Random;
-use crate::simulation::world::executors::WORKED;
+use crate::simulation::world::executors::{EARLY_ENDS, WORKED};
 
 pub(crate) const FORMAT: ReplyFormat = ReplyFormat::new(encode, 0);
 const SHARED: &[u8] = b"shared";
@@ -43,7 +43,7 @@ static SCRIPT: Command = Command::new("script", 3, KeySpec::First, WRITE, |txn, 
 fn work(txn: &mut Txn<'_>, ms: u64) -> Result<(), Stop> {
     for _ in 0..ms / 10 {
         WORKED.set(10 * MILLISECOND);
-        txn.check_reads()?;
+        txn.check_reads().inspect_err(|_| EARLY_ENDS.set(EARLY_ENDS.get() + 1))?;
     }
     Ok(())
 }

@@ -79,6 +79,9 @@ impl World {
         if let Some(run) = &self.sent_batches[batch].run {
             run.origin.replies.close();
         }
+        if let Some(first) = self.sent_batches[batch].id(0) {
+            self.pipelines_of(node).outcomes.close(first);
+        }
         self.pipelines_of(node).connections[connection] = self.new_connection(node);
     }
 
@@ -169,6 +172,7 @@ impl World {
         let kinds = sent.requests[sent.received..].iter().map(|request| RequestKind::of(request, false));
         let fates = process.pipelines.outcomes.fates(first);
         let verdicts: Vec<_> = kinds.zip(fates).map(|(kind, fate)| status.verdict(kind, fate)).collect();
+        assert!(!(has_time && verdicts.contains(&Verdict::Unknown)), "{first:?} is given up early: {verdicts:?}");
         let is_term_over = self.oracle.term_of(process.store.applied().max(1)) > sent.term;
         if verdicts.contains(&Verdict::Wait) {
             assert!(!is_term_over, "{node} has applied a later term, and does not know the fate of {first:?}");
