@@ -90,3 +90,6 @@ fn try_append(reader: ReadContext<'_>, read: &Request<'_>, point: ReadPoint, rep
     }
     is_whole
 }
+
+#[cfg(test)]
+mod tests;

@@ -62,3 +62,7 @@ impl NodeContext {
         self.attached.get().map_or(0, |attached| attached.raft.read_index.serving())
     }
 }
+
+#[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
+pub(crate) mod fixture;

@@ -1,33 +1,22 @@
 //! What the dispatcher hands to the Raft thread and the executor, neither of which answers here.
 
-use crate::dispatch::node::{Attached, Backups, NodeContext};
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
-use crate::executor::inbox::{Message, RaftInbox, ReplyTo};
+use crate::executor::inbox::{Message, ReplyTo};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, POINT};
 use crate::keyspace::command::{Call, Command, KeySpec};
-use crate::raft::EntryId;
 use crate::replica::event::Event;
 use crate::replica::read_lease::shared::ENDLESS;
-use crate::runtime::mailbox::{Receiver, unbounded};
-use crate::service::budgets::memory::ClientMemory;
+use crate::runtime::mailbox::Receiver;
 use crate::service::cluster::clock::machine_time;
-use crate::service::replies::flusher::Flusher;
 use crate::service::replies::reply::Reply;
-use crate::service::replies::reply_queue::fixture::{Collected, FORMAT, NoCluster};
-use crate::service::replies::reply_queue::{Outlet, ReplyQueue};
-use crate::service::replies::values::Values;
+use crate::service::replies::reply_queue::ReplyQueue;
+use crate::service::replies::reply_queue::fixture::FORMAT;
 use crate::service::users::caller::Caller;
-use crate::storage::Options;
-use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::record::{self, Operation};
-use crate::storage::index::store::Store;
-use crate::storage::log::jobs::{Completion, Job};
-use crate::storage::recovery::OpenedStorage;
-use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
-use crate::storage::repair::OpenOutcome;
 use std::sync::Arc;
 
 static SET: Command = Command::new("set", 2, KeySpec::First, BLIND, |txn, args| {
@@ -46,58 +35,15 @@ fn request(command: &'static Command, key: &str, timeout_ms: u32) -> Request<'st
     }
 }
 
-/// A store that has applied this operation with index 1.
-fn store_with(operation: &Operation<'_>) -> Arc<Store> {
-    let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n1:1").expect("a healthy disk");
-    let members = vec![InitialMember { id: "n1:1".to_owned(), uuid: directory.identity().uuid }];
-    directory.found(&BootstrapRecord { cluster: 1, members }).expect("a healthy disk");
-    let opened =
-        directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
-    let OpenedStorage { mut log, mut applier, mut workers, store, .. } = opened.expect("a healthy disk");
-    let segment = workers.preparer.prepare(0).expect("space on the disk");
-    let Ok(Completion::Listed(segment)) = workers.writer.run(Job::List(segment)) else {
-        panic!("the segment is not listed")
-    };
-    log.add_prepared(segment);
-    let mut records = Vec::new();
-    record::encode_operation(&mut records, operation);
-    record::seal(&mut records, EntryId { term: 1, index: 1 });
-    applier.stage(&records);
-    applier.place(&log.append(records));
-    applier.slice().apply_next();
-    store
-}
-
 /// A client of the leader of term 1, at leader time 1,000, with the inboxes of the Raft thread and the executor. The
 /// key `overdue` has expired.
 fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
-    let store = store_with(&Operation::SetWithLife { key: b"overdue", value: b"", life: 900 });
-    let (events, raft_inbox) = unbounded();
-    let (executor, executor_inbox) = unbounded();
-    let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None };
-    raft.read_index.set_serving(1);
-    raft.read_index.set_overdue(1_000);
-    let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));
-    let solo_executor = executor.clone();
-    let attached =
-        Attached { raft, executor, solo_executor, reserved: Arc::default(), values, is_embedded: true }.into();
-    let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet {
-        metrics: Arc::default(),
-        cluster: Arc::new(NoCluster),
-        memory: ClientMemory::new(1 << 30),
-        flusher,
-    });
-    let replies = Arc::new(ReplyQueue::new(1, Arc::new(Collected::default()), Arc::clone(&outlet)));
-    let node = Arc::new(NodeContext {
-        shared: Arc::default(),
-        outlet,
-        users: Arc::default(),
-        tls: None,
-        attached,
-        backups: Backups::default(),
-        is_stopping: false.into(),
-    });
+    let node = NodeContext::without_log(Arc::default(), 1 << 30);
+    let (attached, raft_inbox, executor_inbox) =
+        node.attach_log(&[Operation::SetWithLife { key: b"overdue", value: b"", life: 900 }]);
+    attached.raft.read_index.set_serving(1);
+    attached.raft.read_index.set_overdue(1_000);
+    let replies = ReplyQueue::detached(&node.outlet);
     let mut pipeline = Pipeline::new(node, replies, Scope::Redirected);
     pipeline.begin(None);
     (pipeline, raft_inbox, executor_inbox)

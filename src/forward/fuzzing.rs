@@ -10,10 +10,8 @@ use crate::forward::outbound::Outbound;
 use crate::forward::outcomes::Outcomes;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
-use crate::service::budgets::memory::{ClientMemory, Share};
-use crate::service::cluster::node_view::NodeView;
-use crate::service::replies::flusher::Flusher;
-use crate::service::replies::reply_queue::{Outlet, ReplyQueue};
+use crate::service::budgets::memory::Share;
+use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::Put;
@@ -30,35 +28,8 @@ const PEER: NodeId = NodeId(1);
 const INPUT_BYTES_MAX: usize = 8 << 10;
 const BATCH: &[u8] = b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n";
 
-struct NoCluster;
-
-impl NodeView for NoCluster {
-    fn client_address(&self, _: NodeId) -> Option<String> {
-        None
-    }
-
-    fn status_json(&self) -> String {
-        String::new()
-    }
-}
-
-/// A node that has no log yet, and so executes nothing.
 fn node() -> Arc<NodeContext> {
-    let outlet = Outlet {
-        metrics: Arc::default(),
-        cluster: Arc::new(NoCluster),
-        memory: ClientMemory::new(1 << 30),
-        flusher: Flusher::new().expect("a descriptor is free"),
-    };
-    Arc::new(NodeContext {
-        shared: Default::default(),
-        outlet: Arc::new(outlet),
-        users: Default::default(),
-        tls: None,
-        attached: Default::default(),
-        backups: Default::default(),
-        is_stopping: Default::default(),
-    })
+    NodeContext::without_log(Arc::default(), 1 << 30)
 }
 
 /// Builds chunks with valid CRCs from a list of: kind, lane, length of the frame, length of the chunk (a byte each), and

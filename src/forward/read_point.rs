@@ -246,3 +246,6 @@ pub(super) fn serve(
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,11 +6,8 @@ use crate::forward::link::{Frame, FrameHandler};
 use crate::forward::outbound::{Outbound, OutboundReader};
 use crate::forward::outcomes::Outcomes;
 use crate::raft::NodeId;
-use crate::service::budgets::memory::ClientMemory;
 use crate::service::pubsub::{self, Subscriber, Subscriptions};
-use crate::service::replies::flusher::Flusher;
-use crate::service::replies::reply_queue::Outlet;
-use crate::service::replies::reply_queue::fixture::{FORMAT, NoCluster, queue};
+use crate::service::replies::reply_queue::fixture::{FORMAT, queue};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,23 +15,8 @@ use std::time::Duration;
 const TERM: u64 = 5;
 
 fn link() -> Outbound {
-    let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet {
-        metrics: Arc::default(),
-        cluster: Arc::new(NoCluster),
-        memory: ClientMemory::new(1 << 30),
-        flusher,
-    });
-    let node = NodeContext {
-        shared: Default::default(),
-        outlet,
-        users: Default::default(),
-        tls: None,
-        attached: Default::default(),
-        backups: Default::default(),
-        is_stopping: Default::default(),
-    };
-    Outbound::new(NodeId(1), 0, Arc::new(node), Arc::default(), Arc::new(Mutex::new(Outcomes::new(1))))
+    let node = NodeContext::without_log(Arc::default(), 1 << 30);
+    Outbound::new(NodeId(1), 0, node, Arc::default(), Arc::new(Mutex::new(Outcomes::new(1))))
 }
 
 fn receive(link: &Outbound, kind: FrameKind, parts: &[&[u8]]) {

@@ -1,5 +1,9 @@
 use super::*;
 use crate::forward::frames::HEADER_BYTES;
+use std::io::Read;
+use std::net::TcpStream;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 
 #[test]
 fn waiting_frames_count_as_memory_and_only_an_incomplete_batch_is_withdrawn() {
@@ -53,4 +57,34 @@ fn a_link_that_exhausts_the_memory_for_messages_reports_each_gap_in_its_place() 
     assert_eq!(kinds, [Message, Lost, Synced, Lost, EndMarker]);
     assert!(outbox.take(&mut Vec::new(), Duration::ZERO));
     assert!(!memory.message.is_above(usize::MAX));
+}
+
+#[test]
+fn the_writer_completes_a_frame_that_a_sender_has_written_in_part() {
+    let (ours, mut theirs) = UnixStream::pair().expect("descriptors are free");
+    socket2::SockRef::from(&ours).set_send_buffer_size(1).expect("the kernel takes its minimum");
+    theirs.set_nonblocking(true).expect("the socket is open");
+    let outbox = Outbox::default();
+    outbox.open(&Arc::new(Stream::from(TcpStream::from(OwnedFd::from(ours)))));
+    let long: Vec<u8> = (0..=250).cycle().take(CHUNK_BYTES).collect();
+    assert!(outbox.send_at_once(FrameKind::ReadPoint, 1, &[&long]));
+    let mut wire = Vec::new();
+    theirs.read_to_end(&mut wire).expect_err("the socket stays open");
+    assert!((1..CHUNK_BYTES).contains(&wire.len()) && !outbox.is_flushed());
+
+    // The socket has room again, but no frame may cut in: neither before the writer takes the rest, nor while it writes.
+    let mut taken = Vec::new();
+    for payload in [b"second", b"third!"] {
+        assert!(outbox.send_at_once(FrameKind::ReadPoint, 1, &[payload]));
+        theirs.read(&mut [0]).expect_err("nothing is written");
+        assert!(outbox.take(&mut taken, Duration::ZERO));
+        wire.extend_from_slice(&taken);
+    }
+    let mut rest = &wire[..];
+    let mut payloads = Vec::new();
+    while let Some((header, chunk)) = ChunkHeader::read(rest).expect("each CRC matches") {
+        payloads.extend((header.kind != FrameKind::Ping).then_some(chunk));
+        rest = &rest[HEADER_BYTES + chunk.len()..];
+    }
+    assert!(rest.is_empty() && payloads == [&long[..], b"second", b"third!"]);
 }

@@ -690,7 +690,8 @@ impl fmt::Debug for ReplyQueue {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
 pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;

@@ -3,26 +3,18 @@
 use super::Services;
 use super::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::connection::client::Host;
-use crate::dispatch::node::{Attached, NodeContext};
-use crate::executor::inbox::RaftInbox;
+use crate::dispatch::node::NodeContext;
 use crate::protocols::etcd::call::{Method, ReplyMessage};
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::{PutRequest, RangeRequest, Request, RequestOp, TxnRequest};
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::deadline::Deadline;
-use crate::runtime::mailbox::unbounded;
 use crate::runtime::workers::BoxedTask;
-use crate::service::budgets::memory::ClientMemory;
 use crate::service::cluster::standing::Standing;
-use crate::service::replies::flusher::Flusher;
-use crate::service::replies::reply_queue::Outlet;
-use crate::service::replies::reply_queue::fixture::NoCluster;
-use crate::service::replies::values::Values;
 use crate::service::users::Users;
 use crate::service::users::caller::Principal;
-use crate::storage::files::record::{Operation, encode_operations};
-use crate::storage::fixture;
+use crate::storage::files::record::Operation;
 use apexkv_client::user::Hash;
 use apexkv_kit::wait_for;
 use parking_lot::RwLock;
@@ -41,22 +33,7 @@ fn services() -> Arc<Services> {
 }
 
 fn services_with(users: Arc<Users>) -> Arc<Services> {
-    let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet {
-        metrics: Arc::default(),
-        cluster: Arc::new(NoCluster),
-        memory: ClientMemory::new(4 << 20),
-        flusher,
-    });
-    let node = Arc::new(NodeContext {
-        shared: Default::default(),
-        outlet,
-        users,
-        tls: None,
-        attached: Default::default(),
-        backups: Default::default(),
-        is_stopping: Default::default(),
-    });
+    let node = NodeContext::without_log(users, 4 << 20);
     Services::new(Arc::new(Host::new(node)))
 }
 
@@ -147,26 +124,13 @@ fn calls_without_a_login_take_no_memory_from_users() {
 /// 1.5 MiB.
 fn leader() -> Arc<Services> {
     let services = services();
-    let mut storage = fixture::open_with(1 << 20);
     let value = vec![1; 600_000];
     let operations =
         [Operation::Set { key: b"large", value: &value }, Operation::Set { key: b"medium", value: &value[..100_000] }];
-    let mut record = Vec::new();
-    encode_operations(&mut record, &operations);
-    fixture::apply(&mut storage, &record);
-    let raft = RaftInbox { events: unbounded().0, reads: unbounded().0, read_index: Arc::default(), direct: None };
-    raft.read_index.set_serving(1);
-    raft.read_index.set_level(2);
-    let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-    services.node().attached.get_or_init(|| Attached {
-        raft,
-        executor: unbounded().0,
-        solo_executor: unbounded().0,
-        reserved: Arc::default(),
-        values,
-        is_embedded: true,
-    });
-    services.attach(Headers::new(1, NodeId(1), Arc::default(), storage.store));
+    let (attached, ..) = services.node().attach_log(&operations);
+    attached.raft.read_index.set_serving(1);
+    attached.raft.read_index.set_level(2);
+    services.attach(Headers::new(1, NodeId(1), Arc::default(), Arc::clone(&attached.values.store)));
     services
 }
 
