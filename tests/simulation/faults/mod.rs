@@ -161,10 +161,6 @@ impl World {
         }
     }
 
-    pub(crate) fn cut_power(&mut self, node: usize, death: Death, down: Time) {
-        self.die(node, death, Some(down));
-    }
-
     pub(crate) fn free_space(&mut self, node: usize) {
         if self.now >= self.members[node].full_until {
             self.members[node].disk.set_free_bytes(None);

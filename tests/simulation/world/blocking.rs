@@ -11,7 +11,7 @@ use apexkv_client::protocol::Status;
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::world::requests::{Pending, Recipient, failure};
 use crate::simulation::world::sessions::SESSION_TTL_MS;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// A request with the id of its lease or session. A write is answered with its version.
 #[derive(Clone, Copy, Debug)]
@@ -92,8 +92,8 @@ impl World {
         } else if process.read_queue.serving() == 0 {
             self.reply(node, recipient, Fault::new(FaultKind::Unknown, "the keys remain").into());
         } else {
-            let (incarnation, at) = (process.incarnation, self.now + self.random.spread((200, 20 * MILLISECOND)));
-            self.schedule(at, SimEvent::PollLeasedKeys { node, incarnation, id, recipient: Box::new(recipient) });
+            let at = self.now + self.random.spread((200, 20 * MILLISECOND));
+            self.schedule_on(node, at, ProcessEvent::PollLeasedKeys(id, Box::new(recipient)));
         }
     }
 

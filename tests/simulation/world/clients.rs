@@ -22,7 +22,7 @@ use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{ClientAction, TwoKeyTransaction, key_bytes};
 use crate::simulation::world::pipelines::{FENCES, PIPELINES};
 use crate::simulation::world::requests::DIRECT;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// A request that awaits its reply.
 #[derive(Clone, Copy, Debug)]
@@ -66,8 +66,8 @@ struct EarlyLookup {
 /// A client and its current connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimulatedClient {
-    /// The node and incarnation that it is connected to.
-    server: Option<(usize, u64)>,
+    /// The node that it is connected to. The death of that node's process closes the connection.
+    pub(super) server: Option<usize>,
     /// The number of its current connection.
     epoch: u64,
     next_slot: Slot,
@@ -87,11 +87,6 @@ impl SimulatedClient {
 
     fn idle(&self) -> bool {
         self.pending.is_empty() && self.barrier.is_none()
-    }
-
-    /// Returns the node that it is connected to.
-    pub(crate) fn server_node(&self) -> Option<usize> {
-        self.server.map(|(node, _)| node)
     }
 
     fn hang_up(&mut self) {
@@ -124,7 +119,7 @@ impl World {
             client.hang_up();
             return;
         }
-        let (node, commands) = (client.server_node(), self.plan.mix.commands);
+        let (node, commands) = (client.server, self.plan.mix.commands);
         if let Some(node) = node.filter(|_| commands > 0 && !self.quiet)
             && self.random.per_mille(commands)
         {
@@ -150,10 +145,12 @@ impl World {
             Some(node) if !self.random.per_mille(if roams(number) { 600 } else { 100 }) => node,
             _ => self.random.below(self.members.len() as u64) as usize,
         };
-        let Some(process) = &self.members[node].process else { return false };
+        if self.members[node].process.is_none() {
+            return false;
+        }
         let client = &mut self.clients[number];
         client.epoch += 1;
-        client.server = Some((node, process.incarnation));
+        client.server = Some(node);
         client.next_slot = 1;
         client.max_version = 0;
         true
@@ -203,11 +200,8 @@ impl World {
             }
         }
         let settled = actions.iter().rposition(|(_, action)| *action != ClientAction::Get).map_or(0, |last| last + 1);
-        let Some(node) = self.clients[number].server_node() else { return };
-        let Some(permit) = self.members[node].process.as_ref().and_then(|process| process.traffic.enter(settled > 0))
-        else {
-            return;
-        };
+        let Some(node) = self.clients[number].server else { return };
+        let Some(permit) = self.members[node].running().traffic.enter(settled > 0) else { return };
         if self.plan.admission_control {
             self.expire_on_access(node, actions.iter().map(|(key, _)| *key));
         }
@@ -260,8 +254,12 @@ impl World {
         if let Some(process) = &mut self.members[node].process {
             process.traffic.hold(permit, batch.client, batch.requests.iter().map(Request::slot).chain(batch.barrier));
         }
-        if !(batch.requests.is_empty() && (self.read_by_lease(number, &batch) || self.look_up_early(number, &batch))) {
-            self.deliver_batch(number, batch);
+        if !(batch.requests.is_empty()
+            && (self.read_by_lease(node, number, &batch) || self.look_up_early(node, number, &batch)))
+        {
+            self.counts.batches += 1;
+            self.members[node].running().inbox.push(Event::Client(batch));
+            self.wake_soon(node);
         }
     }
 
@@ -304,31 +302,20 @@ impl World {
 
     /// Confirms reads with a read lease, if the node holds one. They are looked up a little later, or after a pause of
     /// the node. Some reads are left to be looked up first, as the executor does.
-    fn read_by_lease(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
-        let client = &self.clients[number];
-        let (Some((node, incarnation)), Some(slot), true) = (client.server, batch.barrier, client.pending.is_empty())
-        else {
-            return false;
-        };
+    fn read_by_lease(&mut self, node: usize, number: usize, batch: &ClientBatch<u64>) -> bool {
+        let Some(slot) = batch.barrier.filter(|_| self.clients[number].pending.is_empty()) else { return false };
         let Some(term) = self.leased_term(node).filter(|_| self.random.per_mille(600)) else { return false };
         self.confirm_by_lease(node, term);
-        self.answer_by_lease(node, incarnation, batch.client, slot);
+        self.answer_by_lease(node, batch.client, slot);
         true
     }
 
     /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a
     /// little later.
-    fn look_up_early(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
+    fn look_up_early(&mut self, node: usize, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &mut self.clients[number];
-        let (Some((node, incarnation)), Some(barrier), true) =
-            (client.server, &mut client.barrier, client.pending.is_empty())
-        else {
-            return false;
-        };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
-        else {
-            return false;
-        };
+        let Some(barrier) = client.barrier.as_mut().filter(|_| client.pending.is_empty()) else { return false };
+        let process = self.members[node].running();
         let term = process.read_queue.serving();
         if term == 0 || self.random.per_mille(300) {
             return false;
@@ -341,23 +328,17 @@ impl World {
         barrier.early = Some(EarlyLookup { position: process.store.applied(), found });
         let read = EarlyRead { client: batch.client, slot: barrier.slot, term, deadline_ms: batch.deadline_ms };
         let delay = self.random.spread((1, 5 * MILLISECOND));
-        self.schedule(self.now + delay, SimEvent::EnqueueRead { node, incarnation, read: Box::new(read) });
+        self.schedule_on(node, self.now + delay, ProcessEvent::EnqueueRead(Box::new(read)));
         self.counts.batches += 1;
         true
     }
 
     /// Confirms an early read with a read lease or adds it to the ReadIndex queue, as the connection thread does.
-    pub(crate) fn enqueue_read(&mut self, node: usize, incarnation: u64, read: EarlyRead<u64>) {
-        if self.alive(node, incarnation) && self.confirm_by_lease(node, read.term) {
-            return self.schedule(
-                self.now + 1,
-                SimEvent::AnswerByLease { node, incarnation, client: read.client, slot: read.slot },
-            );
+    pub(crate) fn enqueue_read(&mut self, node: usize, read: EarlyRead<u64>) {
+        if self.confirm_by_lease(node, read.term) {
+            return self.schedule_on(node, self.now + 1, ProcessEvent::AnswerByLease(Box::new(read)));
         }
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
+        let Some(process) = &self.members[node].process else { return };
         let read = match process.direct_rounds.enter(read) {
             Ok(heartbeats) => return self.send_heartbeats(node, heartbeats),
             Err(read) => read,
@@ -368,21 +349,10 @@ impl World {
         }
     }
 
-    fn deliver_batch(&mut self, number: usize, batch: ClientBatch<u64>) {
-        let Some((node, incarnation)) = self.clients[number].server else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
-        else {
-            return self.clients[number].hang_up();
-        };
-        process.inbox.push(Event::Client(batch));
-        self.counts.batches += 1;
-        self.wake_soon(node);
-    }
-
     /// Closes the connections to a node. The outcome of pending writes stays unknown.
     pub(crate) fn hang_up_all(&mut self, node: usize) {
         for client in &mut self.clients {
-            if client.server.is_some_and(|(server, _)| server == node) {
+            if client.server == Some(node) {
                 client.hang_up();
             }
         }
@@ -394,7 +364,7 @@ impl World {
         // A reply must not overtake one that is blocked.
         if reads_state && (self.is_partial(node) || !self.blocked.is_empty()) {
             let incarnation = self.members[node].incarnations;
-            self.blocked.push(SimEvent::Answer { node, incarnation, reply: Box::new(reply) });
+            self.blocked.push(SimEvent::Process { node, incarnation, step: ProcessEvent::Answer(Box::new(reply)) });
         } else {
             self.take_reply(node, reply);
         }
@@ -465,7 +435,7 @@ impl World {
         if let Outcome::NotLeader { leader } = outcome {
             self.clients[number].hint = leader.map(position_of);
             let leave = self.random.per_mille(700) && self.clients[number].idle();
-            let own = self.clients[number].server.map(|(node, _)| number_of(node));
+            let own = self.clients[number].server.map(number_of);
             if leave || *leader != own && self.clients[number].idle() {
                 self.clients[number].hang_up();
             }
@@ -485,12 +455,8 @@ impl World {
         self.oracle.read(read, entry.index - 1, version);
         self.counts.reads += 1;
         if let Outcome::Found(located) = outcome {
-            let incarnation = self.members[node].process.as_ref().map_or(0, |process| process.incarnation);
             let delay = self.random.spread((1, 20 * MILLISECOND));
-            self.schedule(
-                self.now + delay,
-                SimEvent::Value { node, incarnation, read, located: Box::new(located.clone()) },
-            );
+            self.schedule_on(node, self.now + delay, ProcessEvent::Value(read, Box::new(located.clone())));
         }
     }
 
@@ -526,13 +492,10 @@ impl World {
     /// Looks up the reads after the barrier, as the connection thread does.
     pub(crate) fn read_now(&mut self, number: usize, epoch: u64) {
         let client = &mut self.clients[number];
-        let (Some((node, incarnation)), true) = (client.server, client.epoch == epoch) else { return };
+        let (Some(node), true) = (client.server, client.epoch == epoch) else { return };
         let max_version = client.max_version;
         let Some(barrier) = client.barrier.take() else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
+        let Some(process) = &self.members[node].process else { return };
         let store = process.store.clone();
         let position = store.applied();
         assert!(
@@ -547,13 +510,13 @@ impl World {
                     self.oracle.read(read, position, located.as_ref().map_or(0, |located| located.version));
                     self.counts.reads += 1;
                     if let Some(located) = located {
-                        self.read_value(node, incarnation, read, &located);
+                        self.read_value(node, read, &located);
                     }
                 }
                 ReadQuery::Scan { reads, limit, keys_only } => {
                     let page = store.scan(b"k", b"", limit, 1 << 20, keys_only);
                     self.check_page(position, &reads, limit, &page.entries, page.more);
-                    self.read_page(node, incarnation, &reads, &page.entries, keys_only);
+                    self.read_page(node, &reads, &page.entries, keys_only);
                     self.counts.scans += 1;
                 }
             }
@@ -562,9 +525,7 @@ impl World {
 
     /// Checks early lookups that ReadIndex has confirmed.
     fn check_early_reads(&mut self, number: usize, barrier: Barrier) {
-        let (Some((node, incarnation)), Some(EarlyLookup { position, found })) =
-            (self.clients[number].server, barrier.early)
-        else {
+        let (Some(node), Some(EarlyLookup { position, found })) = (self.clients[number].server, barrier.early) else {
             return;
         };
         for (query, located) in barrier.queries.iter().zip(found) {
@@ -573,7 +534,7 @@ impl World {
             self.counts.reads += 1;
             self.counts.early_reads += 1;
             if let Some(located) = located {
-                self.read_value(node, incarnation, *read, &located);
+                self.read_value(node, *read, &located);
             }
         }
     }
@@ -603,30 +564,21 @@ impl World {
     }
 
     /// Reads the values of a page, if the client wants them.
-    fn read_page(
-        &mut self,
-        node: usize,
-        incarnation: u64,
-        reads: &[usize],
-        entries: &[(Box<[u8]>, Located)],
-        keys_only: bool,
-    ) {
+    fn read_page(&mut self, node: usize, reads: &[usize], entries: &[(Box<[u8]>, Located)], keys_only: bool) {
         for read in reads {
             let key = key_bytes(self.oracle.operations[*read].key);
             match entries.iter().find(|(other, _)| **other == key) {
                 Some(_) if keys_only => self.oracle.read_version(*read),
-                Some((_, located)) => self.read_value(node, incarnation, *read, located),
+                Some((_, located)) => self.read_value(node, *read, located),
                 None => {}
             }
         }
     }
 
     /// Copies a value whose location was looked up earlier, as a connection thread does.
-    pub(crate) fn read_value(&mut self, node: usize, incarnation: u64, read: usize, located: &Located) {
+    pub(crate) fn read_value(&mut self, node: usize, read: usize, located: &Located) {
         let member = &self.members[node];
-        let Some(process) = member.process.as_ref().filter(|process| process.incarnation == incarnation) else {
-            return;
-        };
+        let Some(process) = &member.process else { return };
         let (key, mut value) = (self.oracle.operations[read].key, Vec::new());
         match process.store.read(&key_bytes(key), located, &mut value) {
             Ok(()) => self.oracle.read_bytes(read, &value),

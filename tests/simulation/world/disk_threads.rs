@@ -11,7 +11,7 @@ use apexkv::storage::log::jobs::Job;
 use apexkv::storage::log::jobs::MergeJob;
 
 use crate::simulation::world::node::MergerJob;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// The share of merge steps that are followed by a round of the Raft thread, per mille.
 const DISTURBED: u64 = 150;
@@ -25,22 +25,14 @@ impl World {
         }
         if let Some(bytes) = process.requests.pop_front() {
             process.preparing = Some(bytes);
-            let incarnation = process.incarnation;
-            self.schedule(self.now + time, SimEvent::Prepared { node, incarnation });
+            self.schedule_on(node, self.now + time, ProcessEvent::Prepared);
         }
     }
 
     /// Completes the preparer's current job.
-    pub(crate) fn prepared(&mut self, node: usize, incarnation: u64) {
-        let hung = self.members[node].hung_until;
+    pub(crate) fn prepared(&mut self, node: usize) {
         let full = self.members[node].full_until > self.now;
-        if self.now < hung {
-            return self.schedule(hung, SimEvent::Prepared { node, incarnation });
-        }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
+        let process = self.members[node].running_mut();
         let Some(bytes) = process.preparing.take() else { return };
         let prepared = process.preparer.prepare(bytes);
         let reserved = process.preparer.keep_reserve();
@@ -64,15 +56,9 @@ impl World {
     }
 
     /// Completes the hinter's current job.
-    pub(crate) fn hinted(&mut self, node: usize, incarnation: u64) {
+    pub(crate) fn hinted(&mut self, node: usize) {
         let member = &mut self.members[node];
-        if self.now < member.hung_until {
-            let hung = member.hung_until;
-            return self.schedule(hung, SimEvent::Hinted { node, incarnation });
-        }
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
-            return;
-        };
+        let Some(process) = &mut member.process else { return };
         let Some(job) = process.hinting.take() else { return };
         match process.hinter.make(&job) {
             Ok(hinted) => {
@@ -106,39 +92,28 @@ impl World {
     fn begin_merger_job(&mut self, node: usize) {
         let time = self.disk_time(node, self.plan.prepare);
         let Some(process) = &self.members[node].process else { return };
-        let incarnation = process.incarnation;
         if !process.merger_jobs.is_empty() {
-            self.schedule(self.now + time, SimEvent::MergerJobDone { node, incarnation });
+            self.schedule_on(node, self.now + time, ProcessEvent::MergerJobDone);
         }
     }
 
     /// Completes the merger's current job.
-    pub(crate) fn merger_job_done(&mut self, node: usize, incarnation: u64) {
-        let hung = self.members[node].hung_until;
-        if self.now < hung {
-            return self.schedule(hung, SimEvent::MergerJobDone { node, incarnation });
-        }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
-        match process.merger_jobs.pop_front() {
-            Some(MergerJob::Merge(job)) => self.merge(node, incarnation, &job),
+    pub(crate) fn merger_job_done(&mut self, node: usize) {
+        match self.members[node].running_mut().merger_jobs.pop_front() {
+            Some(MergerJob::Merge(job)) => self.merge(node, &job),
             Some(MergerJob::Discard(files)) => self.discard(node, files),
             None => panic!("the merger of {node} has no job to complete"),
         }
-        if self.alive(node, incarnation) {
+        if self.members[node].process.is_some() {
             self.begin_merger_job(node);
         }
     }
 
-    fn merge(&mut self, node: usize, incarnation: u64, job: &MergeJob) {
-        let Some(merger) = self.members[node].process.as_mut().and_then(|process| process.merger.take()) else {
-            return;
-        };
+    fn merge(&mut self, node: usize, job: &MergeJob) {
+        let Some(merger) = self.members[node].running_mut().merger.take() else { return };
         let rounds = self.counts.merge_rounds;
         let merged = merger.merge(job, &mut |_| {
-            if self.random.per_mille(DISTURBED) && self.alive(node, incarnation) {
+            if self.random.per_mille(DISTURBED) && self.members[node].process.is_some() {
                 self.counts.merge_rounds += 1;
                 self.round(node);
             }
@@ -147,9 +122,7 @@ impl World {
             self.counts.merges_disturbed += 1;
         }
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
-            return;
-        };
+        let Some(process) = &mut member.process else { return };
         process.merger = Some(merger);
         match merged {
             Ok(merged) => {

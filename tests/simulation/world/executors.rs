@@ -21,7 +21,7 @@ use apexkv::service::session::SharedState;
 use apexkv::storage::index::store::Store;
 
 use crate::simulation::plan::Time;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// The client ids of the executors' entries.
 pub(crate) const EXECUTOR: u64 = u64::MAX;
@@ -114,7 +114,7 @@ impl ExecutorHost for Host<'_> {
             world.wake_soon(self.node);
         }
         for read in reads {
-            world.enqueue_read(self.node, self.incarnation, read);
+            world.enqueue_read(self.node, read);
         }
     }
 }
@@ -136,7 +136,7 @@ impl World {
         let at = self.members[node].after(self.now, wait) + self.random.spread((1, 500));
         if at < self.executor(node, kind).wake_at {
             self.executor(node, kind).wake_at = at;
-            self.schedule(at, SimEvent::Executor { node, incarnation: self.members[node].incarnations, kind });
+            self.schedule_on(node, at, ProcessEvent::Executor(kind));
         }
     }
 

@@ -15,7 +15,7 @@ use apexkv::storage::files::feature::Feature;
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{ClientAction, key_bytes};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// The client id of the ReadIndex rounds that confirm read points. The slot is the number of the request.
 pub(crate) const READ_POINTS: u64 = u64::MAX - 12;
@@ -55,8 +55,7 @@ pub(crate) enum ReadStep {
 
 impl World {
     pub(super) fn schedule_read_step(&mut self, node: usize, delay: Time, step: ReadStep) {
-        let incarnation = self.members[node].incarnations;
-        self.schedule(self.now + delay, SimEvent::FollowerRead { node, incarnation, step });
+        self.schedule_on(node, self.now + delay, ProcessEvent::FollowerRead(step));
     }
 
     pub(super) fn read_step(&mut self, node: usize, step: ReadStep) {
@@ -126,9 +125,8 @@ impl World {
             Verdict::Confirmed(point) => Some(point),
             Verdict::Unconfirmed(point) => {
                 request.unconfirmed = Some(point);
-                let incarnation = process.incarnation;
                 let read = EarlyRead { client: READ_POINTS, slot: number, term, deadline_ms: 1_000 };
-                return self.enqueue_read(leader, incarnation, read);
+                return self.enqueue_read(leader, read);
             }
         };
         self.send_read_step(leader, follower, ReadStep::Answer(number, point));
@@ -161,14 +159,13 @@ impl World {
     }
 
     fn look_up_at_follower(&mut self, node: usize, reads: &[usize]) {
-        let incarnation = self.members[node].incarnations;
         let store = self.members[node].running_mut().store.clone();
         for &read in reads {
             let located = store.lookup(&key_bytes(self.oracle.operations[read].key));
             self.oracle.read(read, store.applied(), located.as_ref().map_or(0, |located| located.version));
             self.counts.follower_reads += 1;
             if let Some(located) = located {
-                self.read_value(node, incarnation, read, &located);
+                self.read_value(node, read, &located);
             }
         }
     }

@@ -9,7 +9,7 @@ use apexkv::storage::files::data_file::only_op;
 use apexkv::storage::files::record::{self, Change, Operation, encode_operations};
 
 use crate::simulation::plan::{Death, Fault, MILLISECOND};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// The most keys that a wide entry changes.
 const WIDE_KEYS: u64 = 24;
@@ -22,17 +22,17 @@ impl World {
 
     /// Whether the thread that handles an event may read a partial state.
     pub(super) fn must_block(&self, event: &SimEvent) -> bool {
+        use ProcessEvent::{Answer, Executor, FollowerRead, Pipeline, PollLeasedKeys, WatchRead};
         match event {
             // A client chooses its node in its turn.
             SimEvent::Client(_) => (0..self.members.len()).any(|node| self.is_partial(node)),
-            SimEvent::Answer { node, .. } => self.is_partial(*node),
-            SimEvent::Read { .. }
-            | SimEvent::Request { .. }
-            | SimEvent::PollLeasedKeys { .. }
-            | SimEvent::Pipeline { .. }
-            | SimEvent::Executor { .. }
-            | SimEvent::FollowerRead { .. }
-            | SimEvent::WatchRead { .. } => self.actor(event).is_some_and(|node| self.is_partial(node)),
+            SimEvent::Process {
+                node,
+                step: Answer(_) | PollLeasedKeys(..) | Pipeline(_) | Executor(_) | FollowerRead(_) | WatchRead(_),
+                ..
+            }
+            | SimEvent::Request { node, .. } => self.is_partial(*node),
+            SimEvent::Read { .. } => self.actor(event).is_some_and(|node| self.is_partial(node)),
             _ => false,
         }
     }

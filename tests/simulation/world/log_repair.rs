@@ -19,7 +19,7 @@ use apexkv::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingRe
 
 use crate::simulation::plan::{Death, MILLISECOND, Time};
 use crate::simulation::world::node::{assemble, number_of, position_of};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// The pause between two rounds of requests.
 const ROUND: Time = 100 * MILLISECOND;
@@ -30,7 +30,6 @@ const REPAIRS_MAX: u32 = 3;
 
 /// A node whose log is being repaired.
 pub(crate) struct Repairing {
-    incarnation: u64,
     /// The seed for the Raft core of the repaired process.
     seed: u64,
     corrupt: Box<CorruptLog>,
@@ -124,12 +123,10 @@ impl World {
         known_members: KnownMembers,
         (seed, repairs): (u64, u32),
     ) {
-        let incarnation = self.members[node].incarnations;
         self.members[node].corruption.surveyed();
         self.counts.repairs_begun += u64::from(repairs == 0);
         let (inquiry, asked, peers) = (Inquiry::new(&[]), Vec::new(), VecDeque::new());
         let mut repairing = Repairing {
-            incarnation,
             seed,
             corrupt,
             watermarks,
@@ -143,20 +140,13 @@ impl World {
         };
         repairing.begin_round(number_of(node), &self.bootstrap);
         self.members[node].repairing = Some(Box::new(repairing));
-        self.schedule(self.now + MILLISECOND, SimEvent::Repair { node, incarnation });
+        self.schedule_on(node, self.now + MILLISECOND, ProcessEvent::Repair);
     }
 
     /// Performs the next step of a repair: a request, or the decision after the last one.
     pub(crate) fn repair(&mut self, node: usize, incarnation: u64) {
-        let hung = self.members[node].hung_until;
-        if self.now < hung {
-            return self.schedule(hung, SimEvent::Repair { node, incarnation });
-        }
-        let Some(mut repairing) =
-            self.members[node].repairing.take_if(|repairing| repairing.incarnation == incarnation)
-        else {
-            return;
-        };
+        let member = &mut self.members[node];
+        let Some(mut repairing) = member.repairing.take_if(|_| member.incarnations == incarnation) else { return };
         let mut pause = self.random.spread(REQUEST_TIME);
         let asked = if let Some(peer) = repairing.peers.front().copied() {
             self.ask(node, peer, &mut repairing)
@@ -186,7 +176,7 @@ impl World {
                 if is_removed {
                     return self.leave(node);
                 }
-                self.schedule(self.now + pause, SimEvent::Repair { node, incarnation });
+                self.schedule_on(node, self.now + pause, ProcessEvent::Repair);
             }
             Err(error) => {
                 drop(repairing);
@@ -275,10 +265,7 @@ impl World {
     }
 
     /// Collects the data status of all peers for a running node with corruption.
-    pub(crate) fn ask_all(&mut self, node: usize, incarnation: u64) {
-        if !self.alive(node, incarnation) {
-            return;
-        }
+    pub(crate) fn ask_all(&mut self, node: usize) {
         let mut statuses = Vec::new();
         let peers: BTreeSet<usize> = self.links_of(node).into_iter().map(|(peer, _)| peer).collect();
         for peer in peers {

@@ -87,80 +87,53 @@ use crate::simulation::world::sessions::SessionClient;
 use crate::simulation::world::transfers::{SnapshotTransfer, TransferStep};
 use crate::simulation::world::watchers::Watchers;
 
-/// A scheduled event.
-pub(crate) enum SimEvent {
-    Wake {
-        node: usize,
-        incarnation: u64,
-    },
-    JobDone {
-        node: usize,
-        incarnation: u64,
-    },
-    Prepared {
-        node: usize,
-        incarnation: u64,
-    },
-    Hinted {
-        node: usize,
-        incarnation: u64,
-    },
-    /// The merger has finished a job.
-    MergerJobDone {
-        node: usize,
-        incarnation: u64,
-    },
+/// A step of one process. The step is dropped if the process has died.
+pub(crate) enum ProcessEvent {
+    Wake,
+    JobDone,
+    Prepared,
+    Hinted,
+    MergerJobDone,
     /// A connection thread adds a read that it looked up early to the ReadIndex queue.
-    EnqueueRead {
-        node: usize,
-        incarnation: u64,
-        read: Box<EarlyRead<u64>>,
-    },
+    EnqueueRead(Box<EarlyRead<u64>>),
     /// A connection thread answers a read that a read lease has confirmed.
-    AnswerByLease {
-        node: usize,
-        incarnation: u64,
-        client: u64,
-        slot: u64,
-    },
+    AnswerByLease(Box<EarlyRead<u64>>),
     /// A thread that was blocked takes a reply of the Raft thread.
-    Answer {
-        node: usize,
-        incarnation: u64,
-        reply: Box<Reply<u64>>,
-    },
+    Answer(Box<Reply<u64>>),
     /// The scrubber has read a file.
-    Scrubbed {
-        node: usize,
-        incarnation: u64,
-    },
-    /// A process that hit corruption exits.
-    ExitOnCorruption {
-        node: usize,
-        incarnation: u64,
-    },
+    Scrubbed,
+    ExitOnCorruption,
     /// A process with corruption asks its peers for their data status.
-    AskPeers {
-        node: usize,
-        incarnation: u64,
-    },
-    FlushWatermarks {
-        node: usize,
-        incarnation: u64,
-    },
-    Start(usize),
+    AskPeers,
+    FlushWatermarks,
     /// The next step in the repair of a log.
-    Repair {
-        node: usize,
-        incarnation: u64,
-    },
+    Repair,
     Dial {
-        from: usize,
         to: usize,
         class: LinkClass,
-        incarnation: u64,
         dialing: u64,
     },
+    /// A connection thread copies the value for the read with this number.
+    Value(usize, Box<Located>),
+    /// A revocation checks whether the keys of this lease are gone.
+    PollLeasedKeys(u64, Box<Recipient>),
+    Executor(ExecutorKind),
+    Pipeline(PipelineEvent),
+    FollowerRead(follower_reads::ReadStep),
+    /// A step of the notifier.
+    Notify,
+    /// The thread of this watcher's connection asks for the next message.
+    WatchRead(usize),
+}
+
+/// A scheduled event.
+pub(crate) enum SimEvent {
+    Process {
+        node: usize,
+        incarnation: u64,
+        step: ProcessEvent,
+    },
+    Start(usize),
     Hello(Box<Handshake>),
     Welcome(Box<Handshake>),
     Opened(usize, Box<Hello>),
@@ -188,12 +161,6 @@ pub(crate) enum SimEvent {
         client: usize,
         epoch: u64,
     },
-    Value {
-        node: usize,
-        incarnation: u64,
-        read: usize,
-        located: Box<Located>,
-    },
     LeaseClient,
     SessionClient(usize),
     QueueClient,
@@ -202,40 +169,7 @@ pub(crate) enum SimEvent {
         node: usize,
         request: Box<(Recipient, Message)>,
     },
-    /// A revocation checks whether the keys of the lease `id` are gone.
-    PollLeasedKeys {
-        node: usize,
-        incarnation: u64,
-        id: u64,
-        recipient: Box<Recipient>,
-    },
-    Executor {
-        node: usize,
-        incarnation: u64,
-        kind: ExecutorKind,
-    },
-    Pipeline {
-        node: usize,
-        incarnation: u64,
-        step: PipelineEvent,
-    },
-    FollowerRead {
-        node: usize,
-        incarnation: u64,
-        step: follower_reads::ReadStep,
-    },
     Watcher(usize),
-    /// A step of the notifier.
-    Notify {
-        node: usize,
-        incarnation: u64,
-    },
-    /// The thread of a watcher's connection asks for the next message.
-    WatchRead {
-        node: usize,
-        incarnation: u64,
-        watcher: usize,
-    },
     /// The operator repeats the upgrade command.
     Upgrade,
     /// The operator repeats the command for read leases.
@@ -437,6 +371,11 @@ impl World {
         self.queue.push(at, event);
     }
 
+    /// Schedules a step of a node's current incarnation.
+    pub(crate) fn schedule_on(&mut self, node: usize, at: Time, step: ProcessEvent) {
+        self.schedule(at, SimEvent::Process { node, incarnation: self.members[node].incarnations, step });
+    }
+
     /// Returns the time on a node's own clock.
     pub(crate) fn instant(&self, node: usize) -> Instant {
         time(0) + Duration::from_micros(self.members[node].local(self.now))
@@ -458,25 +397,8 @@ impl World {
     /// Returns the node whose threads handle an event. The event is postponed while that node is paused.
     fn actor(&self, event: &SimEvent) -> Option<usize> {
         match event {
-            SimEvent::Wake { node, .. }
-            | SimEvent::JobDone { node, .. }
-            | SimEvent::Prepared { node, .. }
-            | SimEvent::Hinted { node, .. }
-            | SimEvent::MergerJobDone { node, .. }
-            | SimEvent::EnqueueRead { node, .. }
-            | SimEvent::AnswerByLease { node, .. }
-            | SimEvent::Scrubbed { node, .. }
-            | SimEvent::AskPeers { node, .. }
-            | SimEvent::Pipeline { node, .. }
-            | SimEvent::Executor { node, .. }
-            | SimEvent::FollowerRead { node, .. }
-            | SimEvent::Repair { node, .. }
-            | SimEvent::FlushWatermarks { node, .. } => Some(*node),
-            SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => {
-                Some(*node)
-            }
-            SimEvent::Notify { node, .. } | SimEvent::WatchRead { node, .. } => Some(*node),
-            SimEvent::Dial { from, .. } => Some(*from),
+            SimEvent::Process { step: ProcessEvent::Answer(_) | ProcessEvent::ExitOnCorruption, .. } => None,
+            SimEvent::Process { node, .. } | SimEvent::Request { node, .. } => Some(*node),
             SimEvent::Hello(handshake) => Some(handshake.to),
             SimEvent::Welcome(handshake) => Some(handshake.from),
             SimEvent::Opened(number, _) | SimEvent::Deliver(number) | SimEvent::ReceiverEnds(number) => {
@@ -485,7 +407,7 @@ impl World {
             SimEvent::SenderEnds(number) => Some(self.network.connections[*number].from),
             SimEvent::Duplicate { to, .. } => Some(*to),
             SimEvent::Transfer { number, leg, .. } => Some(self.transfers[*number].actor(leg)),
-            SimEvent::Read { client, .. } => self.clients[*client].server_node(),
+            SimEvent::Read { client, .. } => self.clients[*client].server,
             _ => None,
         }
     }
@@ -494,8 +416,9 @@ impl World {
         if let Some(node) = self.actor(&event) {
             let until = self.members[node].paused_until;
             if until > self.now {
-                if let (SimEvent::Wake { incarnation, .. }, Some(process)) = (&event, &mut self.members[node].process)
-                    && process.incarnation == *incarnation
+                if let SimEvent::Process { incarnation, step: ProcessEvent::Wake, .. } = event
+                    && let Some(process) = &mut self.members[node].process
+                    && process.incarnation == incarnation
                     && process.wake_at == Some(self.now)
                 {
                     process.wake_at = Some(until);
@@ -507,27 +430,8 @@ impl World {
             return self.blocked.push(event);
         }
         match event {
-            SimEvent::Answer { node, incarnation, reply } if self.alive(node, incarnation) => {
-                self.take_reply(node, *reply)
-            }
-            SimEvent::Wake { node, incarnation } => self.wake(node, incarnation),
-            SimEvent::JobDone { node, incarnation } => self.job_done(node, incarnation),
-            SimEvent::Prepared { node, incarnation } => self.prepared(node, incarnation),
-            SimEvent::Hinted { node, incarnation } => self.hinted(node, incarnation),
-            SimEvent::MergerJobDone { node, incarnation } => self.merger_job_done(node, incarnation),
-            SimEvent::EnqueueRead { node, incarnation, read } => self.enqueue_read(node, incarnation, *read),
-            SimEvent::AnswerByLease { node, incarnation, client, slot } => {
-                self.answer_by_lease(node, incarnation, client, slot)
-            }
-            SimEvent::Scrubbed { node, incarnation } => self.scrubbed(node, incarnation),
-            SimEvent::AskPeers { node, incarnation } => self.ask_all(node, incarnation),
-            SimEvent::ExitOnCorruption { node, incarnation } => self.exit_on_corruption(node, incarnation),
-            SimEvent::FlushWatermarks { node, incarnation } => self.flush_watermarks(node, incarnation),
+            SimEvent::Process { node, incarnation, step } => self.process_step(node, incarnation, step),
             SimEvent::Start(node) => self.start(node),
-            SimEvent::Repair { node, incarnation } => self.repair(node, incarnation),
-            SimEvent::Dial { from, to, class, incarnation, dialing } => {
-                self.dial(from, to, class, incarnation, dialing)
-            }
             SimEvent::Hello(handshake) => self.hello_arrives(handshake),
             SimEvent::Welcome(handshake) => self.welcome_arrives(handshake),
             SimEvent::Opened(number, hello) => self.opened(number, &hello),
@@ -542,36 +446,49 @@ impl World {
             SimEvent::Client(number) => self.client_turn(number),
             SimEvent::Members => self.membership_tick(),
             SimEvent::Read { client, epoch } => self.read_now(client, epoch),
-            SimEvent::Value { node, incarnation, read, located } => self.read_value(node, incarnation, read, &located),
             SimEvent::LeaseClient => self.lease_turn(),
             SimEvent::QueueClient => self.queue_turn(),
             SimEvent::SessionClient(number) => self.session_turn(number),
             SimEvent::Request { node, request } => self.request_arrives(node, request.0, request.1),
-            SimEvent::PollLeasedKeys { node, incarnation, id, recipient } if self.alive(node, incarnation) => {
-                self.await_leased_keys(node, *recipient, id);
-            }
-            SimEvent::Pipeline { node, incarnation, step } if self.alive(node, incarnation) => {
-                self.pipeline_step(node, step)
-            }
-            SimEvent::FollowerRead { node, incarnation, step } if self.alive(node, incarnation) => {
-                self.read_step(node, step)
-            }
-            SimEvent::Executor { node, incarnation, kind } if self.alive(node, incarnation) => {
-                self.executor_turn(node, incarnation, kind)
-            }
-            SimEvent::Answer { .. }
-            | SimEvent::Executor { .. }
-            | SimEvent::FollowerRead { .. }
-            | SimEvent::PollLeasedKeys { .. }
-            | SimEvent::Pipeline { .. } => {}
             SimEvent::Watcher(number) => self.watcher_turn(number),
-            SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
-            SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),
             SimEvent::Upgrade => self.order_upgrade(),
             SimEvent::OrderReadLeases => self.order_read_leases(),
             SimEvent::Fault(fault) => self.inject(fault),
-            SimEvent::CutPower { node, death, down } => self.cut_power(node, death, down),
+            SimEvent::CutPower { node, death, down } => self.die(node, death, Some(down)),
             SimEvent::FreeSpace(node) => self.free_space(node),
+        }
+    }
+
+    fn process_step(&mut self, node: usize, incarnation: u64, step: ProcessEvent) {
+        use ProcessEvent::{Hinted, MergerJobDone, Prepared, Repair, Scrubbed};
+        let hung = self.members[node].hung_until;
+        if self.now < hung && matches!(step, Prepared | Hinted | MergerJobDone | Scrubbed | Repair) {
+            return self.schedule(hung, SimEvent::Process { node, incarnation, step });
+        }
+        match step {
+            // A log is repaired before its `NodeProcess` exists.
+            Repair => self.repair(node, incarnation),
+            _ if !self.alive(node, incarnation) => {}
+            Prepared => self.prepared(node),
+            Hinted => self.hinted(node),
+            MergerJobDone => self.merger_job_done(node),
+            Scrubbed => self.scrubbed(node),
+            ProcessEvent::Wake => self.wake(node),
+            ProcessEvent::JobDone => self.job_done(node),
+            ProcessEvent::EnqueueRead(read) => self.enqueue_read(node, *read),
+            ProcessEvent::AnswerByLease(read) => self.answer_by_lease(node, read.client, read.slot),
+            ProcessEvent::Answer(reply) => self.take_reply(node, *reply),
+            ProcessEvent::ExitOnCorruption => self.die(node, Death::Kill, Some(repair::DOWN)),
+            ProcessEvent::AskPeers => self.ask_all(node),
+            ProcessEvent::FlushWatermarks => self.flush_watermarks(node),
+            ProcessEvent::Dial { to, class, dialing } => self.dial(node, to, class, dialing),
+            ProcessEvent::Value(read, located) => self.read_value(node, read, &located),
+            ProcessEvent::PollLeasedKeys(id, recipient) => self.await_leased_keys(node, *recipient, id),
+            ProcessEvent::Executor(kind) => self.executor_turn(node, incarnation, kind),
+            ProcessEvent::Pipeline(step) => self.pipeline_step(node, step),
+            ProcessEvent::FollowerRead(step) => self.read_step(node, step),
+            ProcessEvent::Notify => self.notify(node),
+            ProcessEvent::WatchRead(watcher) => self.read_watches(node, watcher),
         }
     }
 

@@ -22,7 +22,7 @@ use apexkv::replica::read_lease::shared::ReadLeaseMessage;
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, number_of, position_of, this_node};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// A link is closed after this long without a byte.
 pub(crate) const SILENCE: Time = 5 * SECOND;
@@ -170,11 +170,10 @@ impl World {
     pub(crate) fn dial_later(&mut self, from: usize, to: usize, class: LinkClass, pause: Time) {
         let at = self.now + pause;
         let Some(process) = &mut self.members[from].process else { return };
-        let incarnation = process.incarnation;
         let Some(link) = process.links.get_mut(&(to, class)) else { return };
         link.dialing += 1;
         let dialing = link.dialing;
-        self.schedule(at, SimEvent::Dial { from, to, class, incarnation, dialing });
+        self.schedule_on(from, at, ProcessEvent::Dial { to, class, dialing });
     }
 
     fn dial_again(&mut self, from: usize, to: usize, class: LinkClass, extra: Time) {
@@ -187,17 +186,14 @@ impl World {
         self.dial_later(from, to, class, extra + pause * random / 1000);
     }
 
-    pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, incarnation: u64, dialing: u64) {
+    pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, dialing: u64) {
         let bootstrap = self.bootstrap.clone();
         let receiver_incarnation = match &self.members[to].process {
             _ if self.is_blocked(from, to) || self.is_blocked(to, from) || self.lacks_evidence(from, to) => None,
             Some(process) => Some(process.incarnation),
             None => None,
         };
-        let Some(process) = self.members[from].process.as_mut().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
+        let process = self.members[from].running_mut();
         if process.links.get(&(to, class)).is_none_or(|link| link.dialing != dialing || link.connection.is_some()) {
             return;
         }
@@ -207,16 +203,9 @@ impl World {
         };
         let before = process.watermarks.of(Some(number_of(to)), &process.position);
         let hello = process.hello(&bootstrap, class);
-        let handshake = Handshake {
-            from,
-            to,
-            sender_incarnation: incarnation,
-            receiver_incarnation,
-            dialing,
-            before,
-            hello,
-            welcome: None,
-        };
+        let sender_incarnation = process.incarnation;
+        let handshake =
+            Handshake { from, to, sender_incarnation, receiver_incarnation, dialing, before, hello, welcome: None };
         let at = self.now + self.latency(from, to);
         self.schedule(at, SimEvent::Hello(Box::new(handshake)));
     }

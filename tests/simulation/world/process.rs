@@ -22,7 +22,7 @@ use crate::simulation::world::log_repair::REQUEST_TIME;
 use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
 use crate::simulation::world::pipelines::{FENCES, PIPELINES};
 use crate::simulation::world::requests::DIRECT;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// The maximum number of events that a Raft thread takes from its inbox before it flushes.
 const EVENTS_PER_ROUND: usize = 4096;
@@ -84,8 +84,7 @@ impl World {
             let pause = self.random.below(3 * MILLISECOND);
             self.dial_later(node, peer, class, pause);
         }
-        let incarnation = self.members[node].incarnations;
-        self.schedule(self.now + WATERMARKS_EVERY, SimEvent::FlushWatermarks { node, incarnation });
+        self.schedule_on(node, self.now + WATERMARKS_EVERY, ProcessEvent::FlushWatermarks);
         self.wake_soon(node);
     }
 
@@ -236,23 +235,17 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         if process.wake_at.is_none_or(|due| due > at) {
             process.wake_at = Some(at);
-            let incarnation = process.incarnation;
-            self.schedule(at, SimEvent::Wake { node, incarnation });
+            self.schedule_on(node, at, ProcessEvent::Wake);
         }
     }
 
     /// Runs one round of a Raft thread, if this wake-up is still the current one.
-    pub(crate) fn wake(&mut self, node: usize, incarnation: u64) {
-        let now = self.now;
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
-        if process.wake_at != Some(now) {
-            return;
+    pub(crate) fn wake(&mut self, node: usize) {
+        let process = self.members[node].running_mut();
+        if process.wake_at == Some(self.now) {
+            process.wake_at = None;
+            self.round(node);
         }
-        process.wake_at = None;
-        self.round(node);
     }
 
     /// Runs the work of a Raft thread between two waits.
@@ -448,7 +441,7 @@ impl World {
             assert!(process.hinting.is_none(), "{node} asks for a hint of {:?} while it makes one", job.range());
             process.hinting = Some(job);
             let time = self.disk_time(node, self.plan.prepare);
-            self.schedule(self.now + time, SimEvent::Hinted { node, incarnation });
+            self.schedule_on(node, self.now + time, ProcessEvent::Hinted);
         }
         if let Some(job) = merge {
             self.queue_merger_job(node, MergerJob::Merge(job));
@@ -481,7 +474,7 @@ impl World {
         }
         if ask_peers {
             let time = self.random.spread(REQUEST_TIME);
-            self.schedule(self.now + time, SimEvent::AskPeers { node, incarnation });
+            self.schedule_on(node, self.now + time, ProcessEvent::AskPeers);
         }
         if restart {
             let corrupt =
@@ -523,12 +516,11 @@ impl World {
             return;
         }
         let Some(job) = process.jobs.pop_front() else { return };
-        let incarnation = process.incarnation;
         process.running = Some(WriterJob::Before(job));
         if early && self.members[node].hung_until <= self.now {
             self.run_job(node);
         }
-        self.schedule(self.now + time, SimEvent::JobDone { node, incarnation });
+        self.schedule_on(node, self.now + time, ProcessEvent::JobDone);
     }
 
     /// Runs the log writer's current job on the disk.
@@ -552,19 +544,14 @@ impl World {
     }
 
     /// Completes the log writer's current job, and reports it to the Raft thread.
-    pub(crate) fn job_done(&mut self, node: usize, incarnation: u64) {
-        if !self.alive(node, incarnation) {
-            return;
-        }
+    pub(crate) fn job_done(&mut self, node: usize) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
-            return self.schedule(hung, SimEvent::JobDone { node, incarnation });
+            return self.schedule_on(node, hung, ProcessEvent::JobDone);
         }
         self.run_job(node);
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
-            return;
-        };
+        let Some(process) = &mut member.process else { return };
         if let Some(WriterJob::Done(completion)) = process.running.take() {
             self.counts.syncs += 1;
             match completion {
@@ -589,13 +576,10 @@ impl World {
     }
 
     /// Persists changed peer watermarks.
-    pub(crate) fn flush_watermarks(&mut self, node: usize, incarnation: u64) {
+    pub(crate) fn flush_watermarks(&mut self, node: usize) {
         let hung = self.members[node].hung_until;
         let at = (self.now + WATERMARKS_EVERY).max(hung);
-        if !self.alive(node, incarnation) {
-            return;
-        }
-        self.schedule(at, SimEvent::FlushWatermarks { node, incarnation });
+        self.schedule_on(node, at, ProcessEvent::FlushWatermarks);
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.now >= hung) else { return };
         if let Err(error) = process.watermarks.flush(&process.position) {
             self.fatal(node, &error);

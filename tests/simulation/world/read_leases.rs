@@ -35,12 +35,8 @@ impl World {
     }
 
     /// Answers a read that was looked up first, and then confirmed by a read lease.
-    pub(crate) fn answer_by_lease(&mut self, node: usize, incarnation: u64, client: u64, slot: Slot) {
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation)
-        else {
-            return;
-        };
-        process.traffic.release(client, slot);
+    pub(crate) fn answer_by_lease(&mut self, node: usize, client: u64, slot: Slot) {
+        self.members[node].running_mut().traffic.release(client, slot);
         self.answer(node, Reply { client, slot, outcome: Outcome::Proceed });
     }
 

@@ -11,14 +11,14 @@ use apexkv::replica::event::Event;
 use apexkv::storage::log::jobs::Job;
 use apexkv::storage::log::jobs::ScrubJob;
 
-use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
+use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{RecoveredState, SimulatedNode};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// How long a process that exits because of corruption waits for the manifest to record it.
 const RECORD_TIMEOUT: Time = 2 * SECOND;
 /// The downtime of a process that exited because of corruption.
-const DOWN: Time = 200 * MILLISECOND;
+pub(super) const DOWN: Time = 200 * MILLISECOND;
 /// A node may refuse to start only if one of these files is corrupt. Other nodes can replace everything else.
 const IRREPLACEABLE: [&str; 5] = ["identity", "cluster", "hardstate", "manifest", "marks"];
 
@@ -184,20 +184,12 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         assert!(process.scrubbing.is_none(), "{node} scrubs {:?} while another scrub is running", job.file());
         process.scrubbing = Some(job);
-        let incarnation = process.incarnation;
-        self.schedule(self.now + time, SimEvent::Scrubbed { node, incarnation });
+        self.schedule_on(node, self.now + time, ProcessEvent::Scrubbed);
     }
 
     /// Completes the scrubber's current job.
-    pub(crate) fn scrubbed(&mut self, node: usize, incarnation: u64) {
-        let hung = self.members[node].hung_until;
-        if self.now < hung {
-            return self.schedule(hung, SimEvent::Scrubbed { node, incarnation });
-        }
-        let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else {
-            return;
-        };
+    pub(crate) fn scrubbed(&mut self, node: usize) {
+        let process = self.members[node].running_mut();
         let Some(job) = process.scrubbing.take() else { return };
         let corruption = process.scrubber.scrub(&job, &mut |_| {}).err();
         self.counts.scrubs += 1;
@@ -236,24 +228,15 @@ impl World {
         assert!(self.members[node].is_corrupt(), "{node} hits corruption on an intact disk: {error}");
         let Some(process) = self.members[node].process.as_mut().filter(|process| !process.exiting) else { return };
         process.exiting = true;
-        let incarnation = process.incarnation;
         self.counts.link_corruptions += 1;
         self.record_corruption(node);
-        self.schedule(self.now + RECORD_TIMEOUT, SimEvent::ExitOnCorruption { node, incarnation });
+        self.schedule_on(node, self.now + RECORD_TIMEOUT, ProcessEvent::ExitOnCorruption);
     }
 
     /// Lets a waiting process exit, now that the manifest records its corruption.
     pub(crate) fn corruption_recorded(&mut self, node: usize) {
-        if let Some(process) = self.members[node].process.as_ref().filter(|process| process.exiting) {
-            let incarnation = process.incarnation;
-            self.schedule(self.now, SimEvent::ExitOnCorruption { node, incarnation });
-        }
-    }
-
-    /// Kills a process that hit corruption.
-    pub(crate) fn exit_on_corruption(&mut self, node: usize, incarnation: u64) {
-        if self.alive(node, incarnation) {
-            self.die(node, Death::Kill, Some(DOWN));
+        if self.members[node].process.as_ref().is_some_and(|process| process.exiting) {
+            self.schedule_on(node, self.now, ProcessEvent::ExitOnCorruption);
         }
     }
 

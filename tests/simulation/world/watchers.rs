@@ -20,7 +20,7 @@ use apexkv::watch::stream::WatchStream;
 use crate::simulation::plan::{MILLISECOND, Time, WatchPlan};
 use crate::simulation::random::Random;
 use crate::simulation::world::node::NodeProcess;
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
 /// The time between two turns of a watcher.
 const TURN: (Time, Time) = (10 * MILLISECOND, 200 * MILLISECOND);
@@ -124,9 +124,10 @@ impl World {
         self.node_watches(node)?.connections.get_mut(&number)
     }
 
-    /// Returns when a thread of the watches runs next.
-    fn after_watch_delay(&mut self) -> Time {
-        self.now + self.watchers.random.spread((1, self.plan.watches.as_ref().map_or(1, |plan| plan.delay)))
+    /// Schedules the next step of a thread of the watches.
+    fn schedule_watch_step(&mut self, node: usize, step: ProcessEvent) {
+        let delay = self.watchers.random.spread((1, self.plan.watches.as_ref().map_or(1, |plan| plan.delay)));
+        self.schedule_on(node, self.now + delay, step);
     }
 
     /// Tells the watches the age of the state and wakes the notifier, as the Raft thread does after a flush.
@@ -142,15 +143,11 @@ impl World {
             return;
         };
         shared.is_notifying = true;
-        let (at, incarnation) = (self.after_watch_delay(), self.members[node].incarnations);
-        self.schedule(at, SimEvent::Notify { node, incarnation });
+        self.schedule_watch_step(node, ProcessEvent::Notify);
     }
 
     /// Runs one step of a node's notifier.
-    pub(crate) fn notify(&mut self, node: usize, incarnation: u64) {
-        if !self.alive(node, incarnation) {
-            return;
-        }
+    pub(crate) fn notify(&mut self, node: usize) {
         let Some(shared) = self.node_watches(node) else { return };
         shared.is_notifying = false;
         shared.watches.notify();
@@ -169,12 +166,7 @@ impl World {
             return self.check_idle_watcher(node, number);
         }
         connection.is_reading = true;
-        self.read_later(node, number);
-    }
-
-    fn read_later(&mut self, node: usize, watcher: usize) {
-        let (at, incarnation) = (self.after_watch_delay(), self.members[node].incarnations);
-        self.schedule(at, SimEvent::WatchRead { node, incarnation, watcher });
+        self.schedule_watch_step(node, ProcessEvent::WatchRead(number));
     }
 
     fn check_idle_watcher(&self, node: usize, number: usize) {
@@ -240,11 +232,9 @@ impl World {
     }
 
     /// Lets the thread of a connection send one message.
-    pub(crate) fn read_watches(&mut self, node: usize, incarnation: u64, number: usize) {
-        let (clock, is_alive) = (self.watch_clock(), self.alive(node, incarnation));
-        let Some(connection) =
-            self.watch_connection(node, number).filter(|connection| is_alive && connection.is_reading)
-        else {
+    pub(crate) fn read_watches(&mut self, node: usize, number: usize) {
+        let clock = self.watch_clock();
+        let Some(connection) = self.watch_connection(node, number).filter(|connection| connection.is_reading) else {
             return;
         };
         let Some(message) = connection.stream.next(clock, &|_| true) else {
@@ -255,7 +245,7 @@ impl World {
             return;
         };
         self.trace.note(&[6, node as u64, message.id, message.revision]);
-        self.read_later(node, number);
+        self.schedule_watch_step(node, ProcessEvent::WatchRead(number));
         self.receive_watch_message(node, number, message);
     }
 

@@ -26,7 +26,7 @@ use crate::simulation::world::pipelines::commands::PipelineReply;
 use crate::simulation::world::pipelines::connection::PipelineConnection;
 use crate::simulation::world::pipelines::leader::BatchRun;
 use crate::simulation::world::pipelines::links::{ForwardLink, LinkId};
-use crate::simulation::world::{SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// The client ids of the requests of pipelines, and of fences.
 pub(crate) const PIPELINES: u64 = u64::MAX - 10;
@@ -117,8 +117,7 @@ impl World {
     }
 
     fn schedule_step(&mut self, node: usize, delay: Time, step: PipelineEvent) {
-        let incarnation = self.members[node].incarnations;
-        self.schedule(self.now + delay, SimEvent::Pipeline { node, incarnation, step });
+        self.schedule_on(node, self.now + delay, ProcessEvent::Pipeline(step));
     }
 
     fn pipelines_of(&mut self, node: usize) -> &mut NodePipelines {
