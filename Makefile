@@ -19,7 +19,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .DEFAULT_GOAL := help
 .PHONY: help cargo python build test lint check root-test proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
-.PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
+.PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
 
@@ -47,6 +47,8 @@ help-all:
 	@echo '  check              format, lints and all tests; with STRICT=1 warnings are errors, as in CI'
 	@echo '  test               run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target'
 	@echo '  lint               only the format and the lints'
+	@echo '  lint-js            lint the JavaScript of the status page; downloads Biome from conda-forge'
+	@echo '  audit              check the dependencies for security advisories; needs the network'
 	@echo '  proof              make test and make differential; the long tests try all their cases instead of a sample'
 	@echo '  sanitize           the tests of C and unsafe code under AddressSanitizer, with SCRIPTS=1000 generated Lua scripts'
 	@echo '  sanitize-quick     a sample of those tests under valgrind, without another build'
@@ -135,6 +137,19 @@ lint: cargo
 	@if $(CARGO) clippy --version >/dev/null 2>&1; then $(CARGO) clippy $(LINTED) -- --cap-lints warn; \
 	else echo 'make: the lints are not checked, because clippy is not installed' >&2; fi
 endif
+
+# The server joins the two scripts in the same way.
+lint-js:
+	@biome=$(or $(BIOME),$$($(LOCATE) biome)) && mkdir -p $(BUILD)/lint-js && cp .ci/biome.json $(BUILD)/lint-js && \
+	sed -e '1,/<script>/s/.*//' -e '/<\/script>/,$$d' src/admin/page.html | cat - src/admin/browse/page.js >$(BUILD)/lint-js/page.js && \
+	cd $(BUILD)/lint-js && "$$biome" lint --error-on-warnings page.js
+
+# cargo-audit takes an empty folder for a database without advisories.
+ADVISORIES ?= $(BUILD)/advisory-db
+audit:
+	@audit=$(or $(CARGO_AUDIT),$$($(LOCATE) cargo-audit)) && "$$audit" audit --db '$(ADVISORIES)' --deny unsound $(ARGS)
+	@ls '$(ADVISORIES)'/crates/*/RUSTSEC-*.md >/dev/null 2>&1 || { echo 'make: nothing was checked, because $(ADVISORIES) has no' \
+	'advisories; set ADVISORIES to a clone of https://github.com/RustSec/advisory-db' >&2; exit 1; }
 
 check: lint
 	@$(MAKE) --no-print-directory test

@@ -2,17 +2,22 @@
 # Prints the path of a program: locate.sh DIR PROGRAM. One that is not in PATH is installed into DIR, from conda-forge.
 set -eu
 case ${2:-} in
+    biome) package=biome=2.4.10 variable=BIOME ;;
+    cargo-audit) package=cargo-audit=0.22.1 variable=CARGO_AUDIT ;;
     etcdctl) package=etcd=3.4.16 variable=ETCDCTL ;;
     helm) package=kubernetes-helm=4.2.0 variable=HELM ;;
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
     kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
     redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
-    *) echo 'usage: locate.sh DIR etcdctl|helm|kube-apiserver|kubectl|redis-server' >&2 && exit 2 ;;
+    *) echo 'usage: locate.sh DIR biome|cargo-audit|etcdctl|helm|kube-apiserver|kubectl|redis-server' >&2 && exit 2 ;;
 esac
-# Other releases of Redis reply differently.
-if [ "$2" != redis-server ] || redis-server --version 2>/dev/null | grep -q 'v=7\.2\.'; then
-    command -v "$2" && exit
-fi
+case $2 in
+    # Each release has other rules.
+    biome) ;;
+    # Other releases of Redis reply differently.
+    redis-server) redis-server --version 2>/dev/null | grep -q 'v=7\.2\.' && command -v "$2" && exit ;;
+    *) command -v "$2" && exit ;;
+esac
 mkdir -p "$1"
 prefix=$(cd "$1" && pwd)/$2
 
