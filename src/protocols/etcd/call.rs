@@ -8,7 +8,7 @@ use crate::service::replies::chunks::ReplyChunks;
 use std::sync::LazyLock;
 use std::time::Instant;
 
-/// The methods that are served.
+/// The methods that are served. Each needs a row in [`SERVED`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Method {
     Range,
@@ -39,38 +39,47 @@ pub(crate) enum Method {
     Snapshot,
 }
 
+/// Each method with its gRPC path and its paths in the gateway, after its prefix.
+pub(super) const SERVED: &[(Method, &str, &[&str])] = &[
+    (Method::Range, "/etcdserverpb.KV/Range", &["kv/range"]),
+    (Method::Put, "/etcdserverpb.KV/Put", &["kv/put"]),
+    (Method::Txn, "/etcdserverpb.KV/Txn", &["kv/txn"]),
+    (Method::DeleteRange, "/etcdserverpb.KV/DeleteRange", &["kv/deleterange"]),
+    (Method::Compact, "/etcdserverpb.KV/Compact", &["kv/compaction"]),
+    (Method::Watch, "/etcdserverpb.Watch/Watch", &["watch"]),
+    (Method::LeaseGrant, "/etcdserverpb.Lease/LeaseGrant", &["lease/grant"]),
+    (Method::LeaseRevoke, "/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
+    (Method::LeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"]),
+    (Method::LeaseTimeToLive, "/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
+    (Method::LeaseLeases, "/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
+    (Method::MemberList, "/etcdserverpb.Cluster/MemberList", &["cluster/member/list"]),
+    (Method::Status, "/etcdserverpb.Maintenance/Status", &["maintenance/status"]),
+    (Method::Alarm, "/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"]),
+    (Method::Authenticate, "/etcdserverpb.Auth/Authenticate", &["auth/authenticate"]),
+    (Method::MoveLeader, "/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"]),
+    (Method::HashKV, "/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"]),
+    (Method::Defragment, "/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"]),
+    (Method::Snapshot, "/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"]),
+    (Method::Lock, "/v3lockpb.Lock/Lock", &["lock/lock"]),
+    (Method::Unlock, "/v3lockpb.Lock/Unlock", &["lock/unlock"]),
+    (Method::Campaign, "/v3electionpb.Election/Campaign", &["election/campaign"]),
+    (Method::Proclaim, "/v3electionpb.Election/Proclaim", &["election/proclaim"]),
+    (Method::Leader, "/v3electionpb.Election/Leader", &["election/leader"]),
+    (Method::Observe, "/v3electionpb.Election/Observe", &["election/observe"]),
+    (Method::Resign, "/v3electionpb.Election/Resign", &["election/resign"]),
+];
+
 impl Method {
     /// In the order of their declaration.
-    pub(crate) const ALL: [Method; 26] = {
-        use Method::*;
-        [
-            Range,
-            Put,
-            DeleteRange,
-            Txn,
-            Compact,
-            Watch,
-            LeaseGrant,
-            LeaseRevoke,
-            LeaseKeepAlive,
-            LeaseTimeToLive,
-            LeaseLeases,
-            MemberList,
-            Status,
-            Alarm,
-            Authenticate,
-            MoveLeader,
-            HashKV,
-            Defragment,
-            Lock,
-            Unlock,
-            Campaign,
-            Proclaim,
-            Leader,
-            Observe,
-            Resign,
-            Snapshot,
-        ]
+    pub(crate) const ALL: [Method; SERVED.len()] = {
+        let mut all = [Method::Range; SERVED.len()];
+        let mut row = 0;
+        while row < SERVED.len() {
+            let (method, ..) = SERVED[row];
+            all[method as usize] = method;
+            row += 1;
+        }
+        all
     };
 
     pub(crate) fn name(self) -> &'static str {

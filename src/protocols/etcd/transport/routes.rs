@@ -1,39 +1,9 @@
 //! What the path of a request means.
 
-use crate::protocols::etcd::call::Method;
+use crate::protocols::etcd::call::{Method, SERVED};
 
 /// The prefixes of the gateway's paths. Clients of etcd 3.3 use the second, and etcd still serves it.
 const GATEWAY_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
-
-/// Each method with its gRPC path and its paths in the gateway, after its prefix.
-const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
-    (Method::Range, "/etcdserverpb.KV/Range", &["kv/range"]),
-    (Method::Put, "/etcdserverpb.KV/Put", &["kv/put"]),
-    (Method::Txn, "/etcdserverpb.KV/Txn", &["kv/txn"]),
-    (Method::DeleteRange, "/etcdserverpb.KV/DeleteRange", &["kv/deleterange"]),
-    (Method::Compact, "/etcdserverpb.KV/Compact", &["kv/compaction"]),
-    (Method::Watch, "/etcdserverpb.Watch/Watch", &["watch"]),
-    (Method::LeaseGrant, "/etcdserverpb.Lease/LeaseGrant", &["lease/grant"]),
-    (Method::LeaseRevoke, "/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
-    (Method::LeaseKeepAlive, "/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"]),
-    (Method::LeaseTimeToLive, "/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
-    (Method::LeaseLeases, "/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
-    (Method::MemberList, "/etcdserverpb.Cluster/MemberList", &["cluster/member/list"]),
-    (Method::Status, "/etcdserverpb.Maintenance/Status", &["maintenance/status"]),
-    (Method::Alarm, "/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"]),
-    (Method::Authenticate, "/etcdserverpb.Auth/Authenticate", &["auth/authenticate"]),
-    (Method::MoveLeader, "/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"]),
-    (Method::HashKV, "/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"]),
-    (Method::Defragment, "/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"]),
-    (Method::Snapshot, "/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"]),
-    (Method::Lock, "/v3lockpb.Lock/Lock", &["lock/lock"]),
-    (Method::Unlock, "/v3lockpb.Lock/Unlock", &["lock/unlock"]),
-    (Method::Campaign, "/v3electionpb.Election/Campaign", &["election/campaign"]),
-    (Method::Proclaim, "/v3electionpb.Election/Proclaim", &["election/proclaim"]),
-    (Method::Leader, "/v3electionpb.Election/Leader", &["election/leader"]),
-    (Method::Observe, "/v3electionpb.Election/Observe", &["election/observe"]),
-    (Method::Resign, "/v3electionpb.Election/Resign", &["election/resign"]),
-];
 
 /// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and
 /// what to do instead.
