@@ -75,10 +75,6 @@ impl ClientJob {
         };
         (self.slot, fault.into(), None)
     }
-}
-
-impl Job for ClientJob {
-    type Output = Reply<'static>;
 
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Reply<'static>, Stop> {
         if self.origin.term != 0 && self.origin.term != term {
@@ -95,10 +91,6 @@ impl Job for ClientJob {
         Ok(reply)
     }
 
-    fn permissions(&self) -> Permissions {
-        self.origin.principal.permissions()
-    }
-
     fn likely_key(&self) -> Option<&[u8]> {
         let ClientWork::Call(Call { command, args }) = &self.work else { return None };
         if args.database > 0 {
@@ -109,47 +101,6 @@ impl Job for ClientJob {
             return args.get(3);
         }
         if matches!(command.keys, KeySpec::None) { None } else { args.get(1) }
-    }
-
-    fn memory(reply: &Reply<'static>) -> usize {
-        reply.memory() + if ClientJob::is_streamed(reply) { REPLY_CHUNK_BYTES } else { 0 }
-    }
-
-    fn is_streamed(reply: &Reply<'static>) -> bool {
-        reply.stored_bytes() > 0
-    }
-
-    fn may_run(&self) -> bool {
-        self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
-    }
-
-    fn is_abandoned(&self) -> bool {
-        self.origin.replies.with(|slots| slots.is_closed()) || self.origin.replies.has_hung_up()
-    }
-
-    fn may_be_killed(&self) -> bool {
-        true
-    }
-
-    fn is_patient(&self) -> bool {
-        self.origin.term > 0
-    }
-
-    fn may_restart(&self) -> bool {
-        self.origin.may_restart
-    }
-
-    fn numbered(&self) -> Option<&NumberedRequest> {
-        self.numbered.as_ref().map(|(request, _)| request)
-    }
-
-    fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
-        let (_, format) = self.numbered.as_ref().expect("only a numbered job is recorded");
-        let status = match result {
-            Ok(reply) => format.append(reply, out),
-            Err(fault) => format.append(&fault.clone().into(), out),
-        };
-        status as u8
     }
 }
 
@@ -174,7 +125,7 @@ impl Job for ExecutorJob {
 
     fn permissions(&self) -> Permissions {
         match self {
-            ExecutorJob::Client(job) => job.permissions(),
+            ExecutorJob::Client(job) => job.origin.principal.permissions(),
             ExecutorJob::Solo(job) => job.principal.permissions(),
         }
     }
@@ -191,34 +142,37 @@ impl Job for ExecutorJob {
     }
 
     fn memory(reply: &Reply<'static>) -> usize {
-        ClientJob::memory(reply)
+        reply.memory() + if Self::is_streamed(reply) { REPLY_CHUNK_BYTES } else { 0 }
     }
 
     fn is_streamed(reply: &Reply<'static>) -> bool {
-        ClientJob::is_streamed(reply)
+        reply.stored_bytes() > 0
     }
 
     fn may_run(&self) -> bool {
-        if let ExecutorJob::Client(job) = self { job.may_run() } else { true }
+        let ExecutorJob::Client(job) = self else { return true };
+        job.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
     }
 
     fn is_abandoned(&self) -> bool {
         match self {
-            ExecutorJob::Client(job) => job.is_abandoned(),
+            ExecutorJob::Client(job) => {
+                job.origin.replies.with(|slots| slots.is_closed()) || job.origin.replies.has_hung_up()
+            }
             ExecutorJob::Solo(job) => job.is_abandoned.load(Relaxed),
         }
     }
 
     fn may_be_killed(&self) -> bool {
-        matches!(self, ExecutorJob::Client(job) if job.may_be_killed())
+        matches!(self, ExecutorJob::Client(_))
     }
 
     fn is_patient(&self) -> bool {
-        if let ExecutorJob::Client(job) = self { job.is_patient() } else { true }
+        if let ExecutorJob::Client(job) = self { job.origin.term > 0 } else { true }
     }
 
     fn may_restart(&self) -> bool {
-        matches!(self, ExecutorJob::Client(job) if job.may_restart())
+        matches!(self, ExecutorJob::Client(job) if job.origin.may_restart)
     }
 
     fn connection(&self) -> u64 {
@@ -227,14 +181,20 @@ impl Job for ExecutorJob {
 
     fn numbered(&self) -> Option<&NumberedRequest> {
         match self {
-            ExecutorJob::Client(job) => job.numbered(),
+            ExecutorJob::Client(job) => job.numbered.as_ref().map(|(request, _)| request),
             ExecutorJob::Solo(job) => job.numbered.as_ref(),
         }
     }
 
     fn record(&self, result: Result<&Reply<'static>, &Fault>, out: &mut Vec<u8>) -> u8 {
         match self {
-            ExecutorJob::Client(job) => job.record(result, out),
+            ExecutorJob::Client(job) => {
+                let (_, format) = job.numbered.as_ref().expect("only a numbered job is recorded");
+                match result {
+                    Ok(reply) => format.append(reply, out) as u8,
+                    Err(fault) => format.append(&fault.clone().into(), out) as u8,
+                }
+            }
             ExecutorJob::Solo(job) => {
                 job.procedure.record(out);
                 Status::Ok as u8
