@@ -37,7 +37,7 @@ pub(crate) fn report(request: &mut Blocking<'_>, mut position: ArchivePosition) 
         position.unix_ms = stored.map_or_else(unix_ms, |(_, stored)| stored.unix_ms);
     }
     let key = archivers::key_of(position.id, own);
-    request.commit(&[Operation::Set { key: &key, value: &position.encode() }], None, permissions)?;
+    request.commit(&[Operation::Set { key: &key, value: &position.encode() }], permissions)?;
     Ok(())
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn forget(request: &mut Blocking<'_>) -> Result<Vec<String>, Failure>
     for (user, position) in archivers::list(&request.attached.values.store, cluster) {
         if user == own || permissions.include(Need::Admin) {
             let key = archivers::key_of(position.id, &user);
-            request.commit(&[Operation::Remove { key: &key }], None, permissions.clone())?;
+            request.commit(&[Operation::Remove { key: &key }], permissions.clone())?;
             users.push(user);
         }
     }

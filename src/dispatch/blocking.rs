@@ -6,10 +6,9 @@ use crate::dispatch::pipeline::{Interrupt, Pipeline, Ticket};
 use crate::dispatch::read;
 use crate::keyspace::snapshot::load;
 use crate::keyspace::txn::Stop;
-use crate::replica::event::{self, ClientBatch, Slot as SlotId};
+use crate::replica::event::{ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
-use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, timeout_ms};
 use crate::service::replies::format::Encoded;
@@ -44,6 +43,14 @@ impl From<Closed> for Failure {
     fn from(_: Closed) -> Failure {
         Failure::Closed
     }
+}
+
+/// The condition of [`Blocking::put`].
+#[derive(Clone, Copy)]
+pub(super) enum Expected {
+    Version(u64),
+    /// The key has been absent ever since this entry.
+    AbsentSince(u64),
 }
 
 /// One request. All earlier requests of its client have their replies.
@@ -129,51 +136,28 @@ impl<'a> Blocking<'a> {
         }
     }
 
-    /// Stores a key with a TTL if it has the version `expected`. Returns its new version, or `None` if it has another
-    /// one.
+    /// Stores a key with a TTL. Returns the key's new version, or `None` if the condition may not hold.
     pub(super) fn put(
         &mut self,
         key: &[u8],
-        expected: u64,
+        expected: Expected,
         value: &[u8],
         ttl_ms: u64,
         permissions: Permissions,
     ) -> Result<Option<u64>, Failure> {
         let now = self.node.shared.time.moment();
-        let operations = [
-            Operation::Check { key, version: expected },
-            Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) },
-        ];
-        self.commit(&operations, Some(now), permissions)
+        let life = now.deadline(ttl_ms);
+        let version = if let Expected::Version(version) = expected { version } else { 0 };
+        let mut record = self.encode(&[Operation::Check { key, version }, Operation::SetWithLife { key, value, life }]);
+        if let Expected::AbsentSince(index) = expected {
+            bind_index(&mut record, index);
+        }
+        self.commit_record(record, now.timed(), permissions)
     }
 
-    /// Stores a key with a TTL if it has been absent ever since the entry `since`. Returns its version, or `None` if it
-    /// may have existed.
-    pub(super) fn create(
-        &mut self,
-        key: &[u8],
-        since: u64,
-        value: &[u8],
-        ttl_ms: u64,
-        permissions: Permissions,
-    ) -> Result<Option<u64>, Failure> {
-        let now = self.node.shared.time.moment();
-        let operations =
-            [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
-        let mut records = self.encode(&operations);
-        bind_index(&mut records, since);
-        self.commit_record(records, Some(now), permissions)
-    }
-
-    /// Commits an entry. Returns its index, or `None` if a condition failed. `now` is the time from which its TTLs were
-    /// computed.
-    pub(super) fn commit(
-        &mut self,
-        operations: &[Operation<'_>],
-        now: Option<LeaderTimeSample>,
-        rights: Permissions,
-    ) -> Result<Option<u64>, Failure> {
-        self.commit_record(self.encode(operations), now, rights)
+    /// Commits an entry. Returns its index, or `None` if a condition failed. The operations must set no TTL.
+    pub(super) fn commit(&mut self, operations: &[Operation<'_>], rights: Permissions) -> Result<Option<u64>, Failure> {
+        self.commit_record(self.encode(operations), 0, rights)
     }
 
     /// Returns the record of operations, the first of which is on the request's own key.
@@ -198,23 +182,11 @@ impl<'a> Blocking<'a> {
         record
     }
 
-    fn commit_record(
-        &mut self,
-        records: Vec<u8>,
-        now: Option<LeaderTimeSample>,
-        rights: Permissions,
-    ) -> Result<Option<u64>, Failure> {
+    fn commit_record(&mut self, records: Vec<u8>, timed: u64, rights: Permissions) -> Result<Option<u64>, Failure> {
         let cost = REQUEST_OVERHEAD + records.len();
         let submit = |pipeline: &Pipeline, attached: &Attached, slot, ticket: &Ticket| {
-            attached.raft.submit(ClientBatch {
-                client: pipeline.reply_to(),
-                requests: vec![event::Request::Write { slot }],
-                records,
-                barrier: None,
-                deadline_ms: ticket.timeout_ms,
-                timed: now.map_or(0, |now| now.timed()),
-                rights,
-            });
+            let batch = ClientBatch::writes(pipeline.reply_to(), [slot], records, ticket.timeout_ms, rights);
+            attached.raft.submit(ClientBatch { timed, ..batch });
         };
         match self.exchange(cost, true, submit)? {
             Outcome::Written { version } => Ok(Some(version)),

@@ -12,7 +12,7 @@ use crate::dispatch::pipeline::{Interrupt, Pipeline, WritePath};
 use crate::dispatch::request::Request;
 use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{BLIND, READ, STALE};
-use crate::replica::event::{self, ClientBatch};
+use crate::replica::event::ClientBatch;
 use crate::replica::permissions::Permissions;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::replies::format::ReplyFormat;
@@ -84,22 +84,14 @@ pub(super) fn remove_overdue(
     // A reservation that outlasts the wait has to yield: the keys would be served after their expiry time.
     let timeout_ms = pipeline.wait_for_reserved_keys(&attached.reserved, &records, half_ms, half_ms).unwrap_or(half_ms);
     let Ok(ticket) = pipeline.admit(cost, true, timeout_ms)? else { return Ok(()) };
-    let first = pipeline.replies.next_slot();
-    let requests = (first..).take(slots.len()).map(|slot| event::Request::Write { slot }).collect();
+    let numbers = (pipeline.replies.next_slot()..).take(slots.len());
     // The removals are conditional, so they need not be ordered with the commands in the executor.
     if pipeline.path == WritePath::None {
         pipeline.path = WritePath::Direct;
     }
     pipeline.push(slots);
-    attached.raft.submit(ClientBatch {
-        client: pipeline.reply_to(),
-        requests,
-        records,
-        barrier: None,
-        deadline_ms: ticket.timeout_ms,
-        // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
-        timed: term,
-        rights: Permissions::Root,
-    });
+    let removals = ClientBatch::writes(pipeline.reply_to(), numbers, records, ticket.timeout_ms, Permissions::Root);
+    // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
+    attached.raft.submit(ClientBatch { timed: term, ..removals });
     Ok(())
 }

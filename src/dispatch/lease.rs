@@ -4,7 +4,7 @@
 //! even if it is due, until an entry removes it. The leader then deletes its keys in a second entry
 //! (`replica/handlers/time.rs`). If they are too many for that, a revocation deletes them together with the lease.
 
-use crate::dispatch::blocking::{Blocking, Failure};
+use crate::dispatch::blocking::{Blocking, Expected, Failure};
 use crate::replica::outcome::Cause;
 use crate::replica::permissions::Permissions;
 use crate::replica::time::EXPIRY_GROUP_MAX;
@@ -50,7 +50,7 @@ pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Fail
         let ((), permissions) = request.check(may_grant)?;
         let id = rand::random_range(1..LEASED);
         let value = lease_value(request, ttl_ms);
-        let stored = request.put(&lease_key(id), 0, &value, ttl_ms, permissions)?;
+        let stored = request.put(&lease_key(id), Expected::Version(0), &value, ttl_ms, permissions)?;
         if stored.is_some() {
             return Ok(id);
         }
@@ -69,7 +69,7 @@ pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) ->
         let ((), permissions) = request.check(may_grant)?;
         let value = lease_value(request, ttl_ms);
         if !is_taken() {
-            let created = request.create(&key, since, &value, ttl_ms, permissions)?;
+            let created = request.put(&key, Expected::AbsentSince(since), &value, ttl_ms, permissions)?;
             if created.is_some() {
                 return Ok(true);
             }
@@ -107,7 +107,8 @@ pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure>
         if changes >= 2 && term > 0 && term == request.node.serving() {
             return Ok(lease.ttl_ms);
         }
-        let stored = request.put(&lease_key(id), lease.version, &lease.value, lease.ttl_ms, permissions)?;
+        let stored =
+            request.put(&lease_key(id), Expected::Version(lease.version), &lease.value, lease.ttl_ms, permissions)?;
         if stored.is_some() {
             return Ok(lease.ttl_ms);
         }
@@ -145,7 +146,7 @@ pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
         let key = lease_key(id);
         let mut operations = vec![Operation::End { key: &key, version: lease.version }];
         operations.extend(keys.iter().map(|(key, &version)| Operation::End { key, version }));
-        match request.commit(&operations, None, permissions) {
+        match request.commit(&operations, permissions) {
             Ok(Some(_)) => return Ok(()),
             Ok(None) => {}
             // A short entry may still be admitted.
@@ -156,7 +157,7 @@ pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
     loop {
         let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
         let end = Operation::End { key: &lease_key(id), version: lease.version };
-        let committed = request.commit(&[end], None, permissions)?;
+        let committed = request.commit(&[end], permissions)?;
         if committed.is_some() {
             return Ok(());
         }

@@ -4,7 +4,7 @@
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::ReplyTo;
 use crate::replica::admission::Blocked;
-use crate::replica::event::{ClientBatch, Request};
+use crate::replica::event::ClientBatch;
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::promise::Promise;
@@ -77,13 +77,7 @@ pub(crate) fn propose_fence(node: &NodeContext, term: u64, fence: RequestId) {
     let replies = ReplyQueue::detached(&node.outlet);
     let slot = replies.next_slot();
     replies.push([ReplySlot::Awaited { cost: 0 }], |_| ());
-    attached.raft.submit(ClientBatch {
-        client: ReplyTo::Client(replies),
-        requests: vec![Request::Write { slot }],
-        records: fence_record(fence, term),
-        barrier: None,
-        deadline_ms: timeout_ms(node.shared.limits.request_timeout),
-        timed: 0,
-        rights: Permissions::Root,
-    });
+    let record = fence_record(fence, term);
+    let deadline_ms = timeout_ms(node.shared.limits.request_timeout);
+    attached.raft.submit(ClientBatch::writes(ReplyTo::Client(replies), [slot], record, deadline_ms, Permissions::Root));
 }

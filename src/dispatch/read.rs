@@ -285,15 +285,8 @@ pub(super) fn confirm(
     }
     // The barrier also waits until a new leader has applied the entries of earlier terms. On a follower it names the
     // leader.
-    attached.raft.submit(ClientBatch {
-        client,
-        requests: Vec::new(),
-        records: Vec::new(),
-        barrier: Some(slot),
-        deadline_ms,
-        timed: 0,
-        rights: Permissions::default(),
-    });
+    let empty = ClientBatch::writes(client, [], Vec::new(), deadline_ms, Permissions::default());
+    attached.raft.submit(ClientBatch { barrier: Some(slot), ..empty });
 }
 
 fn emit<'r>(

@@ -1,6 +1,6 @@
 //! Opening and querying a [session](crate::keyspace::session). Its writes take the usual paths.
 
-use crate::dispatch::blocking::{Blocking, Failure};
+use crate::dispatch::blocking::{Blocking, Expected, Failure};
 use crate::keyspace::session::SessionWrite;
 use crate::replica::outcome::Cause;
 use crate::service::fault::{Fault, FaultKind};
@@ -14,7 +14,7 @@ pub(crate) fn open(request: &mut Blocking<'_>, ttl_seconds: u16) -> Result<(u64,
         let ((), permissions) =
             request.check(|request, permissions| request.may_create(permissions, NEW_SESSIONS_BELOW, Fault::failed))?;
         let id = SessionWrite::new_id(ttl_seconds, rand::random());
-        match request.put(&session_key(id), 0, &[0; 8], SessionWrite::ttl_ms(id), permissions) {
+        match request.put(&session_key(id), Expected::Version(0), &[0; 8], SessionWrite::ttl_ms(id), permissions) {
             Ok(Some(version)) => return Ok((id, version)),
             Ok(None) => {}
             Err(Failure::Fault(Fault {

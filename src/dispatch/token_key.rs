@@ -7,6 +7,6 @@ use crate::storage::files::reserved::TOKEN_KEY;
 /// Stores `key`, unless the cluster has one.
 pub(crate) fn create(request: &mut Blocking<'_>, key: &[u8]) -> Result<(), Failure> {
     let ((), permissions) = request.check(|_, _| Ok(()))?;
-    request.commit(&[Operation::CompareAndSet { key: TOKEN_KEY, expected: 0, value: key }], None, permissions)?;
+    request.commit(&[Operation::CompareAndSet { key: TOKEN_KEY, expected: 0, value: key }], permissions)?;
     Ok(())
 }

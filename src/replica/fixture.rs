@@ -122,13 +122,5 @@ impl Fixture {
 
 /// A batch from root, with a timeout of one second.
 pub(super) fn batch(requests: Vec<Request>, records: Vec<u8>) -> ClientBatch<()> {
-    ClientBatch {
-        client: (),
-        requests,
-        records,
-        barrier: None,
-        deadline_ms: 1_000,
-        timed: 0,
-        rights: Permissions::Root,
-    }
+    ClientBatch { requests, ..ClientBatch::writes((), [], records, 1_000, Permissions::Root) }
 }
