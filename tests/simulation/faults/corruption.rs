@@ -12,8 +12,7 @@
 
 use apexkv::peers::members::bootstrap::{BootstrapReply, BootstrapStep, EmptyNode};
 use apexkv::peers::members::identity::{IdentityError, judge};
-use apexkv::peers::wire::handshake::LinkClass;
-use apexkv::peers::wire::handshake::bare_hello;
+use apexkv::peers::wire::handshake::{LinkClass, bare_hello};
 use apexkv::storage::disk::simulated::{DiskImage, SECTOR, SimulatedDisk};
 use apexkv::storage::files::identity::ids_of;
 use apexkv::storage::recovery::directory::{Directory, InitialMember};
@@ -36,13 +35,12 @@ pub(crate) struct RolledBack {
 
 impl World {
     pub(crate) fn inject_content_fault(&mut self, fault: Fault) {
-        let corrupts = !matches!(fault, Fault::Copy { .. });
-        if fault.hits_content().is_none_or(|node| corrupts && !self.may_corrupt(node)) {
-            return;
-        }
         match fault {
+            Fault::Rot { node, .. } | Fault::RotInLog { node, .. } | Fault::MisdirectedWrite { node, .. }
+                if !self.may_corrupt(node) => {}
             // Without an intact majority, it is possible that no peer has the evidence.
-            Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. } if self.plan.corrupts_all => {}
+            Fault::Restore { node, .. } | Fault::Wipe { node, .. } | Fault::LoseWrite { node, .. }
+                if !self.may_corrupt(node) || self.plan.corrupts_all => {}
             Fault::Rot { node, pick } => self.rot(node, pick),
             Fault::RotInLog { node, pick } => self.rot_log(node, pick),
             Fault::MisdirectedWrite { node, pick } => self.misdirect_write(node, pick),
@@ -68,14 +66,10 @@ impl World {
     /// Replaces a node's disk.
     fn replace_disk(&mut self, node: usize, image: DiskImage, down: Time) {
         self.die(node, Death::LoseAll, None);
-        self.interrupted.remove(&node);
-        self.failing.remove(&node);
-        let member = &mut self.members[node];
-        member.corruption.stale = true;
-        member.full_until = 0;
-        member.disk.clear_faults();
-        member.disk.restore(image);
-        member.disk.set_free_bytes(None);
+        self.clear_disk_faults(node);
+        self.members[node].corruption.stale = true;
+        self.members[node].disk.restore(image);
+        self.unfill_disk(node);
         self.end_disk(node, Death::KeepAll);
         self.schedule(self.now + down, SimEvent::Start(node));
     }
@@ -172,22 +166,15 @@ impl World {
             let member = &mut self.members[peer];
             let answer = match &mut member.process {
                 Some(process) if reached => {
-                    let verdict = process.watermarks.admit(
-                        this_node(&name, &bootstrap),
-                        Some(number_of(node)),
-                        &hello,
-                        &process.position,
-                    );
+                    let verdict = process.admit(&bootstrap, node, &hello);
                     let refused = matches!(verdict, Ok(Err(IdentityError::LostDisk { .. })));
                     assert!(refused, "{peer} is asked by {node}, whose disk was wiped, and says {verdict:?}");
-                    Some(BootstrapReply::Refused("it lost its disk".to_owned()))
+                    BootstrapReply::Refused("it lost its disk".to_owned())
                 }
-                None if member.wiped => {
-                    Some(BootstrapReply::Empty { uuid: peer as u128 + 1, members: members.clone() })
-                }
-                _ => None,
+                None if member.wiped => BootstrapReply::Empty { uuid: peer as u128 + 1, members: members.clone() },
+                _ => BootstrapReply::Silent("it is down".to_owned()),
             };
-            candidate.answered(&name, answer.unwrap_or_else(|| BootstrapReply::Silent("it is down".to_owned())));
+            candidate.answered(&name, answer);
         }
         self.trace.note(&[6, node as u64]);
         match candidate.step() {
@@ -213,16 +200,16 @@ impl World {
     /// Finds the peers that can detect that a node was rolled back. If there are none, the node stays down.
     pub(crate) fn look_for_witnesses(&mut self, node: usize) {
         self.counts.rolled_back += 1;
-        let bootstrap = self.bootstrap.clone();
+
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
         let since = member.rolled_back.as_ref().map_or(process.incarnation, |rolled_back| rolled_back.since);
-        let hello = process.hello(&bootstrap, LinkClass::Control);
+        let hello = process.hello(&self.bootstrap, LinkClass::Control);
         let mut witnesses = Vec::new();
         for (peer, member) in self.members.iter().enumerate().filter(|(peer, _)| *peer != node) {
             let Some(process) = &member.process else { continue };
             let mark = process.watermarks.of(Some(number_of(node)), &process.position);
-            if judge(this_node(&member.name, &bootstrap), mark.as_ref(), &hello).is_err() {
+            if judge(this_node(&member.name, &self.bootstrap), mark.as_ref(), &hello).is_err() {
                 witnesses.push((peer, process.incarnation));
             }
         }
@@ -230,19 +217,15 @@ impl World {
         self.members[node].rolled_back = Some(RolledBack { since, witnesses });
         if alone {
             self.counts.without_witness += 1;
-            self.die(node, Death::Kill, None);
-            self.members[node].gone = true;
+            self.retire(node);
         }
     }
 
     /// Whether two nodes must not connect, because one of them was rolled back and the other has no evidence of it.
     pub(crate) fn lacks_evidence(&self, one: usize, other: usize) -> bool {
         let lacks = |suspect: usize, peer: usize| {
-            let incarnation = self.members[peer].process.as_ref().map(|process| process.incarnation);
-            let rolled_back = self.members[suspect].rolled_back.as_ref();
-            rolled_back.is_some_and(|rolled_back| {
-                !rolled_back.witnesses.iter().any(|witness| (witness.0, Some(witness.1)) == (peer, incarnation))
-            })
+            let Some(RolledBack { witnesses, .. }) = &self.members[suspect].rolled_back else { return false };
+            !witnesses.iter().any(|&(witness, incarnation)| witness == peer && self.alive(peer, incarnation))
         };
         lacks(one, other) || lacks(other, one)
     }
@@ -274,16 +257,14 @@ impl World {
     /// Takes a node with a wiped or stale disk out of service.
     fn reject_stale_node(&mut self, node: usize) {
         self.counts.stale_rejected += 1;
-        self.die(node, Death::Kill, None);
-        self.members[node].gone = true;
+        self.retire(node);
     }
 
     /// Stops the rolled-back nodes that no peer has rejected yet.
     pub(crate) fn stop_rolled_back_nodes(&mut self) {
         for node in 0..self.members.len() {
             if self.members[node].rolled_back.is_some() {
-                self.die(node, Death::Kill, None);
-                self.members[node].gone = true;
+                self.retire(node);
             }
         }
     }
@@ -293,19 +274,11 @@ impl World {
 mod tests {
     use super::*;
     use crate::simulation::plan::{Healed, Plan, SECOND};
-    use crate::simulation::runs::{RunReport, run};
+    use crate::simulation::runs::{RunReport, run_or_panic};
 
     /// Runs three nodes with these faults, which hit only the second node.
     fn hit(faults: &[(Time, Fault)]) -> RunReport {
-        let plan =
-            (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
-        let plan = Plan {
-            time: 5 * SECOND,
-            healed: Healed::All,
-            faults: faults.to_vec(),
-            ..plan.expect("every third seed is like this")
-        };
-        run(&plan).unwrap_or_else(|failure| panic!("at {} µs: {}", failure.now, failure.message))
+        run_or_panic(&Plan { time: 5 * SECOND, healed: Healed::All, faults: faults.to_vec(), ..Plan::of_three_nodes() })
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub(crate) fn endure_full_disks(world: &mut World) {
         expect_reads(world, 0);
     }
     (0..world.plan.nodes).for_each(|node| world.unfill_disk(node));
-    wait_for(world, world.now, "does not agree once there is space", |world| agree(world, 0));
+    wait_for(world, "does not agree once there is space", |world| agree(world, 0));
 }
 
 /// Makes all disks full.
@@ -41,9 +41,7 @@ pub(crate) fn fill(world: &mut World) {
 fn write(world: &mut World) {
     (world.plan.value_bytes, world.plan.batch, world.plan.depth) = ((8, 100), 2, 2);
     let time = world.random.between((10 * MILLISECOND, 300 * MILLISECOND));
-    world.quiet = false;
-    world.run_until(world.now + time);
-    world.quiet = true;
+    world.run_clients_for(time);
 }
 
 /// Makes a new leader write entries (at least its no-op) that reach no other node, and kills it. Another node takes
@@ -93,15 +91,13 @@ fn expect_reads(world: &mut World, isolated: u64) {
     let here: Vec<usize> = (0..world.plan.nodes).filter(|node| isolated >> node & 1 == 0).collect();
     if !world.oracle.lack_operations(&here) {
         world.counts.full_disks_served += 1;
-        wait_for(world, world.now, "serves no reads from full disks", |world| serves_reads(world, isolated));
+        wait_for(world, "serves no reads from full disks", |world| serves_reads(world, isolated));
     }
 }
 
 /// Whether one of the nodes that are not isolated leads in their highest term and can serve reads.
 pub(crate) fn serves_reads(world: &World, isolated: u64) -> bool {
-    let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
-    let replicas: Vec<_> =
-        here.filter_map(|(_, member)| member.process.as_ref()).map(|process| &process.replica).collect();
+    let replicas: Vec<_> = world.processes(isolated).map(|process| &process.replica).collect();
     let term = replicas.iter().map(|replica| replica.node().term()).max();
     replicas.iter().any(|replica| replica.serving() > 0 && Some(replica.serving()) == term)
 }

@@ -53,19 +53,21 @@ impl World {
                 }
                 self.order_transfer(node);
             }
+            Fault::LoseDisk { node, down } => _ = self.lose_disk(node, down),
+            Fault::Unmount { node, time } => self.unmount(node, time),
+            Fault::Add { wish } => self.add_machine(wish),
+            Fault::Remove { node } => self.order_removal(node),
             _ => {
                 self.inject_network_fault(fault);
                 self.inject_disk_fault(fault);
                 self.inject_content_fault(fault);
-                self.inject_membership_fault(fault);
             }
         }
     }
 
     /// Returns the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let cores =
-            self.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node());
+        let cores = self.processes(0).map(|process| process.replica.node());
         let leader = cores.filter(|core| core.is_leader()).max_by_key(|core| core.term());
         leader.map(|core| position_of(core.id()))
     }
@@ -153,11 +155,9 @@ impl World {
 
     /// Asks a process to shut down gracefully.
     fn ask_to_stop(&mut self, node: usize, down: Time) {
-        let now = self.now;
         if let Some(process) = &mut self.members[node].process {
-            process.stopping.get_or_insert((now, down));
-            process.inbox.push(Event::Shutdown);
-            self.wake_soon(node);
+            process.stopping.get_or_insert((self.now, down));
+            self.post(node, Event::Shutdown);
         }
     }
 
@@ -165,6 +165,13 @@ impl World {
         if self.now >= self.members[node].full_until {
             self.members[node].disk.set_free_bytes(None);
         }
+    }
+
+    /// Calls off the errors and power cuts that wait on a node's disk.
+    pub(crate) fn clear_disk_faults(&mut self, node: usize) {
+        self.interrupted.remove(&node);
+        self.failing.remove(&node);
+        self.members[node].disk.clear_faults();
     }
 
     /// Clears all faults. Only the nodes for which `keep` is true stay isolated.
@@ -179,10 +186,8 @@ impl World {
             member.hung_until = 0;
             member.slow_until = 0;
             member.set_clock(self.now, 1000);
-            member.disk.clear_faults();
+            self.clear_disk_faults(node);
             self.unfill_disk(node);
-            self.failing.remove(&node);
-            self.interrupted.remove(&node);
             // A shutdown cannot be called off.
             if self.members[node].process.as_ref().is_some_and(|process| process.stopping.is_some()) {
                 self.die(node, Death::Kill, None);

@@ -81,15 +81,9 @@ pub(crate) fn history(operations: &[ClientOperation]) -> History {
 impl World {
     /// Reads every key from an idle node that is up to date.
     pub(crate) fn read_back(&mut self, node: usize) {
-        let Some(process) = &self.members[node].process else { return };
-        let store = process.store.clone();
         for key in 0..self.plan.keys {
             let read = self.oracle.invoke(key, ClientAction::Get, 0);
-            let located = store.lookup(&key_bytes(key));
-            self.oracle.read(read, store.applied(), located.as_ref().map_or(0, |located| located.version));
-            if let Some(located) = located {
-                self.read_value(node, read, &located);
-            }
+            self.look_up(node, read);
         }
     }
 

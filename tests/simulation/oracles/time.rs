@@ -88,6 +88,5 @@ impl World {
 
 /// Whether all values with a TTL have expired on all nodes that are not isolated.
 pub(crate) fn all_have_expired(world: &World, isolated: u64) -> bool {
-    let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
-    here.filter_map(|(_, member)| member.process.as_ref()).all(|process| process.store.next_end().is_none())
+    world.processes(isolated).all(|process| process.store.next_end().is_none())
 }

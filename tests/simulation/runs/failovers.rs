@@ -28,9 +28,7 @@ fn busy_nodes(link_faults: u64, timeout_ms: u32, script_ms: u64) -> World {
 
 fn settle(world: &mut World) {
     world.quiet = true;
-    wait_for(world, world.now, "leaves a pipeline waiting", |world| {
-        pipelines_are_answered(world, 0) && agree(world, 0)
-    });
+    wait_for(world, "leaves a pipeline waiting", |world| pipelines_are_answered(world, 0) && agree(world, 0));
     assert_eq!(world.counts.pipelines_timed_out, 0);
 }
 

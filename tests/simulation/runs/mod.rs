@@ -75,6 +75,10 @@ pub(crate) fn run(plan: &Plan) -> Result<RunReport, Violation> {
     outcome.map_err(|_| Violation { message: LAST_PANIC.take(), now })
 }
 
+pub(crate) fn run_or_panic(plan: &Plan) -> RunReport {
+    run(plan).unwrap_or_else(|failure| panic!("seed {} fails at {} µs: {}", plan.seed, failure.now, failure.message))
+}
+
 thread_local! {
     static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
 }
@@ -106,38 +110,33 @@ fn play(world: &mut World) -> RunReport {
     world.run_until(world.plan.time);
     let isolated = choose_isolated(world);
     world.heal(|node| isolated >> node & 1 == 1);
-    let healed = world.now;
     let mark = world.oracle.operations.len();
-    let served_after = wait_for(world, healed, "serves nothing", |world| {
+    let served_after = wait_for(world, "serves nothing", |world| {
         world.oracle.operations[mark..].iter().any(|operation| operation.committed)
     });
     world.quiet = true;
-    let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, isolated));
+    let agreed_after = wait_for(world, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
-        wait_for(world, world.now, "leaves a pipeline waiting", |world| pipelines_are_answered(world, isolated));
-        wait_for(world, world.now, "does not expire its values", |world| {
+        wait_for(world, "leaves a pipeline waiting", |world| pipelines_are_answered(world, isolated));
+        wait_for(world, "does not expire its values", |world| {
             agree(world, isolated) && all_have_expired(world, isolated)
         });
-        wait_for(world, world.now, "keeps leases, their keys or sessions", |world| world.oracle.has_no_leases());
-        wait_for(world, world.now, "keeps orphaned elements", |world| world.oracle.has_no_orphans());
-        wait_for(world, world.now, "withholds events from a watch", watches_are_complete);
-        wait_for(world, world.now, "does not upgrade", |world| {
-            agree(world, isolated) && !upgrade_is_due(world, isolated)
-        });
+        wait_for(world, "keeps leases, their keys or sessions", |world| world.oracle.has_no_leases());
+        wait_for(world, "keeps orphaned elements", |world| world.oracle.has_no_orphans());
+        wait_for(world, "withholds events from a watch", watches_are_complete);
+        wait_for(world, "does not upgrade", |world| agree(world, isolated) && !upgrade_is_due(world, isolated));
     }
     if world.plan.read_leases {
-        wait_for(world, world.now, "holds no read lease", holds_due_read_lease);
+        wait_for(world, "holds no read lease", holds_due_read_lease);
     }
     if world.plan.changes {
-        wait_for(world, world.now, "does not admit all machines", |world| {
-            agree(world, isolated) && membership_is_settled(world)
-        });
+        wait_for(world, "does not admit all machines", |world| agree(world, isolated) && membership_is_settled(world));
     }
     // A corrupt node that the majority depends on is not repaired.
     let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone;
     let others = (0..world.members.len()).filter(here).count().saturating_sub(1);
     if !world.plan.corrupts_all && others >= world.plan.majority() {
-        wait_for(world, world.now, "does not repair its corruption", |world| {
+        wait_for(world, "does not repair its corruption", |world| {
             agree(world, isolated) && is_repaired(world, isolated)
         });
     }
@@ -184,7 +183,7 @@ fn come_to_rest(world: &mut World) {
     }
     let work = |world: &World| (world.counts.merges, world.counts.retirements, world.oracle.commit());
     let last_change = Cell::new((work(world), world.now));
-    wait_for(world, world.now, "does not come to rest", |world| {
+    wait_for(world, "does not come to rest", |world| {
         if last_change.get().0 != work(world) {
             last_change.set((work(world), world.now));
         }
@@ -195,24 +194,21 @@ fn come_to_rest(world: &mut World) {
 /// Whether all nodes that are not isolated hold and have applied exactly the committed entries.
 pub(crate) fn agree(world: &World, isolated: u64) -> bool {
     let commit = world.oracle.commit();
-    let members = world.newest_members();
-    let is_member =
-        |node: usize| members.as_ref().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
+    let Some(newest) = world.newest_members() else { return false };
+    let is_member = |node: usize| newest.membership.member(number_of(node)).is_some();
     let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone && is_member(*node);
-    members.is_some()
-        && (0..world.members.len()).filter(here).all(|node| {
-            let process = world.members[node].process.as_ref();
-            process.is_some_and(|process| {
-                let core = process.replica.node();
-                process.store.applied() == commit && core.last().index == commit && core.floor().term == 0
-            })
+    (0..world.members.len()).filter(here).all(|node| {
+        let process = world.members[node].process.as_ref();
+        process.is_some_and(|process| {
+            let core = process.replica.node();
+            process.store.applied() == commit && core.last().index == commit && core.floor().term == 0
         })
+    })
 }
 
 /// Whether all nodes that are not isolated have repaired the corruption that they know of, without an operator.
 fn is_repaired(world: &World, isolated: u64) -> bool {
-    let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
-    here.filter_map(|(_, member)| member.process.as_ref()).all(|process| process.replica.position().damage.is_none())
+    world.processes(isolated).all(|process| process.replica.position().damage.is_none())
 }
 
 /// Returns the mask of the nodes that stay isolated after healing: at most the largest minority.
@@ -261,13 +257,13 @@ fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
 }
 
 /// Runs the world until `done` holds, and returns how long that took. Panics if it takes too long.
-pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn(&World) -> bool) -> Time {
-    let longest = world
-        .members
-        .iter()
-        .filter_map(|member| member.process.as_ref())
-        .map(|process| process.replica.node().last().index)
-        .max();
+pub(crate) fn wait_for(world: &mut World, what: &str, done: impl Fn(&World) -> bool) -> Time {
+    wait_since(world, world.now, what, done)
+}
+
+/// Like [`wait_for`], with a timeout that has begun at `since`.
+pub(crate) fn wait_since(world: &mut World, since: Time, what: &str, done: impl Fn(&World) -> bool) -> Time {
+    let longest = world.processes(0).map(|process| process.replica.node().last().index).max();
     let ticks = HEALING_TICKS + TICKS_PER_ENTRY * longest.unwrap_or(0);
     while !done(world) {
         // Entries may be lost permanently.
@@ -288,8 +284,7 @@ pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn
 fn lose_power(world: &mut World) {
     for node in 0..world.members.len() {
         world.die(node, Death::LoseAll, None);
-        let at = world.now;
-        world.schedule(at, SimEvent::Start(node));
+        world.schedule(world.now, SimEvent::Start(node));
     }
     world.run_until(world.now + 1);
 }
@@ -299,10 +294,7 @@ pub(crate) fn describe(world: &World) -> String {
     let mut text = format!("{} committed", world.oracle.commit());
     for (node, member) in world.members.iter().enumerate() {
         let state = match &member.process {
-            Some(process) => {
-                let position = process.replica.position();
-                format!("{position:?}")
-            }
+            Some(process) => format!("{:?}", process.replica.position()),
             None if member.repairing.is_some() => "repairs its log".to_owned(),
             None => "down".to_owned(),
         };

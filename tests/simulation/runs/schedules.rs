@@ -6,14 +6,12 @@ use apexkv::raft::EntryId;
 use crate::simulation::faults::full::{fill, interrupt_writes, replace_leader, serves_reads};
 use crate::simulation::oracles::leases::COUNTERS;
 use crate::simulation::plan::{Coordination, Death, Fault, Healed, LEASE_CLOCKS, MILLISECOND, Plan, Release, SECOND};
-use crate::simulation::runs::{agree, wait_for};
+use crate::simulation::runs::{agree, wait_for, wait_since};
 use crate::simulation::world::{SimEvent, World};
 
 /// Returns a plan without faults, for three nodes on a fast network.
 pub(super) fn calm_plan() -> Plan {
-    let plan =
-        (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
-    let plan = plan.expect("every third seed is like this");
+    let plan = Plan::of_three_nodes();
     let mut plan =
         Plan { faults: Vec::new(), healed: Healed::All, latency: (100, 500), clients: 4, think: (100, 5_000), ..plan };
     (plan.coordination, plan.watches) = (Coordination::default(), None);
@@ -28,9 +26,8 @@ pub(super) fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     let mut plan = calm_plan();
     change(&mut plan);
     let mut world = World::new(plan);
-    world.run_until(2 * SECOND);
-    world.quiet = true;
-    wait_for(&mut world, 2 * SECOND, "does not agree", |world| agree(world, 0));
+    world.run_clients_for(2 * SECOND);
+    wait_for(&mut world, "does not agree", |world| agree(world, 0));
     world
 }
 
@@ -59,7 +56,7 @@ fn a_lowered_vote_floor_survives_a_restart() {
     }
     world.schedule(world.now, SimEvent::Start(victim));
     let floor = |world: &World| world.members[victim].process.as_ref().map(|process| process.replica.node().floor());
-    let end = world.members[leader].process.as_ref().expect("it runs").replica.node().last();
+    let end = world.members[leader].running().replica.node().last();
     let began = world.now;
     while floor(&world).is_none_or(|floor| floor > end) {
         assert!(world.now < began + 10 * SECOND, "the floor is not lowered: {:?}", floor(&world));
@@ -71,7 +68,7 @@ fn a_lowered_vote_floor_survives_a_restart() {
     world.die(victim, Death::Kill, Some(MILLISECOND));
     world.die(leader, Death::Kill, None);
     world.run_until(world.now + 2 * MILLISECOND);
-    wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << leader));
+    wait_since(&mut world, began, "has no leader", |world| serves_reads(world, 1 << leader));
 }
 
 /// Returns three nodes on full disks, each with part of its last segment left.
@@ -82,21 +79,16 @@ fn three_full_nodes() -> World {
     });
     // A node with one segment more than the others would never fill it.
     while (1..3).any(|node| segments(&world, node).len() != segments(&world, 0).len()) {
-        world.quiet = false;
-        world.run_until(world.now + 20 * MILLISECOND);
-        world.quiet = true;
-        let began = world.now;
-        wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
+        world.run_clients_for(20 * MILLISECOND);
+        wait_for(&mut world, "does not agree", |world| agree(world, 0));
     }
     fill(&mut world);
     world.quiet = false;
-    let has_space = |world: &World, node: usize| {
-        world.members[node].process.as_ref().expect("it runs").replica.position().no_room.is_none()
-    };
+    let has_space = |world: &World, node: usize| world.members[node].running().replica.position().no_room.is_none();
     let began = world.now;
-    wait_for(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_space(world, node)));
+    wait_since(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_space(world, node)));
     world.quiet = true;
-    wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
+    wait_since(&mut world, began, "does not agree", |world| agree(world, 0));
     world
 }
 
@@ -106,8 +98,7 @@ fn an_old_leader_drops_its_last_entry_on_a_full_disk() {
     let mut world = three_full_nodes();
     let leader = replace_leader(&mut world);
     world.isolate_only(1 << leader);
-    let began = world.now;
-    wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << leader));
+    wait_for(&mut world, "serves no reads", |world| serves_reads(world, 1 << leader));
 }
 
 /// The power repeatedly fails for all nodes in the middle of a write.
@@ -116,8 +107,7 @@ fn interrupted_writes_on_full_disks_cost_no_reads() {
     let mut world = three_full_nodes();
     for _ in 0..5 {
         interrupt_writes(&mut world);
-        let began = world.now;
-        wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 0));
+        wait_for(&mut world, "serves no reads", |world| serves_reads(world, 0));
     }
 }
 
@@ -129,13 +119,10 @@ fn the_last_writes_on_full_disks_cost_no_reads() {
     let mut world = three_full_nodes();
     replace_leader(&mut world);
     world.plan.value_bytes = (100, 2_000);
-    world.quiet = false;
-    world.run_until(world.now + 5 * SECOND);
-    world.quiet = true;
+    world.run_clients_for(5 * SECOND);
     for gone in 0..3 {
         world.isolate_only(1 << gone);
-        let began = world.now;
-        wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << gone));
+        wait_for(&mut world, "serves no reads", |world| serves_reads(world, 1 << gone));
     }
 }
 
@@ -144,10 +131,8 @@ fn the_last_writes_on_full_disks_cost_no_reads() {
 fn leadership_goes_to_the_only_node_with_free_space() {
     let mut world = three_full_nodes();
     let with_space = follower(&world);
-    world.members[with_space].full_until = 0;
-    world.members[with_space].disk.set_free_bytes(None);
-    let began = world.now;
-    wait_for(&mut world, began, "does not move its leader", |world| world.leader() == Some(with_space));
+    world.unfill_disk(with_space);
+    wait_for(&mut world, "does not move its leader", |world| world.leader() == Some(with_space));
 }
 
 /// Two disks are full, and the nodes have different amounts of segment space left. Clients write to the leader, which
@@ -156,17 +141,12 @@ fn leadership_goes_to_the_only_node_with_free_space() {
 fn a_leader_with_free_space_accepts_no_writes_that_full_nodes_cannot_store() {
     let mut world = three_full_nodes();
     let with_space = replace_leader(&mut world);
-    world.members[with_space].full_until = 0;
-    world.members[with_space].disk.set_free_bytes(None);
+    world.unfill_disk(with_space);
     world.plan.value_bytes = (100, 2_000);
-    let began = world.now;
-    wait_for(&mut world, began, "keeps no leader", |world| world.leader() == Some(with_space));
-    world.quiet = false;
-    world.run_until(world.now + 5 * SECOND);
-    world.quiet = true;
+    wait_for(&mut world, "keeps no leader", |world| world.leader() == Some(with_space));
+    world.run_clients_for(5 * SECOND);
     world.isolate_only(1 << with_space);
-    let began = world.now;
-    wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << with_space));
+    wait_for(&mut world, "serves no reads", |world| serves_reads(world, 1 << with_space));
 }
 
 /// A corrupt log loses more entries after the node has surveyed it. The other nodes have all of them.
@@ -186,8 +166,7 @@ fn corruption_during_a_repair_restarts_the_repair() {
     world.run_until(world.now + 1);
     assert!(world.members[victim].repairing.is_some(), "no corruption is found");
     (0..20).for_each(|more| rot(&world, 4096 + 500 + 300 * more));
-    let began = world.now;
-    wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
+    wait_for(&mut world, "does not agree", |world| agree(world, 0));
 }
 
 /// The leader has entries that no other node has, and a corrupt hint, so it has lost its state but no entry. One other
@@ -217,8 +196,7 @@ fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     [ahead, other].into_iter().for_each(|node| world.schedule(world.now, SimEvent::Start(node)));
     world.run_until(world.now + 1);
     assert!(world.members[ahead].repairing.is_some(), "no corruption is found: {:?}", world.counts);
-    let began = world.now;
-    wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << gone));
+    wait_for(&mut world, "has no leader", |world| serves_reads(world, 1 << gone));
 }
 
 /// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys tell the next leader of
@@ -247,8 +225,7 @@ fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
     run_until(&mut world, "remove the lease", &|world| !world.oracle.has_lease(id, world.oracle.commit()));
     world.isolate_only(1 << leader);
     world.die(leader, Death::Kill, None);
-    let began = world.now;
-    wait_for(&mut world, began, "keeps the keys", |world| keys(world) == 0);
+    wait_for(&mut world, "keeps the keys", |world| keys(world) == 0);
     assert_eq!((world.oracle.leases.deletions, world.oracle.leases.resumed), (1, 1));
 }
 
@@ -272,8 +249,7 @@ fn three_nodes_with_a_read_lease() -> (World, usize) {
 
 /// Runs until another node than `old` holds a read lease, and has the history judged.
 fn await_successor(mut world: World, old: usize) {
-    let began = world.now;
-    wait_for(&mut world, began, "moves no read lease", |world| {
+    wait_for(&mut world, "moves no read lease", |world| {
         (0..3).any(|node| node != old && world.leased_term(node).is_some())
     });
     world.run_until(world.now + SECOND / 2);
@@ -304,11 +280,7 @@ fn a_late_transfer_finds_the_read_lease_given_up() {
     let (successor, term) = (follower(&world), world.leased_term(leader));
     world.inject(Fault::LateTransfer { node: successor, extra: 300 * MILLISECOND });
     world.run_until(world.now + 250 * MILLISECOND);
-    assert_eq!(
-        world.members[leader].process.as_ref().map(|process| process.read_queue.serving()),
-        term,
-        "it still leads"
-    );
+    assert_eq!(Some(world.members[leader].running().read_queue.serving()), term, "it still leads");
     world.inject(Fault::Pause { node: leader, time: SECOND });
     await_successor(world, leader);
 }

@@ -128,7 +128,7 @@ fn a_silent_leader_no_longer_counts_in_the_nearest_majority() {
 #[test]
 fn leadership_is_transferred_to_a_distant_voter_under_load() {
     let (mut world, first, far) = one_distant_follower();
-    world.members[first.leader].process.as_mut().expect("it runs").replica.begin_handover(Some(number_of(far)));
+    world.members[first.leader].running_mut().replica.begin_handover(Some(number_of(far)));
     let second = elect(&mut world, first.term);
     assert_eq!((second.leader, second.term), (far, first.term + 1));
 }

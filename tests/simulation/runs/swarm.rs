@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::simulation::plan::{Fault, Plan, Release};
 use crate::simulation::runs::report::SwarmProgress;
-use crate::simulation::runs::{Violation, kept, run, shrink};
+use crate::simulation::runs::{Violation, kept, run, run_or_panic, shrink};
 
 /// The number of seeds, unless `APEXKV_SEEDS` or `APEXKV_THOROUGH` is set.
 const SEEDS: u64 = 80;
@@ -54,11 +54,7 @@ fn chosen(seed: u64, plan_of: fn(u64) -> Plan) -> Plan {
     let mut plan = plan_of(seed);
     if let Ok(kept) = std::env::var("APEXKV_FAULTS") {
         let kept: Vec<usize> = kept.split(',').filter_map(|position| position.parse().ok()).collect();
-        let mut position = 0;
-        plan.faults.retain(|_| {
-            position += 1;
-            kept.contains(&(position - 1))
-        });
+        plan.faults = (0..).zip(plan.faults).filter(|(at, _)| kept.contains(at)).map(|(_, fault)| fault).collect();
     }
     plan
 }
@@ -66,53 +62,44 @@ fn chosen(seed: u64, plan_of: fn(u64) -> Plan) -> Plan {
 fn replay(seed: u64, plan_of: fn(u64) -> Plan) {
     let plan = chosen(seed, plan_of);
     eprintln!("{plan:#?}");
-    match run(&plan) {
-        Ok(report) => eprintln!("seed {seed} holds: {report:#?}"),
-        Err(failure) => panic!("seed {seed} fails at {} µs: {}", failure.now, failure.message),
-    }
+    eprintln!("seed {seed} holds: {:#?}", run_or_panic(&plan));
 }
 
 #[test]
 fn no_seed_violates_anything() {
     let usual = rounds(SEEDS, SEEDS_WITH_ALL);
-    try_seeds(usual, Plan::of, |progress, seeds| if seeds >= SEEDS_WITH_ALL { progress.missing() } else { Vec::new() });
+    try_seeds(usual, Plan::of, SEEDS_WITH_ALL, SwarmProgress::missing);
 }
 
 /// Machines lose their disks, join and are removed, in addition to all other faults.
 #[test]
 fn no_change_of_the_members_violates_anything() {
-    try_seeds(rounds(SEEDS, SEEDS_WITH_CHANGES), Plan::changing, |progress, seeds| {
-        if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() }
-    });
+    try_seeds(rounds(SEEDS, SEEDS_WITH_CHANGES), Plan::changing, SEEDS_WITH_CHANGES, SwarmProgress::missing_changes);
 }
 
 /// Read leases are on, and the clocks keep within the bounds that they assume.
 #[test]
 fn no_read_lease_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_READ_LEASES;
-    try_seeds(rounds(usual, thorough), Plan::with_read_leases, |progress, seeds| {
-        if seeds >= SEEDS_WITH_READ_LEASES.0 { progress.missing_read_leases() } else { Vec::new() }
-    });
+    try_seeds(rounds(usual, thorough), Plan::with_read_leases, usual, SwarmProgress::missing_read_leases);
 }
 
 /// Redis clients at every node send pipelines, over forwarding links that have faults of their own.
 #[test]
 fn no_pipeline_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_PIPELINES;
-    try_seeds(rounds(usual, thorough), Plan::with_pipelines, |_, _| Vec::new());
+    try_seeds(rounds(usual, thorough), Plan::with_pipelines, usual, |_| Vec::new());
 }
 
 /// Entries are applied in tiny parts, and the power fails between them.
 #[test]
 fn no_large_entry_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_LARGE_ENTRIES;
-    try_seeds(rounds(usual, thorough), Plan::with_large_entries, |progress, seeds| {
-        if seeds >= SEEDS_WITH_LARGE_ENTRIES.0 { progress.missing_within_entries() } else { Vec::new() }
-    });
+    try_seeds(rounds(usual, thorough), Plan::with_large_entries, usual, SwarmProgress::missing_within_entries);
 }
 
-/// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.
-fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&SwarmProgress, u64) -> Vec<&'static str>) {
+/// Runs many seeds. `missing` returns the events that no seed has covered; after `enough` seeds, none may be left.
+fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, enough: u64, missing: fn(&SwarmProgress) -> Vec<&'static str>) {
     if let Some(seed) = fixed_seed() {
         return on_its_own_thread(move || replay(seed, plan_of));
     }
@@ -149,7 +136,7 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&SwarmProgress, u
     });
     let failures = failures.into_inner().expect(NO_PANIC);
     let progress = progress.into_inner().expect(NO_PANIC);
-    let missing = missing(&progress, seeds);
+    let missing = if seeds >= enough { missing(&progress) } else { Vec::new() };
     progress.end(failures.len());
     assert!(failures.is_empty(), "{} schedules violate something:\n{}", failures.len(), failures.join("\n\n"));
     assert!(missing.is_empty(), "in {seeds} schedules there were none of these: {missing:?}");
@@ -180,6 +167,6 @@ fn plans_at_level_2_write_to_segments_without_fill() {
     let is_bulk = |plan: &Plan| {
         matches!(plan.coordination.release, Release::New) && plan.value_bytes.1 > 4 * plan.bulk_batch_bytes
     };
-    let report = |plan: Plan| run(&plan).unwrap_or_else(|failure| panic!("seed {}: {}", plan.seed, failure.message));
-    assert!((0..).map(Plan::of).filter(is_bulk).take(5).any(|plan| report(plan).counts.segments_without_fill > 0));
+    let mut plans = (0..).map(Plan::of).filter(is_bulk).take(5);
+    assert!(plans.any(|plan| run_or_panic(&plan).counts.segments_without_fill > 0));
 }

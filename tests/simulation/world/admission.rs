@@ -138,11 +138,7 @@ impl World {
     /// Requests a leadership transfer to a node, as an operator would.
     pub(crate) fn order_transfer(&mut self, to: usize) {
         let Some(leader) = self.leader() else { return };
-        let Some(process) = &self.members[leader].process else { return };
-        process.inbox.push(Event::Order(MembershipRequest {
-            order: MembershipCommand::Transfer(number_of(to)),
-            answer: bounded(1).0,
-        }));
-        self.wake_soon(leader);
+        let order = MembershipCommand::Transfer(number_of(to));
+        self.post(leader, Event::Order(MembershipRequest { order, answer: bounded(1).0 }));
     }
 }

@@ -14,6 +14,7 @@ use apexkv::replica::reads::EarlyRead;
 use apexkv::replica::time::LeaderTimeSample;
 use apexkv::service::scripts::long_work::ExecutorKind;
 use apexkv::storage::index::state::Located;
+use apexkv::storage::index::store::Page;
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::dispatch::DISPATCHER;
@@ -110,28 +111,20 @@ impl World {
             return;
         }
         let client = &mut self.clients[number];
-        if !client.idle() && self.now > client.since + 6 * SECOND {
-            client.hang_up();
-            return;
+        let is_overdue = !client.idle() && self.now > client.since + 6 * SECOND;
+        if is_overdue || roams(number) && client.idle() && self.random.per_mille(100) {
+            return client.hang_up();
         }
         let writes = client.pending.len();
-        if roams(number) && client.idle() && self.random.per_mille(100) {
-            client.hang_up();
-            return;
-        }
-        let (node, commands) = (client.server, self.plan.mix.commands);
-        if let Some(node) = node.filter(|_| commands > 0 && !self.quiet)
-            && self.random.per_mille(commands)
-        {
+        let Some(node) = client.server.filter(|_| !self.quiet) else { return };
+        if self.random.per_mille(self.plan.mix.commands) {
             self.send_command(node);
         }
-        if let Some(node) = node.filter(|_| self.plan.admission_control && !self.quiet)
-            && self.random.per_mille(50)
-        {
+        if self.plan.admission_control && self.random.per_mille(50) {
             self.send_watched(node);
         }
         let client = &mut self.clients[number];
-        if client.barrier.is_none() && !client.lookups() && writes < self.plan.depth && !self.quiet {
+        if client.barrier.is_none() && !client.lookups() && writes < self.plan.depth {
             if client.pending.is_empty() {
                 client.since = self.now;
             }
@@ -205,15 +198,9 @@ impl World {
         if self.plan.admission_control {
             self.expire_on_access(node, actions.iter().map(|(key, _)| *key));
         }
-        let mut batch = ClientBatch {
-            client: (number as u64) << 32 | self.clients[number].epoch,
-            requests: Vec::new(),
-            records: Vec::new(),
-            barrier: None,
-            deadline_ms: self.random.between(self.plan.deadline_ms) as u32,
-            timed: 0,
-            rights: Permissions::Root,
-        };
+        let client = (number as u64) << 32 | self.clients[number].epoch;
+        let deadline_ms = self.random.between(self.plan.deadline_ms) as u32;
+        let mut batch = ClientBatch::writes(client, [], Vec::new(), deadline_ms, Permissions::Root);
         for (_, action) in &mut actions {
             if let ClientAction::SetWithTtl { ttl, deadline } = action {
                 let moment = self.moment(node);
@@ -251,15 +238,13 @@ impl World {
                 .extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, write: operation })));
         }
         self.add_barrier(number, &mut batch, &actions[settled..], scan);
-        if let Some(process) = &mut self.members[node].process {
-            process.traffic.hold(permit, batch.client, batch.requests.iter().map(Request::slot).chain(batch.barrier));
-        }
+        let slots = batch.requests.iter().map(Request::slot).chain(batch.barrier);
+        self.members[node].running_mut().traffic.hold(permit, client, slots);
         if !(batch.requests.is_empty()
             && (self.read_by_lease(node, number, &batch) || self.look_up_early(node, number, &batch)))
         {
             self.counts.batches += 1;
-            self.members[node].running().inbox.push(Event::Client(batch));
-            self.wake_soon(node);
+            self.post(node, Event::Client(batch));
         }
     }
 
@@ -344,8 +329,7 @@ impl World {
             Err(read) => read,
         };
         if process.read_queue.enter(read) {
-            process.inbox.push(Event::Reads(process.read_queue.clone()));
-            self.wake_soon(node);
+            self.post_reads(node);
         }
     }
 
@@ -388,7 +372,7 @@ impl World {
             return;
         }
         if self.clients[number].barrier.as_ref().is_some_and(|barrier| barrier.slot == reply.slot) {
-            return self.answer_barrier(number, &reply.outcome);
+            return self.answer_barrier(node, number, &reply.outcome);
         }
         let pending = self.clients[number].pending.remove(&reply.slot);
         let pending = pending
@@ -413,12 +397,11 @@ impl World {
     /// Checks the key states that a transaction returned. Returns the outcome without them.
     fn check_transaction_reads(&mut self, operation: usize, outcome: Outcome) -> Outcome {
         let Outcome::Transacted(done) = outcome else { return outcome };
-        let (ClientAction::Transaction(pair), Some(entry)) =
-            (self.oracle.operations[operation].action, self.oracle.operations[operation].entry)
-        else {
-            panic!("{:?} is answered as a transaction: {done:?}", self.oracle.operations[operation])
+        let operation = &self.oracle.operations[operation];
+        let (ClientAction::Transaction(pair), Some(entry)) = (operation.action, operation.entry) else {
+            panic!("{operation:?} is answered as a transaction: {done:?}")
         };
-        let keys = [self.oracle.operations[operation].key, pair.other];
+        let keys = [operation.key, pair.other];
         let indexes = if done.result.is_ok() { vec![entry.index - 1, entry.index] } else { vec![entry.index] };
         let expected =
             indexes.iter().flat_map(|index| keys.map(|key| self.oracle.model.version_at(&key_bytes(key), *index)));
@@ -460,15 +443,14 @@ impl World {
         }
     }
 
-    fn answer_barrier(&mut self, number: usize, outcome: &Outcome) {
+    fn answer_barrier(&mut self, node: usize, number: usize, outcome: &Outcome) {
         match outcome {
             Outcome::Proceed => {
-                if let Some(barrier) = self.clients[number].barrier.take_if(|barrier| barrier.early.is_some()) {
-                    return self.check_early_reads(number, barrier);
+                let barrier = self.clients[number].barrier.take().expect("the barrier is pending");
+                if let Some(early) = barrier.early {
+                    return self.check_early_reads(node, &barrier.queries, early);
                 }
-                if let Some(barrier) = &mut self.clients[number].barrier {
-                    barrier.proceed = true;
-                }
+                self.clients[number].barrier = Some(Barrier { proceed: true, ..barrier });
                 self.read_if_ready(number);
             }
             Outcome::NotLeader { .. } | Outcome::Busy(_) | Outcome::Unknown(_) => {
@@ -505,17 +487,12 @@ impl World {
         for query in barrier.queries {
             match query {
                 ReadQuery::Get(read) => {
-                    let key = self.oracle.operations[read].key;
-                    let located = store.lookup(&key_bytes(key));
-                    self.oracle.read(read, position, located.as_ref().map_or(0, |located| located.version));
+                    self.look_up(node, read);
                     self.counts.reads += 1;
-                    if let Some(located) = located {
-                        self.read_value(node, read, &located);
-                    }
                 }
                 ReadQuery::Scan { reads, limit, keys_only } => {
                     let page = store.scan(b"k", b"", limit, 1 << 20, keys_only);
-                    self.check_page(position, &reads, limit, &page.entries, page.more);
+                    self.check_page(position, &reads, limit, &page);
                     self.read_page(node, &reads, &page.entries, keys_only);
                     self.counts.scans += 1;
                 }
@@ -523,30 +500,31 @@ impl World {
         }
     }
 
-    /// Checks early lookups that ReadIndex has confirmed.
-    fn check_early_reads(&mut self, number: usize, barrier: Barrier) {
-        let (Some(node), Some(EarlyLookup { position, found })) = (self.clients[number].server, barrier.early) else {
-            return;
-        };
-        for (query, located) in barrier.queries.iter().zip(found) {
-            let ReadQuery::Get(read) = query else { panic!("{query:?} was looked up early") };
-            self.oracle.read(*read, position, located.as_ref().map_or(0, |located| located.version));
-            self.counts.reads += 1;
-            self.counts.early_reads += 1;
-            if let Some(located) = located {
-                self.read_value(node, *read, &located);
-            }
+    /// Performs a read on the current state of a running node.
+    pub(crate) fn look_up(&mut self, node: usize, read: usize) {
+        let store = &self.members[node].running().store;
+        self.check_lookup(node, read, store.applied(), store.lookup(&key_bytes(self.oracle.operations[read].key)));
+    }
+
+    /// Checks the version and the value that a read has found in the state after the entry at `position`.
+    fn check_lookup(&mut self, node: usize, read: usize, position: u64, located: Option<Located>) {
+        self.oracle.read(read, position, located.as_ref().map_or(0, |located| located.version));
+        if let Some(located) = located {
+            self.read_value(node, read, &located);
         }
     }
 
-    fn check_page(
-        &mut self,
-        position: u64,
-        reads: &[usize],
-        limit: usize,
-        entries: &[(Box<[u8]>, Located)],
-        more: bool,
-    ) {
+    /// Checks early lookups that ReadIndex has confirmed.
+    fn check_early_reads(&mut self, node: usize, queries: &[ReadQuery], EarlyLookup { position, found }: EarlyLookup) {
+        for (query, located) in queries.iter().zip(found) {
+            let ReadQuery::Get(read) = query else { panic!("{query:?} was looked up early") };
+            self.check_lookup(node, *read, position, located);
+            self.counts.reads += 1;
+            self.counts.early_reads += 1;
+        }
+    }
+
+    fn check_page(&mut self, position: u64, reads: &[usize], limit: usize, Page { entries, more, .. }: &Page) {
         let mut found = entries.iter().peekable();
         let mut shown = 0;
         for read in reads {
@@ -554,7 +532,7 @@ impl World {
             let version = found.next_if(|(other, _)| **other == key[..]).map_or(0, |(_, located)| located.version);
             if shown == limit {
                 let expected = self.oracle.model.version_at(&key_bytes(self.oracle.operations[*read].key), position);
-                assert!(expected == 0 || more, "a page of {limit} keys does not say that there are more");
+                assert!(expected == 0 || *more, "a page of {limit} keys does not say that there are more");
                 continue;
             }
             shown += usize::from(version > 0);

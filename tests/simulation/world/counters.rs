@@ -5,15 +5,12 @@
 //! * Clients append to strings and set TTLs on them. A string loses nothing, and keeps its TTL until it expires.
 //! * Clients list the keys. The list must reflect every write that was acknowledged before.
 
-use apexkv::commands;
-use apexkv::keyspace::args::Args;
-use apexkv::keyspace::command::Call;
 use apexkv::service::fault::FaultKind;
 use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::key_bytes;
-use crate::simulation::world::requests::Recipient;
+use crate::simulation::world::requests::{Recipient, call_in};
 
 /// The number of counters, and of strings.
 const KEYS: u64 = 2;
@@ -72,8 +69,7 @@ impl World {
             _ => (CounterCommand::List(self.oracle.high_water), &[b"KEYS", b"k*"]),
         };
         self.counters.tallies[number as usize].sent += u64::from(matches!(command, CounterCommand::Add(_)));
-        let call = Call { command: commands::find(parts[0]).expect("it exists"), args: Args::from_parts(parts) };
-        self.schedule_call(node, Recipient::Counter(command), call);
+        self.schedule_call(node, Recipient::Counter(command), call_in(0, parts));
     }
 
     pub(super) fn counter_answered(&mut self, command: CounterCommand, reply: Reply<'_>, version: u64) {

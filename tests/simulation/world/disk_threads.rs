@@ -6,9 +6,7 @@
 use apexkv::error::Error;
 use apexkv::replica::event::Event;
 use apexkv::storage::disk::shortage::PrepareError;
-use apexkv::storage::log::jobs::Discarded;
-use apexkv::storage::log::jobs::Job;
-use apexkv::storage::log::jobs::MergeJob;
+use apexkv::storage::log::jobs::{Discarded, Job, MergeJob};
 
 use crate::simulation::world::node::MergerJob;
 use crate::simulation::world::{ProcessEvent, World};
@@ -37,15 +35,11 @@ impl World {
         let prepared = process.preparer.prepare(bytes);
         let reserved = process.preparer.keep_reserve();
         match prepared {
-            Ok(segment) => {
-                process.jobs.push_back(Job::List(segment));
-                self.begin_job(node);
-            }
+            Ok(segment) => self.queue_job(node, Job::List(segment)),
             Err(PrepareError::Full(reason)) => {
                 assert!(full, "{node} is out of space on a disk that is not full: {reason}");
                 self.counts.full += 1;
-                process.inbox.push(Event::NotPrepared(reason));
-                self.wake_soon(node);
+                self.post(node, Event::NotPrepared(reason));
             }
             Err(PrepareError::Fatal(error)) => return self.fatal(node, &error),
         }
@@ -63,18 +57,15 @@ impl World {
         match process.hinter.make(&job) {
             Ok(hinted) => {
                 self.counts.hints += 1;
-                process.jobs.push_back(Job::Hint(hinted));
-                self.begin_job(node);
+                self.queue_job(node, Job::Hint(hinted));
             }
             Err(PrepareError::Full(reason)) => {
                 assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
-                process.inbox.push(Event::NotHinted { retry: true });
-                self.wake_soon(node);
+                self.post(node, Event::NotHinted { retry: true });
             }
             Err(PrepareError::Fatal(error @ Error::Corrupt { .. })) => {
                 assert!(member.corruption.is_any(), "{node} finds corruption on an intact disk: {error}");
-                process.inbox.push(Event::NotHinted { retry: false });
-                self.wake_soon(node);
+                self.post(node, Event::NotHinted { retry: false });
             }
             Err(PrepareError::Fatal(error)) => self.fatal(node, &error),
         }
@@ -127,18 +118,15 @@ impl World {
         match merged {
             Ok(merged) => {
                 self.counts.merges += 1;
-                process.jobs.push_back(Job::Merge(merged));
-                self.begin_job(node);
+                self.queue_job(node, Job::Merge(merged));
             }
             Err(PrepareError::Full(reason)) => {
                 assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
-                process.inbox.push(Event::NotMerged { damaged: None });
-                self.wake_soon(node);
+                self.post(node, Event::NotMerged { damaged: None });
             }
             Err(PrepareError::Fatal(Error::Corrupt { file, .. })) => {
                 assert!(member.corruption.is_any(), "{node} finds corruption on an intact disk: {file}");
-                process.inbox.push(Event::NotMerged { damaged: Some(file) });
-                self.wake_soon(node);
+                self.post(node, Event::NotMerged { damaged: Some(file) });
             }
             Err(PrepareError::Fatal(error)) => self.fatal(node, &error),
         }
@@ -151,8 +139,7 @@ impl World {
             Some(Err(error)) => self.fatal(node, &error),
             Some(Ok(ids)) => {
                 self.counts.discarded += ids.len() as u64;
-                process.jobs.push_back(Job::Forget(ids));
-                self.begin_job(node);
+                self.queue_job(node, Job::Forget(ids));
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use apexkv::replica::event::{ClientBatch, Event, Request, Slot};
+use apexkv::replica::event::{ClientBatch, Event, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
 use apexkv::storage::files::record::{Op, Operation, TypedPut, bind_index, bind_term, encode_operation, encode_ops};
@@ -106,18 +106,8 @@ impl World {
         let Some(process) = self.members[node].process.as_mut().filter(|_| count > 0) else { return };
         let Some(permit) = process.traffic.enter(true) else { return };
         process.traffic.hold(permit, DISPATCHER, slots.clone());
-        let requests = slots.map(|slot| Request::Write { slot }).collect();
-        let batch = ClientBatch {
-            client: DISPATCHER,
-            requests,
-            records,
-            barrier: None,
-            deadline_ms: 1_000,
-            timed,
-            rights: Permissions::Root,
-        };
-        process.inbox.push(Event::Client(batch));
-        self.wake_soon(node);
+        let batch = ClientBatch::writes(DISPATCHER, slots, records, 1_000, Permissions::Root);
+        self.post(node, Event::Client(ClientBatch { timed, ..batch }));
     }
 
     /// Checks a node's reply to a write of its dispatcher.

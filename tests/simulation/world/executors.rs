@@ -110,8 +110,7 @@ impl ExecutorHost for Host<'_> {
         let world = self.world.get_mut();
         let (writes, reads) = entries.into_requests(self.client);
         if let Some(writes) = writes {
-            world.members[self.node].running().inbox.push(Event::Client(writes));
-            world.wake_soon(self.node);
+            world.post(self.node, Event::Client(writes));
         }
         for read in reads {
             world.enqueue_read(self.node, read);

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use apexkv::replica::awaited::AwaitedIndex;
-use apexkv::replica::event::Event;
 use apexkv::replica::follower_reads::{ReadPoint, ReadRounds, Verdict, followed_term, judge};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::reads::EarlyRead;
@@ -14,7 +13,7 @@ use apexkv::storage::files::feature::Feature;
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{number_of, position_of};
-use crate::simulation::world::operations::{ClientAction, key_bytes};
+use crate::simulation::world::operations::ClientAction;
 use crate::simulation::world::{ProcessEvent, World};
 
 /// The client id of the ReadIndex rounds that confirm read points. The slot is the number of the request.
@@ -153,20 +152,14 @@ impl World {
         }
         let latch = Arc::default();
         process.read_queue.await_index(AwaitedIndex { term, index, latch: Arc::downgrade(&latch) });
-        process.inbox.push(Event::Reads(process.read_queue.clone()));
-        self.wake_soon(link.follower);
+        self.post_reads(link.follower);
         self.schedule_read_step(link.follower, 1, ReadStep::LookUp { reads, latch, deadline: self.now + LAG_MAX });
     }
 
     fn look_up_at_follower(&mut self, node: usize, reads: &[usize]) {
-        let store = self.members[node].running_mut().store.clone();
         for &read in reads {
-            let located = store.lookup(&key_bytes(self.oracle.operations[read].key));
-            self.oracle.read(read, store.applied(), located.as_ref().map_or(0, |located| located.version));
+            self.look_up(node, read);
             self.counts.follower_reads += 1;
-            if let Some(located) = located {
-                self.read_value(node, read, &located);
-            }
         }
     }
 }

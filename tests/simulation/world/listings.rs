@@ -1,7 +1,5 @@
 //! Transactions that list, count or flush keys, and the plain writes that race with them.
 
-use apexkv::commands;
-use apexkv::keyspace::args::Args;
 use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::keyspace::txn::{Stop, Txn};
@@ -10,7 +8,7 @@ use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::oracles::listings::{COUNTED, DATABASE, FLUSHED};
 use crate::simulation::world::World;
-use crate::simulation::world::requests::{Message, Recipient};
+use crate::simulation::world::requests::{Message, Recipient, args_in, call_in};
 
 /// `LISTING key how then` counts the keys with the command `how`, and goes on as `then` says. Its reply, or the text of
 /// its abort, is the count.
@@ -19,11 +17,11 @@ static LISTING: Command = Command::new("listing", 4, KeySpec::None, WRITE, |txn,
     let count = count_keys(txn, &args[2])?;
     match &args[3] {
         b"store" => {
-            call(&[b"SET", &args[1], &[COUNTED, count as u8]]).run(txn)?;
+            call_in(DATABASE, &[b"SET", &args[1], &[COUNTED, count as u8]]).run(txn)?;
         }
         b"flush" => {
-            call(&[b"FLUSHDB"]).run(txn)?;
-            call(&[b"SET", &args[1], FLUSHED]).run(txn)?;
+            call_in(DATABASE, &[b"FLUSHDB"]).run(txn)?;
+            call_in(DATABASE, &[b"SET", &args[1], FLUSHED]).run(txn)?;
         }
         b"abort" => return Err(Stop::Abort(count.to_string().into())),
         _ => {}
@@ -32,18 +30,12 @@ static LISTING: Command = Command::new("listing", 4, KeySpec::None, WRITE, |txn,
 });
 
 fn count_keys(txn: &mut Txn<'_>, how: &[u8]) -> Result<usize, Stop> {
-    let listing = if how == b"KEYS" { call(&[how, b"s*"]) } else { call(&[how]) };
+    let listing = if how == b"KEYS" { call_in(DATABASE, &[how, b"s*"]) } else { call_in(DATABASE, &[how]) };
     match listing.run(txn)? {
         Reply::Array(names) => Ok(names.len()),
         Reply::Int(count) => Ok(count as usize),
         other => panic!("{listing:?} is answered with {other:?}"),
     }
-}
-
-fn call(parts: &[&[u8]]) -> Call<'static> {
-    let mut args = Args::from_parts(parts);
-    args.database = DATABASE;
-    Call { command: commands::find(parts[0]).unwrap_or(&LISTING), args }
 }
 
 impl World {
@@ -55,13 +47,14 @@ impl World {
         for _ in 0..3 {
             let key = [b's', b'0' + self.random.below(8) as u8];
             let (floor, call) = match self.random.below(6) {
-                0 => (None, call(&[b"MSET", &key, b"direct"])),
-                1 => (None, call(&[b"DEL", &key])),
-                2 => (None, call(&[b"GETSET", &key, b"executed"])),
+                0 => (None, call_in(DATABASE, &[b"MSET", &key, b"direct"])),
+                1 => (None, call_in(DATABASE, &[b"DEL", &key])),
+                2 => (None, call_in(DATABASE, &[b"GETSET", &key, b"executed"])),
                 _ => {
                     let how = *self.random.pick(&["KEYS", "DBSIZE"]);
                     let then = *self.random.pick(&["store", "store", "flush", "abort", "reply"]);
-                    (Some(self.oracle.high_water), call(&[b"LISTING", &key, how.as_bytes(), then.as_bytes()]))
+                    let args = args_in(DATABASE, &[b"LISTING", &key, how.as_bytes(), then.as_bytes()]);
+                    (Some(self.oracle.high_water), Call { command: &LISTING, args })
                 }
             };
             self.send_request(node, Recipient::Listing(floor), Message::Call(call));

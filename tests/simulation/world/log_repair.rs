@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use apexkv::error::Error;
+use apexkv::error::{Error, Result};
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::repair::decision::{Inquiry, RepairDecision};
 use apexkv::raft::{EntryId, NodeId};
@@ -17,9 +17,9 @@ use apexkv::storage::files::slots::SlotFile;
 use apexkv::storage::recovery::directory::BootstrapRecord;
 use apexkv::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingReason, OpenOutcome};
 
-use crate::simulation::plan::{Death, MILLISECOND, Time};
+use crate::simulation::plan::{MILLISECOND, Time};
 use crate::simulation::world::node::{assemble, number_of, position_of};
-use crate::simulation::world::{ProcessEvent, SimEvent, World};
+use crate::simulation::world::{ProcessEvent, World};
 
 /// The pause between two rounds of requests.
 const ROUND: Time = 100 * MILLISECOND;
@@ -55,19 +55,22 @@ struct LocatedEntries {
     incarnation: u64,
 }
 
-/// The result of reading located entries.
-enum EntryRead {
-    Records(Vec<u8>),
-    Missing {
-        through: u64,
-        why: MissingReason,
-    },
-    Corrupt(Error),
-    /// The disk cannot be read right now.
-    Unavailable,
-}
-
 impl Repairing {
+    pub(super) fn new(seed: u64, corrupt: Box<CorruptLog>, marks: (SlotFile, Vec<u8>), known: KnownMembers) -> Self {
+        Repairing {
+            seed,
+            corrupt,
+            watermarks: marks,
+            known_members: known,
+            inquiry: Inquiry::new(&[]),
+            asked: Vec::new(),
+            peers: VecDeque::new(),
+            requests: None,
+            held: None,
+            repairs: 0,
+        }
+    }
+
     /// Starts a new round of requests to all members known so far.
     fn begin_round(&mut self, own: NodeId, bootstrap: &BootstrapRecord) {
         let others: Vec<_> = self.known_members.members().filter(|member| member.number != own).collect();
@@ -115,31 +118,11 @@ impl Repairing {
 
 impl World {
     /// Starts a repair after recovery has found corruption.
-    pub(crate) fn begin_repair(
-        &mut self,
-        node: usize,
-        corrupt: Box<CorruptLog>,
-        watermarks: (SlotFile, Vec<u8>),
-        known_members: KnownMembers,
-        (seed, repairs): (u64, u32),
-    ) {
+    pub(crate) fn begin_repair(&mut self, node: usize, mut repairing: Box<Repairing>) {
         self.members[node].corruption.surveyed();
-        self.counts.repairs_begun += u64::from(repairs == 0);
-        let (inquiry, asked, peers) = (Inquiry::new(&[]), Vec::new(), VecDeque::new());
-        let mut repairing = Repairing {
-            seed,
-            corrupt,
-            watermarks,
-            known_members,
-            inquiry,
-            asked,
-            peers,
-            requests: None,
-            held: None,
-            repairs,
-        };
+        self.counts.repairs_begun += u64::from(repairing.repairs == 0);
         repairing.begin_round(number_of(node), &self.bootstrap);
-        self.members[node].repairing = Some(Box::new(repairing));
+        self.members[node].repairing = Some(repairing);
         self.schedule_on(node, self.now + MILLISECOND, ProcessEvent::Repair);
     }
 
@@ -154,13 +137,8 @@ impl World {
             repairing.begin_round(number_of(node), &self.bootstrap);
             Ok(())
         } else {
-            let wanted = repairing.wanted();
-            match repairing.inquiry.decide(
-                repairing.corrupt.last(),
-                &wanted,
-                repairing.corrupt.is_complete(),
-                repairing.corrupt.has_log(),
-            ) {
+            let log = &repairing.corrupt;
+            match repairing.inquiry.decide(log.last(), &repairing.wanted(), log.is_complete(), log.has_log()) {
                 RepairDecision::Wait(_) => {
                     repairing.begin_round(number_of(node), &self.bootstrap);
                     pause = ROUND;
@@ -203,7 +181,8 @@ impl World {
                     "{node} has repaired its log {REPAIRS_MAX} times and finds {}",
                     more.cause()
                 );
-                return self.begin_repair(node, more, watermarks, known_members, (seed, repairs));
+                let again = Repairing { repairs, ..Repairing::new(seed, more, watermarks, known_members) };
+                return self.begin_repair(node, Box::new(again));
             }
             Err(error) => Err(error),
         };
@@ -218,10 +197,7 @@ impl World {
             }
             _ => {}
         }
-        let bootstrap = self.bootstrap.clone();
-        match opened
-            .and_then(|opened| assemble(&self.plan, &self.members[node], node, &bootstrap, seed, opened, watermarks))
-        {
+        match opened.and_then(|opened| assemble(self, node, seed, opened, watermarks)) {
             Ok((process, found)) => self.has_started(node, process, found),
             Err(error) => self.not_started(node, &error),
         }
@@ -233,15 +209,15 @@ impl World {
         let wanted = corrupt.wanted().into_iter().find(|wanted| (wanted.first..=wanted.last).contains(&index));
         let wanted = wanted.unwrap_or_else(|| panic!("{node} gives up for entry {index}, which it does not want"));
         let wanted = EntryRequest { first: index, last: index, ..wanted };
-        for peer in (0..self.members.len())
-            .filter(|peer| *peer != node && !self.members[*peer].corruption.stale)
-            .collect::<Vec<_>>()
-        {
+        for peer in 0..self.members.len() {
+            if peer == node || self.members[peer].corruption.stale {
+                continue;
+            }
             let has = match &self.members[peer].repairing {
                 Some(other) => matches!(other.corrupt.look(&wanted), Ok(EntryResponse::Records(_))),
                 None => {
                     let holding = self.query_raft_thread(peer, Some(wanted.clone())).and_then(|answer| answer.holding);
-                    holding.is_some_and(|holding| matches!(read_entries(holding), EntryRead::Records(_)))
+                    holding.is_some_and(|holding| matches!(read_entries(holding), Ok(EntryResponse::Records(_))))
                 }
             };
             assert!(!has, "{node} gives up for entry {index}, which {peer} has");
@@ -269,21 +245,23 @@ impl World {
         let mut statuses = Vec::new();
         let peers: BTreeSet<usize> = self.links_of(node).into_iter().map(|(peer, _)| peer).collect();
         for peer in peers {
-            if !self.answers(node, peer) {
-                continue;
+            if self.answers(node, peer) {
+                statuses.extend(self.data_status(peer).map(|status| (number_of(peer), status)));
             }
-            let status = match &self.members[peer].repairing {
-                Some(other) => Some(DataStatus { last: other.corrupt.position(), ..DataStatus::default() }),
-                None => self.query_raft_thread(peer, None).map(|answer| answer.standing),
-            };
-            statuses.extend(status.map(|status| (number_of(peer), status)));
         }
         self.feed(node, Event::Standings(statuses));
         self.wake_soon(node);
     }
 
+    fn data_status(&mut self, peer: usize) -> Option<DataStatus> {
+        match &self.members[peer].repairing {
+            Some(other) => Some(DataStatus { last: other.corrupt.position(), ..DataStatus::default() }),
+            None => self.query_raft_thread(peer, None).map(|answer| answer.standing),
+        }
+    }
+
     /// Performs one step of the exchange with one peer. Fails only on errors of this node's disk.
-    fn ask(&mut self, node: usize, peer: usize, repairing: &mut Repairing) -> Result<(), Error> {
+    fn ask(&mut self, node: usize, peer: usize, repairing: &mut Repairing) -> Result<()> {
         if !self.answers(node, peer) {
             repairing.next_peer();
             return Ok(());
@@ -292,23 +270,11 @@ impl World {
             return self.read_held(node, peer, repairing, held);
         }
         let Some(requests) = &mut repairing.requests else {
-            let member = &self.members[peer];
-            let (status, members) = match (&member.repairing, &member.process) {
-                (Some(other), _) => {
-                    let status = DataStatus { last: other.corrupt.position(), ..DataStatus::default() };
-                    (Some(status), other.known_members.tell(&self.bootstrap).members)
-                }
-                (None, Some(process)) => {
-                    let members = process.replica.committed_membership().clone();
-                    (self.query_raft_thread(peer, None).map(|answer| answer.standing), members)
-                }
-                (None, None) => {
-                    repairing.next_peer();
-                    return Ok(());
-                }
-            };
-            repairing.known_members.learn(members);
-            match status {
+            repairing.known_members.learn(match &self.members[peer].repairing {
+                Some(other) => other.known_members.tell(&self.bootstrap).members,
+                None => self.members[peer].running().replica.committed_membership().clone(),
+            });
+            match self.data_status(peer) {
                 Some(status) => {
                     repairing.inquiry.stands(number_of(peer), status);
                     repairing.requests = Some(repairing.wanted().into());
@@ -338,32 +304,27 @@ impl World {
     }
 
     /// Reads the entries that the peer's Raft thread has located, as its responding thread does.
-    fn read_held(
-        &mut self,
-        node: usize,
-        peer: usize,
-        repairing: &mut Repairing,
-        held: LocatedEntries,
-    ) -> Result<(), Error> {
+    fn read_held(&mut self, node: usize, peer: usize, repairing: &mut Repairing, held: LocatedEntries) -> Result<()> {
         let LocatedEntries { request, holding, incarnation } = held;
         if !self.alive(peer, incarnation) {
             repairing.next_peer();
             return Ok(());
         }
         match read_entries(holding) {
-            EntryRead::Records(records) => return self.take(node, peer, repairing, request, &records),
-            EntryRead::Missing { through, why } => repairing.lacks(peer, request, through, why),
-            EntryRead::Corrupt(_) if request.first == request.last => {
+            Ok(EntryResponse::Records(records)) => return self.take(node, peer, repairing, request, &records),
+            Ok(EntryResponse::Missing { through, why }) => repairing.lacks(peer, request, through, why),
+            Err(Error::Corrupt { .. }) if request.first == request.last => {
                 let first = request.first;
                 repairing.lacks(peer, request, first, MissingReason::Damaged);
             }
-            EntryRead::Corrupt(error) => {
+            Err(error @ Error::Corrupt { .. }) => {
                 self.report_corruption(peer, &error);
                 // Continue entry by entry, in order to get the readable ones.
                 repairing.ask_again(EntryRequest { first: request.first + 1, ..request.clone() });
                 repairing.ask_again(EntryRequest { last: request.first, ..request });
             }
-            EntryRead::Unavailable => repairing.next_peer(),
+            // The disk cannot be read right now.
+            Err(_) => repairing.next_peer(),
         }
         Ok(())
     }
@@ -383,7 +344,7 @@ impl World {
         repairing: &mut Repairing,
         request: EntryRequest,
         records: &[u8],
-    ) -> Result<(), Error> {
+    ) -> Result<()> {
         match repairing.corrupt.take(&request, records) {
             Ok(next) => {
                 assert!(next > request.first, "{node} takes nothing of what {peer} gives for {request:?}");
@@ -395,32 +356,14 @@ impl World {
             Err(error) => Err(error),
         }
     }
-
-    /// Kills a process that is repairing its log. Returns false if there is none.
-    pub(crate) fn end_repair(&mut self, node: usize, death: Death, down: Option<Time>) -> bool {
-        let Some(repairing) = self.members[node].repairing.take() else { return false };
-        self.failing.remove(&node);
-        self.members[node].disk.clear_faults();
-        self.end_disk(node, death);
-        drop(repairing);
-        self.members[node].powered = death == Death::Kill;
-        self.members[node].paused_until = 0;
-        if let Some(down) = down {
-            self.schedule(self.now + down, SimEvent::Start(node));
-        }
-        true
-    }
 }
 
-fn read_entries(holding: RepairEntries) -> EntryRead {
+fn read_entries(holding: RepairEntries) -> Result<EntryResponse> {
     let slices = match holding {
-        RepairEntries::Missing { through, why } => return EntryRead::Missing { through, why },
+        RepairEntries::Missing { through, why } => return Ok(EntryResponse::Missing { through, why }),
         RepairEntries::Pieces(slices) => slices,
     };
     let mut records = Vec::new();
-    match slices.iter().try_for_each(|slice| slice.write_to(&mut records)) {
-        Ok(()) => EntryRead::Records(records),
-        Err(error @ Error::Corrupt { .. }) => EntryRead::Corrupt(error),
-        Err(_) => EntryRead::Unavailable,
-    }
+    slices.iter().try_for_each(|slice| slice.write_to(&mut records))?;
+    Ok(EntryResponse::Records(records))
 }

@@ -21,7 +21,7 @@ use apexkv::storage::disk::simulated::SimulatedDisk;
 use apexkv::storage::files::membership::{MembershipEntry, Plan as Intent, Role, VOTERS_MAX};
 use apexkv::storage::recovery::directory::Directory;
 
-use crate::simulation::plan::{Death, Fault, MILLISECOND, Release, SECOND, Time};
+use crate::simulation::plan::{Death, MILLISECOND, Release, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, LinkOut, SimulatedNode, number_of, position_of};
 use crate::simulation::world::{SimEvent, World};
 
@@ -58,23 +58,19 @@ pub(crate) struct Changes {
 impl World {
     // ---- faults ----
 
-    pub(crate) fn inject_membership_fault(&mut self, fault: Fault) {
-        match fault {
-            Fault::LoseDisk { node, down } => {
-                self.lose_disk(node, down);
-            }
-            Fault::Unmount { node, time } => {
-                let is_lost = self.lose_disk(node, MILLISECOND);
-                self.changes.unmounted.extend(is_lost.then_some((node, self.now + time)));
-            }
-            Fault::Add { wish } => {
-                self.changes.added += 1;
-                let name = format!("m{}:1", self.changes.added);
-                self.switch_on(name, wish, 0);
-            }
-            Fault::Remove { node } => self.changes.leaving.push((number_of(node), REPETITIONS)),
-            _ => {}
+    pub(crate) fn unmount(&mut self, node: usize, time: Time) {
+        if self.lose_disk(node, MILLISECOND) {
+            self.changes.unmounted.push((node, self.now + time));
         }
+    }
+
+    pub(crate) fn add_machine(&mut self, wish: JoinMode) {
+        self.changes.added += 1;
+        self.switch_on(format!("m{}:1", self.changes.added), wish, 0);
+    }
+
+    pub(crate) fn order_removal(&mut self, node: usize) {
+        self.changes.leaving.push((number_of(node), REPETITIONS));
     }
 
     /// Maps a node number in the plan to a current member, because the plan cannot know how many members there will be.
@@ -105,7 +101,7 @@ impl World {
     }
 
     /// Replaces a member's disk by an empty one. Returns false if that is not allowed now.
-    fn lose_disk(&mut self, node: usize, down: Time) -> bool {
+    pub(crate) fn lose_disk(&mut self, node: usize, down: Time) -> bool {
         let is_member = self.newest_members().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
         if !is_member || !self.may_lose(node) {
             return false;
@@ -117,9 +113,7 @@ impl World {
 
     fn end_disk_of(&mut self, node: usize) {
         self.die(node, Death::LoseAll, None);
-        self.interrupted.remove(&node);
-        self.failing.remove(&node);
-        self.members[node].disk.clear_faults();
+        self.clear_disk_faults(node);
         self.members[node].gone = true;
         self.counts.disks_lost += 1;
     }
@@ -184,10 +178,7 @@ impl World {
             if let Some(told) = self.ask_any() {
                 self.tell_removed(node, &told);
             }
-            if let Some(process) = &self.members[node].process {
-                process.inbox.push(Event::Applicants(requests.clone()));
-                self.wake_soon(node);
-            }
+            self.post(node, Event::Applicants(requests.clone()));
         }
         self.send_removals();
     }
@@ -203,8 +194,7 @@ impl World {
 
     /// Stops a node that has learned of its removal.
     pub(crate) fn leave(&mut self, node: usize) {
-        self.die(node, Death::Kill, None);
-        self.members[node].gone = true;
+        self.retire(node);
         self.counts.removed += 1;
     }
 
@@ -340,8 +330,7 @@ impl World {
 
     /// Returns the newest membership that any node knows to be committed.
     pub(crate) fn newest_members(&self) -> Option<MembershipEntry> {
-        let processes = self.members.iter().filter_map(|member| member.process.as_ref());
-        processes.map(|process| process.replica.committed_membership()).max_by_key(|entry| entry.id).cloned()
+        self.processes(0).map(|process| process.replica.committed_membership()).max_by_key(|entry| entry.id).cloned()
     }
 
     /// Cancels the operators' pending removals, and mounts all disks.

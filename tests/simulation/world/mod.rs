@@ -80,7 +80,7 @@ use crate::simulation::world::dispatch::Dispatch;
 use crate::simulation::world::leases::LeaseClient;
 use crate::simulation::world::members::Changes;
 use crate::simulation::world::network::{Handshake, Network};
-use crate::simulation::world::node::{SimulatedNode, bootstrap_cluster, name_of};
+use crate::simulation::world::node::{NodeProcess, SimulatedNode, bootstrap_cluster, name_of};
 use crate::simulation::world::pipelines::{PipelineEvent, SentBatch};
 use crate::simulation::world::requests::{Frontend, Message, Recipient};
 use crate::simulation::world::sessions::SessionClient;
@@ -394,6 +394,13 @@ impl World {
         self.now = self.now.max(until);
     }
 
+    /// Lets the clients send requests for a while, and stops them again.
+    pub(crate) fn run_clients_for(&mut self, time: Time) {
+        self.quiet = false;
+        self.run_until(self.now + time);
+        self.quiet = true;
+    }
+
     /// Returns the node whose threads handle an event. The event is postponed while that node is paused.
     fn actor(&self, event: &SimEvent) -> Option<usize> {
         match event {
@@ -490,6 +497,12 @@ impl World {
             ProcessEvent::Notify => self.notify(node),
             ProcessEvent::WatchRead(watcher) => self.read_watches(node, watcher),
         }
+    }
+
+    /// Returns the running processes, except those of the nodes in the mask `isolated`.
+    pub(crate) fn processes(&self, isolated: u64) -> impl Iterator<Item = &NodeProcess> {
+        let here = self.members.iter().enumerate().filter(move |(node, _)| isolated >> node & 1 == 0);
+        here.filter_map(|(_, member)| member.process.as_ref())
     }
 
     /// Returns the outgoing links of a node.

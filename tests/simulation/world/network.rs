@@ -187,7 +187,6 @@ impl World {
     }
 
     pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, dialing: u64) {
-        let bootstrap = self.bootstrap.clone();
         let receiver_incarnation = match &self.members[to].process {
             _ if self.is_blocked(from, to) || self.is_blocked(to, from) || self.lacks_evidence(from, to) => None,
             Some(process) => Some(process.incarnation),
@@ -202,7 +201,7 @@ impl World {
             return self.dial_again(from, to, class, timeout);
         };
         let before = process.watermarks.of(Some(number_of(to)), &process.position);
-        let hello = process.hello(&bootstrap, class);
+        let hello = process.hello(&self.bootstrap, class);
         let sender_incarnation = process.incarnation;
         let handshake =
             Handshake { from, to, sender_incarnation, receiver_incarnation, dialing, before, hello, welcome: None };
@@ -210,15 +209,18 @@ impl World {
         self.schedule(at, SimEvent::Hello(Box::new(handshake)));
     }
 
-    /// Whether both processes are still alive and can communicate. If not, the dialer tries again.
+    /// Whether both processes are alive, can communicate, and know each other. If not, the dialer tries again.
     fn can_continue(&mut self, handshake: &Handshake) -> bool {
         let Handshake { from, to, .. } = *handshake;
         let alive = self.alive(from, handshake.sender_incarnation) && self.alive(to, handshake.receiver_incarnation);
         let open = alive && !self.is_blocked(from, to) && !self.is_blocked(to, from) && !self.lacks_evidence(from, to);
-        if !open && self.alive(from, handshake.sender_incarnation) {
-            self.refused(handshake, 2 * SECOND);
+        if open && self.introduce(from, to) {
+            return true;
         }
-        open
+        if self.alive(from, handshake.sender_incarnation) {
+            self.refused(handshake, if open { 0 } else { 2 * SECOND });
+        }
+        false
     }
 
     fn refused(&mut self, handshake: &Handshake, extra: Time) {
@@ -234,19 +236,12 @@ impl World {
         if !self.can_continue(&handshake) {
             return;
         }
-        let (bootstrap, to) = (self.bootstrap.clone(), handshake.to);
-        if !self.introduce(handshake.from, to) {
-            return self.refused(&handshake, 0);
-        }
-        let name = self.members[to].name.clone();
-        let Some(process) = &mut self.members[to].process else { return };
-        let peer = Some(number_of(handshake.from));
-        let verdict = process.watermarks.admit(this_node(&name, &bootstrap), peer, &handshake.hello, &process.position);
-        match verdict {
+        let to = handshake.to;
+        match self.members[to].running().admit(&self.bootstrap, handshake.from, &handshake.hello) {
             Ok(Ok(())) => {
                 self.check_accepted_peer(to, handshake.from);
                 let Some(process) = &mut self.members[to].process else { return };
-                handshake.welcome = Some(process.hello(&bootstrap, handshake.hello.link));
+                handshake.welcome = Some(process.hello(&self.bootstrap, handshake.hello.link));
                 let at = self.now + self.latency(to, handshake.from) + self.random.below(2 * MILLISECOND);
                 self.schedule(at, SimEvent::Welcome(handshake));
             }
@@ -263,17 +258,12 @@ impl World {
             return;
         }
         let (from, to) = (handshake.from, handshake.to);
-        if !self.introduce(from, to) {
-            return self.refused(&handshake, 0);
-        }
-        let bootstrap = self.bootstrap.clone();
-        let name = self.members[from].name.clone();
         let Some(welcome) = &handshake.welcome else { return };
         let Some(process) = &mut self.members[from].process else { return };
         let now = process.watermarks.of(Some(number_of(to)), &process.position);
         let known = |mark: Option<Watermark>| mark.map(|mark| (mark.boot, mark.nonce));
         let mark = if known(handshake.before) == known(now) { handshake.before } else { now };
-        if let Err(refusal) = judge(this_node(&name, &bootstrap), mark.as_ref(), welcome) {
+        if let Err(refusal) = judge(this_node(&process.name, &self.bootstrap), mark.as_ref(), welcome) {
             self.note_refusal(to, &refusal);
             return self.refused(&handshake, 0);
         }
@@ -358,63 +348,55 @@ impl World {
         self.count_vote(from, &outgoing.envelope.message);
         let to = position_of(outgoing.envelope.to);
         let class = if outgoing.envelope.message.is_bulk() { LinkClass::Bulk } else { LinkClass::Control };
-        let Some(process) = &self.members[from].process else { return };
-        let link = process.links.get(&(to, class)).and_then(|link| link.connection);
-        let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) else {
-            return self.dropped(from, to, class);
-        };
+        if self.members[from].process.is_none() {
+            return;
+        }
+        let Some(number) = self.connection_with_room(from, to, class) else { return self.dropped(from, to, class) };
         if self.random.per_mille(self.plan.silent_loss) {
             self.counts.lost += 1;
             return;
         }
-        let late = self.random.per_mille(400);
-        let packet = if late {
-            Packet::Late(outgoing)
-        } else {
-            match self.encode(from, &outgoing) {
-                Some(bytes) => Packet::Bytes(bytes),
-                None => return,
-            }
-        };
-        if let Packet::Bytes(bytes) = &packet
-            && self.random.per_mille(self.plan.duplication)
-        {
+        if self.random.per_mille(400) {
+            self.enqueue(number, Packet::Late(outgoing));
+        } else if let Some(bytes) = self.encode(from, &outgoing) {
+            self.maybe_duplicate(from, to, &bytes);
+            self.enqueue(number, Packet::Bytes(bytes));
+        }
+    }
+
+    /// Returns the connection of a link, unless the link is closed or its queue is full.
+    fn connection_with_room(&self, from: usize, to: usize, class: LinkClass) -> Option<usize> {
+        let link = self.members[from].process.as_ref()?.links.get(&(to, class))?;
+        link.connection.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX)
+    }
+
+    fn maybe_duplicate(&mut self, from: usize, to: usize, bytes: &[u8]) {
+        if self.random.per_mille(self.plan.duplication) {
             let at = self.now + self.random.spread((MILLISECOND, 2 * SECOND));
             let incarnation = self.members[from].incarnations;
-            self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.clone() });
+            self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.to_vec() });
         }
-        self.enqueue(number, packet);
     }
 
     /// Sends a note on the control link. Without an open link the note is lost.
     pub(crate) fn send_note(&mut self, from: usize, peer: NodeId, note: &ReplicaMessage) {
-        let Some(process) = &self.members[from].process else { return };
-        let link = process.links.get(&(position_of(peer), LinkClass::Control)).and_then(|link| link.connection);
-        if let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) {
-            let mut bytes = Vec::new();
-            messages::encode_note(&mut bytes, note)
-                .unwrap_or_else(|error| panic!("{from} cannot send {note:?}: {error}"));
-            self.counts.notes += 1;
-            self.enqueue(number, Packet::Bytes(bytes));
-        }
+        let Some(number) = self.connection_with_room(from, position_of(peer), LinkClass::Control) else { return };
+        let mut bytes = Vec::new();
+        messages::encode_note(&mut bytes, note).unwrap_or_else(|error| panic!("{from} cannot send {note:?}: {error}"));
+        self.counts.notes += 1;
+        self.enqueue(number, Packet::Bytes(bytes));
     }
 
     /// Sends an ask or a grant on the control link. Like a Raft message, it may be lost, or arrive a second time much
     /// later.
     pub(crate) fn send_read_lease_message(&mut self, from: usize, peer: NodeId, message: &ReadLeaseMessage) {
-        let (to, Some(process)) = (position_of(peer), &self.members[from].process) else { return };
+        let to = position_of(peer);
         assert!(self.oracle.levels.raised_at.is_some(), "{from} sends {message:?} at feature level 1");
-        let link = process.links.get(&(to, LinkClass::Control)).and_then(|link| link.connection);
-        let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) else {
-            return;
-        };
-        let (incarnation, mut bytes) = (process.incarnation, Vec::new());
+        let Some(number) = self.connection_with_room(from, to, LinkClass::Control) else { return };
+        let mut bytes = Vec::new();
         read_lease::encode(&mut bytes, message)
             .unwrap_or_else(|error| panic!("{from} cannot send {message:?}: {error}"));
-        if self.random.per_mille(self.plan.duplication) {
-            let at = self.now + self.random.spread((MILLISECOND, 2 * SECOND));
-            self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.clone() });
-        }
+        self.maybe_duplicate(from, to, &bytes);
         if !self.random.per_mille(self.plan.silent_loss) {
             self.enqueue(number, Packet::Bytes(bytes));
         }
@@ -532,10 +514,9 @@ impl World {
 
     fn note_arrives(&mut self, number: usize, note: ReplicaMessage) {
         let PeerConnection { from, to, class, age, .. } = self.network.connections[number];
-        if let Some(process) = &self.members[to].process {
-            process.registry.deliver(number_of(from), class, age, |inbox| inbox.note(number_of(from), note));
-            self.wake_soon(to);
-        }
+        let process = self.members[to].running();
+        process.registry.deliver(number_of(from), class, age, |inbox| inbox.note(number_of(from), note));
+        self.wake_soon(to);
     }
 
     /// Delivers a message a second time, regardless of the state of its connection.
@@ -550,11 +531,9 @@ impl World {
             return self.read_lease_message_arrives(number_of(from), to, message);
         }
         let LinkFrame::Message { envelope, records } = decode(frame) else { return };
-        if let Some(process) = &self.members[to].process {
-            self.counts.repeated += 1;
-            process.registry.inbox().message(Incoming { envelope, records });
-            self.wake_soon(to);
-        }
+        self.counts.repeated += 1;
+        self.members[to].running().registry.inbox().message(Incoming { envelope, records });
+        self.wake_soon(to);
     }
 
     // ---- closing ----

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use apexkv::error::{Error, Result};
-use apexkv::peers::members::identity::ThisNode;
+use apexkv::peers::members::identity::{IdentityError, ThisNode};
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
@@ -36,19 +36,16 @@ use apexkv::storage::files::membership::{LEVEL_MAX, MembershipEntry};
 use apexkv::storage::files::sizing::Sizing;
 use apexkv::storage::files::slots::SlotFile;
 use apexkv::storage::index::store::Store;
-use apexkv::storage::log::jobs::Discarded;
-use apexkv::storage::log::jobs::HintJob;
-use apexkv::storage::log::jobs::MergeJob;
-use apexkv::storage::log::jobs::ScrubJob;
-use apexkv::storage::log::jobs::{Completion, Job};
+use apexkv::storage::log::jobs::{Completion, Discarded, HintJob, Job, MergeJob, ScrubJob};
 use apexkv::storage::log::preparer::Preparer;
 use apexkv::storage::log::writer::LogWriter;
 use apexkv::storage::recovery::directory::{BootstrapRecord, Directory, Identity, InitialMember, Lock};
 use apexkv::storage::recovery::{OpenedStorage, Workers};
-use apexkv::storage::repair::{CorruptLog, OpenOutcome};
+use apexkv::storage::repair::OpenOutcome;
 
 use crate::simulation::faults::corruption::RolledBack;
-use crate::simulation::plan::{Plan, Time};
+use crate::simulation::plan::Time;
+use crate::simulation::world::World;
 use crate::simulation::world::admission::Traffic;
 use crate::simulation::world::executors::NodeExecutors;
 use crate::simulation::world::log_repair::Repairing;
@@ -333,19 +330,14 @@ pub(crate) fn bootstrap_cluster(nodes: usize, has_new_release: bool) -> Result<(
 /// The result of starting a process.
 pub(crate) enum StartOutcome {
     Running(Box<(NodeProcess, RecoveredState)>),
-    /// The log is corrupt, and other nodes may have the lost entries. Also holds the peer watermarks file with its
-    /// payload, and the known members.
-    Corrupt(Box<CorruptLog>, (SlotFile, Vec<u8>), KnownMembers),
+    /// The log is corrupt, and other nodes may have the lost entries.
+    Corrupt(Box<Repairing>),
 }
 
 /// Starts a process on a disk, as the server does.
-pub(crate) fn start(
-    plan: &Plan,
-    member: &SimulatedNode,
-    node: usize,
-    bootstrap: &BootstrapRecord,
-    seed: u64,
-) -> Result<StartOutcome> {
+pub(crate) fn start(world: &World, node: usize, seed: u64) -> Result<StartOutcome> {
+    let World { plan, bootstrap, .. } = world;
+    let member = &world.members[node];
     let mut directory = Directory::open(member.disk.boot(), &member.name)?;
     let watermarks = match directory.founding() {
         Some(_) => directory.take_marks(),
@@ -361,22 +353,22 @@ pub(crate) fn start(
         OpenOutcome::Opened(opened) => *opened,
         // Peers refuse to help a node on a stale disk, so it would wait for them forever.
         OpenOutcome::Damaged(corrupt) if member.corruption.stale => corrupt.quarantine()?,
-        OpenOutcome::Damaged(corrupt) => return Ok(StartOutcome::Corrupt(corrupt, watermarks, known_members)),
+        OpenOutcome::Damaged(corrupt) => {
+            return Ok(StartOutcome::Corrupt(Box::new(Repairing::new(seed, corrupt, watermarks, known_members))));
+        }
     };
-    assemble(plan, member, node, bootstrap, seed, opened, watermarks)
-        .map(|begun| StartOutcome::Running(Box::new(begun)))
+    assemble(world, node, seed, opened, watermarks).map(|begun| StartOutcome::Running(Box::new(begun)))
 }
 
 /// Assembles a process around its opened log.
 pub(crate) fn assemble(
-    plan: &Plan,
-    member: &SimulatedNode,
+    World { plan, members, bootstrap, .. }: &World,
     node: usize,
-    bootstrap: &BootstrapRecord,
     seed: u64,
     opened: OpenedStorage,
     (watermarks, payload): (SlotFile, Vec<u8>),
 ) -> Result<(NodeProcess, RecoveredState)> {
+    let member = &members[node];
     let Workers { writer, preparer, hinter, merger, scrubber } = opened.workers;
     assert_eq!(opened.admission.number, number_of(node), "{} starts at the position of another member", member.name);
     let (hard_state, floor, seen) = (opened.hard_state, opened.floor, opened.seen);
@@ -477,7 +469,14 @@ pub(crate) fn assemble(
     Ok((process, RecoveredState { hard_state, base, terms, floor }))
 }
 
+type Admitted = std::result::Result<(), IdentityError>;
+
 impl NodeProcess {
+    /// Judges the hello of a peer that has dialed this node.
+    pub(crate) fn admit(&self, bootstrap: &BootstrapRecord, peer: usize, hello: &Hello) -> Result<Admitted> {
+        self.watermarks.admit(this_node(&self.name, bootstrap), Some(number_of(peer)), hello, &self.position)
+    }
+
     /// Returns the hello with which this node opens a new link.
     pub(crate) fn hello(&mut self, bootstrap: &BootstrapRecord, link: LinkClass) -> Hello {
         let position = self.position.latest();

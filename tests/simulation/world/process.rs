@@ -5,14 +5,15 @@
 use crate::simulation::world::follower_reads::ReadStep;
 use std::sync::Arc;
 
-use apexkv::error::Error;
+use apexkv::error::{Error, Result};
 use apexkv::executor::fixture::time;
-use apexkv::raft::{EntryId, HardState};
+use apexkv::raft::EntryId;
 use apexkv::replica::actions::Actions;
 use apexkv::replica::event::{Event, ReplicaMessage};
 use apexkv::replica::time::LeaderTimeSample;
 use apexkv::storage::disk::simulated::CrashPolicy;
 use apexkv::storage::log::jobs::{Completion, Job};
+use apexkv::storage::log::writer::LogWriter;
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
@@ -46,11 +47,9 @@ impl World {
             return self.start_wiped(node);
         }
         let seed = self.random.number();
-        match start(&self.plan, &self.members[node], node, &self.bootstrap, seed) {
+        match start(self, node, seed) {
             Ok(StartOutcome::Running(begun)) => self.has_started(node, begun.0, begun.1),
-            Ok(StartOutcome::Corrupt(corrupt, watermarks, known_members)) => {
-                self.begin_repair(node, corrupt, watermarks, known_members, (seed, 0))
-            }
+            Ok(StartOutcome::Corrupt(start)) => self.begin_repair(node, start),
             Err(error) => self.not_started(node, &error),
         }
     }
@@ -120,28 +119,39 @@ impl World {
         }
     }
 
-    /// Kills a node's process. It restarts after `down`, or stays down if that is `None`.
+    /// Kills a node's process, even during a repair. The node restarts after `down`, or stays down if that is `None`.
     pub(crate) fn die(&mut self, node: usize, death: Death, down: Option<Time>) {
-        if self.end_repair(node, death, down) || self.members[node].process.is_none() {
+        let is_running = self.members[node].process.is_some();
+        if is_running {
+            self.counts.partial_power_cuts += u64::from(death != Death::Kill && self.is_partial(node));
+            self.interrupt_disk_work(node);
+        } else if self.members[node].repairing.is_none() {
             return;
         }
-        self.counts.partial_power_cuts += u64::from(death != Death::Kill && self.is_partial(node));
-        self.interrupt_disk_work(node);
         self.failing.remove(&node);
         self.members[node].disk.clear_faults();
         // Detach the disk before the process is dropped, because a dying process cleans nothing up.
         self.end_disk(node, death);
         self.members[node].process = None;
-        self.oracle.exited(node);
-        self.hang_up_all(node);
-        self.end_transfers_of(node);
-        self.close_links_of(node, death);
+        self.members[node].repairing = None;
+        if is_running {
+            self.oracle.exited(node);
+            self.hang_up_all(node);
+            self.end_transfers_of(node);
+            self.close_links_of(node, death);
+            self.trace.note(&[5, node as u64]);
+        }
         self.members[node].powered = death == Death::Kill;
         self.members[node].paused_until = 0;
-        self.trace.note(&[5, node as u64]);
         if let Some(down) = down {
             self.schedule(self.now + down, SimEvent::Start(node));
         }
+    }
+
+    /// Kills a node's process, and takes the node out of service.
+    pub(crate) fn retire(&mut self, node: usize) {
+        self.die(node, Death::Kill, None);
+        self.members[node].gone = true;
     }
 
     pub(crate) fn end_disk(&mut self, node: usize, death: Death) {
@@ -171,59 +181,63 @@ impl World {
         let merged = 1 + self.random.below(25);
         let received = 1 + self.random.below(8);
         let member = &mut self.members[node];
-        let Some(process) = &mut member.process else { return };
-        if partly && let Some(WriterJob::Before(job)) = process.running.take() {
+        let Some(process) = member.process.as_mut().filter(|_| partly) else { return };
+        let disk = &member.disk;
+        let cut_power_at = |operation| {
+            disk.clear_faults();
+            disk.power_off_at(operation);
+        };
+        if let Some(WriterJob::Before(job)) = process.running.take() {
             self.counts.jobs_interrupted += 1;
-            member.disk.clear_faults();
             // A marker takes two more writes and a sync.
             let has_marker = matches!(&job, Job::Batch(batch) if batch.has_marker());
             self.counts.marked_batches_interrupted += u64::from(has_marker);
-            member.disk.power_off_at(if has_marker { operations + prepared % 3 } else { operations });
-            let effect = DiskEffect::of(&job);
-            if process.writer.run(job).is_ok() && member.rolled_back.is_none() {
-                effect.report(node, &mut self.oracle);
-            }
+            cut_power_at(if has_marker { operations + prepared % 3 } else { operations });
+            let oracle = member.rolled_back.is_none().then_some(&mut self.oracle);
+            let _ = run_observed(node, &mut process.writer, job, oracle);
         }
-        let member = &mut self.members[node];
-        let Some(process) = &mut member.process else { return };
-        if partly
-            && !member.disk.is_off()
+        if !disk.is_off()
             && let Some(bytes) = process.preparing.take()
         {
-            member.disk.clear_faults();
-            member.disk.power_off_at(prepared);
+            cut_power_at(prepared);
             let _ = process.preparer.prepare(bytes);
         }
-        if partly
-            && !member.disk.is_off()
+        if !disk.is_off()
             && let Some(job) = process.hinting.take()
         {
-            member.disk.clear_faults();
-            member.disk.power_off_at(hinted);
+            cut_power_at(hinted);
             let _ = process.hinter.make(&job);
         }
-        if partly
-            && !member.disk.is_off()
+        if !disk.is_off()
             && let (Some(merger), Some(job)) = (&process.merger, process.merger_jobs.pop_front())
         {
-            member.disk.clear_faults();
-            member.disk.power_off_at(merged);
+            cut_power_at(merged);
             match job {
                 MergerJob::Merge(job) => drop(merger.merge(&job, &mut |_| {})),
                 MergerJob::Discard(files) => drop(merger.discard(files)),
             }
         }
-        if partly
-            && !member.disk.is_off()
+        if !disk.is_off()
             && let Some(arriving) = process.arriving.take()
         {
-            member.disk.clear_faults();
-            member.disk.power_off_at(received);
+            cut_power_at(received);
             drop(arriving.writer.finish(process.replica.membership_entry().clone()));
         }
     }
 
     // ---- the Raft thread ----
+
+    /// Sends an event to a node's Raft thread, unless the node is down.
+    pub(crate) fn post(&mut self, node: usize, event: Event<u64>) {
+        let Some(process) = &self.members[node].process else { return };
+        process.inbox.push(event);
+        self.wake_soon(node);
+    }
+
+    /// Tells the Raft thread of a running node that its ReadIndex queue has work.
+    pub(crate) fn post_reads(&mut self, node: usize) {
+        self.post(node, Event::Reads(self.members[node].running().read_queue.clone()));
+    }
 
     /// Wakes a node's Raft thread after a short delay, because its inbox has an event.
     pub(crate) fn wake_soon(&mut self, node: usize) {
@@ -251,23 +265,19 @@ impl World {
     /// Runs the work of a Raft thread between two waits.
     pub(crate) fn round(&mut self, node: usize) {
         let clock = self.lease_clock(node);
-        if let Some(process) = &mut self.members[node].process {
-            // This clock keeps running across restarts.
-            process.replica.set_clock(self.now / MILLISECOND);
-            // Read leases must cope with the speed of the node's own clock.
-            process.replica.set_lease_clock(clock);
-        }
+        let process = self.members[node].running_mut();
+        // This clock keeps running across restarts.
+        process.replica.set_clock(self.now / MILLISECOND);
+        // Read leases must cope with the speed of the node's own clock.
+        process.replica.set_lease_clock(clock);
         for _ in 0..EVENTS_PER_ROUND {
-            let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else {
-                break;
-            };
+            let Some(event) = self.members[node].running().inbox.take() else { break };
             self.feed(node, event);
         }
         self.pass_time(node);
         self.publish_archived(node);
         self.compact_history(node);
-        let Some(process) = &mut self.members[node].process else { return };
-        let actions = process.replica.flush();
+        let actions = self.members[node].running_mut().replica.flush();
         self.counts.events += 1;
         self.note_proposals(node);
         self.publish(node);
@@ -296,10 +306,9 @@ impl World {
         // This comes after the observations, because the end of a drain may stage a clock record that only the next
         // flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
-        let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
-        if let Some(process) = &mut self.members[node].process {
-            process.planned_wait = if more { 0 } else { deadline };
-        }
+        let process = self.members[node].running_mut();
+        let deadline = process.replica.ms_to_deadline();
+        process.planned_wait = if more { 0 } else { deadline };
         self.carry_out(node, actions);
         self.note_full_sender(node);
         self.stop_if_asked(node);
@@ -425,9 +434,8 @@ impl World {
         let intact = self.members[node].rolled_back.is_none();
         let Some(process) = &mut self.members[node].process else { return };
         let (incarnation, lease_messages) = (process.incarnation, process.replica.take_read_lease_messages());
-        for installation in
-            jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None })
-        {
+        for job in &jobs {
+            let Job::Install(installation) = job else { continue };
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
         }
@@ -508,7 +516,13 @@ impl World {
         time + if self.now < member.slow_until { member.slow_extra } else { 0 }
     }
 
-    pub(crate) fn begin_job(&mut self, node: usize) {
+    /// Queues a job for the log writer of a running node.
+    pub(crate) fn queue_job(&mut self, node: usize, job: Job) {
+        self.members[node].running_mut().jobs.push_back(job);
+        self.begin_job(node);
+    }
+
+    fn begin_job(&mut self, node: usize) {
         let early = self.random.per_mille(250);
         let time = self.disk_time(node, self.plan.sync);
         let Some(process) = &mut self.members[node].process else { return };
@@ -525,20 +539,13 @@ impl World {
 
     /// Runs the log writer's current job on the disk.
     fn run_job(&mut self, node: usize) {
-        let Some(process) = &mut self.members[node].process else { return };
+        let oracle = self.members[node].rolled_back.is_none().then_some(&mut self.oracle);
+        let process = self.members[node].running_mut();
         match process.running.take() {
-            Some(WriterJob::Before(job)) => {
-                let effect = DiskEffect::of(&job);
-                match process.writer.run(job) {
-                    Ok(completion) => {
-                        process.running = Some(WriterJob::Done(completion));
-                        if self.members[node].rolled_back.is_none() {
-                            effect.report(node, &mut self.oracle);
-                        }
-                    }
-                    Err(error) => self.fatal(node, &error),
-                }
-            }
+            Some(WriterJob::Before(job)) => match run_observed(node, &mut process.writer, job, oracle) {
+                Ok(completion) => process.running = Some(WriterJob::Done(completion)),
+                Err(error) => self.fatal(node, &error),
+            },
             other => process.running = other,
         }
     }
@@ -591,39 +598,28 @@ fn is_shortage(error: &Error) -> bool {
     matches!(error, Error::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull)
 }
 
-/// What a job changes on the disk, for the oracle.
-enum DiskEffect {
-    HardState(HardState),
-    Entries(Vec<EntryId>),
-    Replaced(EntryId),
-    Nothing,
-}
-
-impl DiskEffect {
-    fn of(job: &Job) -> DiskEffect {
-        match job {
-            Job::HardState { state, .. } => DiskEffect::HardState(*state),
-            Job::Batch(batch) => DiskEffect::Entries(batch.entries()),
-            Job::Install(installation) => DiskEffect::Replaced(installation.last),
-            Job::Seal(_)
-            | Job::List(_)
-            | Job::Hint(_)
-            | Job::Retire(_)
-            | Job::Merge(_)
-            | Job::Forget(_)
-            | Job::LowerFloor(_)
-            | Job::Heal
-            | Job::Stop
-            | Job::Distrust => DiskEffect::Nothing,
+/// Runs a job. If it succeeds, the oracle learns what has changed on the disk.
+fn run_observed(node: usize, writer: &mut LogWriter, job: Job, oracle: Option<&mut Oracle>) -> Result<Completion> {
+    let Some(oracle) = oracle else { return writer.run(job) };
+    match &job {
+        &Job::HardState { state, .. } => writer.run(job).inspect(|_| oracle.stored(node, state)),
+        Job::Batch(batch) => {
+            let entries = batch.entries();
+            writer.run(job).inspect(|_| oracle.written(node, &entries))
         }
-    }
-
-    fn report(&self, node: usize, oracle: &mut Oracle) {
-        match self {
-            DiskEffect::HardState(state) => oracle.stored(node, *state),
-            DiskEffect::Entries(entries) => oracle.written(node, entries),
-            DiskEffect::Replaced(last) => oracle.replaced(node, *last),
-            DiskEffect::Nothing => {}
+        Job::Install(installation) => {
+            let last = installation.last;
+            writer.run(job).inspect(|_| oracle.replaced(node, last))
         }
+        Job::Seal(_)
+        | Job::List(_)
+        | Job::Hint(_)
+        | Job::Retire(_)
+        | Job::Merge(_)
+        | Job::Forget(_)
+        | Job::LowerFloor(_)
+        | Job::Heal
+        | Job::Stop
+        | Job::Distrust => writer.run(job),
     }
 }

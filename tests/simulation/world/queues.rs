@@ -1,8 +1,6 @@
 //! A client of two lists. It does not wait for replies, so its commands share entries. The lists cross the inline
 //! limit, and lose their heads to DEL, RENAME and COPY.
 
-use apexkv::commands;
-use apexkv::keyspace::args::Args;
 use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::keyspace::txn::Stop;
@@ -11,30 +9,20 @@ use apexkv::service::replies::reply::Reply;
 
 use crate::simulation::oracles::queues::{DATABASE, JOURNAL, LISTS, ListCommand};
 use crate::simulation::world::operations::writer_of;
-use crate::simulation::world::requests::{Message, Recipient};
+use crate::simulation::world::requests::{Message, Recipient, args_in, call_in};
 use crate::simulation::world::{SimEvent, World};
 
 /// `JOURNALED number command…` runs the command, and appends the number to the journal. An error of the command becomes
 /// nil.
 static JOURNALED: Command = Command::new("journaled", -3, KeySpec::None, WRITE, |txn, args| {
-    let inner = call(&args.from(2).collect::<Vec<_>>());
+    let inner = call_in(DATABASE, &args.from(2).collect::<Vec<_>>());
     let reply = match inner.run(txn) {
         Err(Stop::Error(Fault { kind: FaultKind::Invalid, .. })) => Reply::Nil,
         reply => txn.detach(reply?)?,
     };
-    call(&[b"APPEND", JOURNAL, &args[1]]).run(txn)?;
+    call_in(DATABASE, &[b"APPEND", JOURNAL, &args[1]]).run(txn)?;
     Ok(reply)
 });
-
-fn arguments(parts: &[&[u8]]) -> Args<'static> {
-    let mut args = Args::from_parts(parts);
-    args.database = DATABASE;
-    args
-}
-
-fn call(parts: &[&[u8]]) -> Call<'static> {
-    Call { command: commands::find(parts[0]).expect("the command exists"), args: arguments(parts) }
-}
 
 impl World {
     /// Sends a few commands.
@@ -46,8 +34,8 @@ impl World {
         for _ in 0..if self.quiet { 0 } else { self.random.between((1, 3)) } {
             let list = self.random.below(2) as usize;
             let (recipient, call) = match self.random.below(40) {
-                0 => (Recipient::Queue(None), call(&[b"DEL", LISTS[list]])),
-                1 => (Recipient::Queue(None), call(&[b"DEL", JOURNAL])),
+                0 => (Recipient::Queue(None), call_in(DATABASE, &[b"DEL", LISTS[list]])),
+                1 => (Recipient::Queue(None), call_in(DATABASE, &[b"DEL", JOURNAL])),
                 2 | 3 => self.list_command(list, ListCommand::Rename),
                 4 => self.list_command(list, ListCommand::Copy),
                 5..10 => self.list_command(list, ListCommand::Move),
@@ -69,10 +57,8 @@ impl World {
             ListCommand::Rename => &[b"RENAME", source, destination],
             ListCommand::Copy => &[b"COPY", source, destination, b"REPLACE"],
         };
-        (
-            Recipient::Queue(Some(number)),
-            Call { command: &JOURNALED, args: arguments(&[&[&b"JOURNALED"[..], &bytes], inner].concat()) },
-        )
+        let args = args_in(DATABASE, &[&[&b"JOURNALED"[..], &bytes], inner].concat());
+        (Recipient::Queue(Some(number)), Call { command: &JOURNALED, args })
     }
 
     /// Checks the reply to a command in the journal.

@@ -1,7 +1,7 @@
 //! Read leases as the server wires them, by each node's own clock, and the operator who turns them on and off.
 
 use apexkv::raft::NodeId;
-use apexkv::replica::event::{Event, Slot};
+use apexkv::replica::event::Slot;
 use apexkv::replica::outcome::{Outcome, Reply};
 use apexkv::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage};
 use apexkv::runtime::mailbox::bounded;
@@ -48,8 +48,7 @@ impl World {
     fn deliver_read_lease_input(&mut self, node: usize, input: ReadLeaseInput) {
         let Some(process) = &self.members[node].process else { return };
         process.read_queue.lease().deliver(input);
-        process.inbox.push(Event::Reads(process.read_queue.clone()));
-        self.wake_soon(node);
+        self.post_reads(node);
     }
 
     /// Makes the operator want this promise time, 0 for off.
@@ -79,10 +78,8 @@ impl World {
 /// setting.
 pub(crate) fn holds_due_read_lease(world: &World) -> bool {
     let is_exempt = |leader: usize| {
-        let replica = world.members[leader].process.as_ref().map(|process| &process.replica);
-        replica.is_some_and(|replica| {
-            replica.read_leases.promise_ms == 0 || replica.read_leases.given_up_term == replica.node().term()
-        })
+        let replica = &world.members[leader].running().replica;
+        replica.read_leases.promise_ms == 0 || replica.read_leases.given_up_term == replica.node().term()
     };
     world.members.iter().any(|member| member.is_corrupt())
         || world.leader().is_some_and(|leader| is_exempt(leader) || world.leased_term(leader).is_some())

@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 use apexkv::error::Error;
 use apexkv::raft::{EntryId, Message};
 use apexkv::replica::event::Event;
-use apexkv::storage::log::jobs::Job;
-use apexkv::storage::log::jobs::ScrubJob;
+use apexkv::storage::log::jobs::{Job, ScrubJob};
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{RecoveredState, SimulatedNode};
@@ -156,9 +155,6 @@ impl World {
     /// Records that the log has reached its vote floor.
     pub(crate) fn healed(&mut self, node: usize) {
         let member = &mut self.members[node];
-        if member.process.is_none() {
-            return;
-        }
         self.counts.heals += 1;
         let by_snapshot = std::mem::take(&mut member.filled_by_snapshot);
         self.counts.healed_by_snapshot += u64::from(by_snapshot);
@@ -193,8 +189,7 @@ impl World {
         let Some(job) = process.scrubbing.take() else { return };
         let corruption = process.scrubber.scrub(&job, &mut |_| {}).err();
         self.counts.scrubs += 1;
-        process.inbox.push(Event::Scrubbed);
-        self.wake_soon(node);
+        self.post(node, Event::Scrubbed);
         if let Some(error) = corruption {
             self.counts.scrub_finds += 1;
             self.report_corruption(node, &error);
@@ -204,19 +199,13 @@ impl World {
     /// Reports corruption to a running process, which continues until the other nodes can repair it.
     pub(crate) fn report_corruption(&mut self, node: usize, error: &Error) {
         assert!(self.members[node].is_corrupt(), "{node} finds corruption on an intact disk: {error}");
-        let Some(process) = &self.members[node].process else { return };
-        process.inbox.push(Event::Damaged(error.to_string()));
-        self.wake_soon(node);
+        self.post(node, Event::Damaged(error.to_string()));
         self.record_corruption(node);
     }
 
     fn record_corruption(&mut self, node: usize) {
-        let member = &mut self.members[node];
-        member.corruption.in_manifest = true;
-        if let Some(process) = &mut member.process {
-            process.jobs.push_back(Job::Distrust);
-        }
-        self.begin_job(node);
+        self.members[node].corruption.in_manifest = true;
+        self.queue_job(node, Job::Distrust);
     }
 
     /// Lets a process exit because of an error on one of its links. It first records any corruption, unless that takes

@@ -17,7 +17,7 @@ use apexkv::keyspace::command::{Call, flags};
 use apexkv::keyspace::session::SessionWrite;
 use apexkv::keyspace::txn::Txn;
 use apexkv::protocols::native::Native;
-use apexkv::replica::event::{ClientBatch, Event, Request, Slot};
+use apexkv::replica::event::{ClientBatch, Event, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
 use apexkv::runtime::deadline::Deadline;
@@ -136,6 +136,17 @@ impl Frontend {
     }
 }
 
+/// Returns the call of a Redis command in a database.
+pub(super) fn call_in(database: u8, parts: &[&[u8]]) -> Call<'static> {
+    Call { command: commands::find(parts[0]).expect("the command exists"), args: args_in(database, parts) }
+}
+
+pub(super) fn args_in(database: u8, parts: &[&[u8]]) -> Args<'static> {
+    let mut args = Args::from_parts(parts);
+    args.database = database;
+    args
+}
+
 /// Returns the error reply for an outcome that is a failure.
 pub(crate) fn failure(outcome: &Outcome, writes: bool) -> Reply<'static> {
     fault(outcome, writes, &NoCluster).into()
@@ -166,9 +177,7 @@ impl World {
             Message::Blocking(_) => None,
             Message::Call(call) => (level >= 2).then_some(call),
             Message::Native(frame) => self.frontend.decode(&process.shared, &frame, level),
-            Message::Redis(parts) => {
-                commands::find(parts[0]).map(|command| Call { command, args: Args::from_parts(&parts) })
-            }
+            Message::Redis(parts) => Some(call_in(0, &parts)),
         };
         match call {
             None => self.reply(node, recipient, Fault::overload("the feature level is too low").into()),
@@ -223,18 +232,8 @@ impl World {
         };
         let Some(process) = &mut self.members[node].process else { return };
         process.coordination.pending.insert(slot, (recipient, pending));
-        let (requests, barrier) = if writes { (vec![Request::Write { slot }], None) } else { (Vec::new(), Some(slot)) };
-        let batch = ClientBatch {
-            client: DIRECT,
-            requests,
-            records,
-            barrier,
-            deadline_ms: TIMEOUT_MS,
-            timed,
-            rights: Permissions::Root,
-        };
-        process.inbox.push(Event::Client(batch));
-        self.wake_soon(node);
+        let batch = ClientBatch::writes(DIRECT, writes.then_some(slot), records, TIMEOUT_MS, Permissions::Root);
+        self.post(node, Event::Client(ClientBatch { barrier: (!writes).then_some(slot), timed, ..batch }));
     }
 
     /// Returns the slot for a request, or `None` if admission control refuses it.

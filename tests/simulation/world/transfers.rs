@@ -179,7 +179,6 @@ impl World {
 
     fn dial_transfer(&mut self, number: usize) {
         let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
-        let bootstrap = self.bootstrap.clone();
         if !self.introduce(from, to) {
             return self.break_transfer(number);
         }
@@ -187,18 +186,15 @@ impl World {
         if process.position.latest().term != term {
             return self.end_transfer(number);
         }
-        let hello = process.hello(&bootstrap, LinkClass::Bulk);
-        let own = process.name.clone();
+        let hello = process.hello(&self.bootstrap, LinkClass::Bulk);
         let mark = process.watermarks.of(Some(number_of(to)), &process.position);
         if self.blocked_until(from, to) > self.now || self.lacks_evidence(from, to) {
             return self.break_transfer(number);
         }
         let Some(receiver) = &mut self.members[to].process else { return self.break_transfer(number) };
         self.transfers[number].receiver_incarnation = receiver.incarnation;
-        let welcome = receiver.hello(&bootstrap, LinkClass::Bulk);
-        let name = receiver.name.clone();
-        match receiver.watermarks.admit(this_node(&name, &bootstrap), Some(number_of(from)), &hello, &receiver.position)
-        {
+        let welcome = receiver.hello(&self.bootstrap, LinkClass::Bulk);
+        match receiver.admit(&self.bootstrap, from, &hello) {
             Ok(Ok(())) => self.check_accepted_peer(to, from),
             Ok(Err(refusal)) => return self.refuse_transfer(number, from, &refusal),
             Err(error) => {
@@ -206,7 +202,7 @@ impl World {
                 return self.break_transfer(number);
             }
         }
-        if let Err(refusal) = judge(this_node(&own, &bootstrap), mark.as_ref(), &welcome) {
+        if let Err(refusal) = judge(this_node(&self.members[from].name, &self.bootstrap), mark.as_ref(), &welcome) {
             return self.refuse_transfer(number, to, &refusal);
         }
         self.check_accepted_peer(from, to);
@@ -412,13 +408,11 @@ mod tests {
     use apexkv::replica::start::Limits;
 
     use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, SECOND};
-    use crate::simulation::runs::run;
+    use crate::simulation::runs::run_or_panic;
 
     /// Returns a plan of three nodes with many writes and short logs. The second node is down for a while.
     fn plan() -> Plan {
-        let plan =
-            (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
-        let plan = plan.expect("every third seed is like this");
+        let plan = Plan::of_three_nodes();
         let limits = Limits { retain_log_bytes: 0, merge_look_ms: 10, ..plan.limits.clone() };
         let away = Fault::Die { node: 1, death: Death::Kill, down: 3 * SECOND };
         let (segment_bytes, value_bytes, think) = (3 * 4096, (100, 400), (100, 2 * MILLISECOND));
@@ -449,7 +443,7 @@ mod tests {
 
     #[test]
     fn a_node_that_was_away_for_longer_than_the_log_is_kept_gets_a_snapshot() {
-        let report = run(&plan()).unwrap_or_else(|failure| panic!("at {} µs: {}", failure.now, failure.message));
+        let report = run_or_panic(&plan());
         let counts = &report.counts;
         assert!(counts.installations > 0 && counts.retirements > 0 && counts.merges > 0, "{report:?}");
     }
@@ -458,7 +452,7 @@ mod tests {
     fn an_uncompacted_log_never_needs_a_snapshot() {
         let mut plan = plan();
         plan.limits.retain_log_bytes = u64::MAX;
-        let report = run(&plan).unwrap_or_else(|failure| panic!("at {} µs: {}", failure.now, failure.message));
+        let report = run_or_panic(&plan);
         let counts = &report.counts;
         assert_eq!((counts.installations, counts.retirements, counts.snapshots_begun), (0, 0, 0), "{report:?}");
     }

@@ -1,7 +1,6 @@
 //! The operator who restarts nodes with a new release, and raises the feature level. An old release is the same code,
 //! except that it announces no level and never upgrades the cluster.
 
-use apexkv::replica::event::Event;
 use apexkv::runtime::mailbox::bounded;
 
 use crate::simulation::plan::{MILLISECOND, Time};
@@ -21,12 +20,10 @@ impl World {
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::Upgrade);
         let Some(leader) = self.leader() else { return };
         // An old release does not know the command.
-        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.has_new_release) else {
-            return;
-        };
-        process.read_queue.request_upgrade(bounded(1).0);
-        process.inbox.push(Event::Reads(process.read_queue.clone()));
-        self.wake_soon(leader);
+        if self.members[leader].running().has_new_release {
+            self.members[leader].running().read_queue.request_upgrade(bounded(1).0);
+            self.post_reads(leader);
+        }
     }
 }
 

@@ -1,8 +1,6 @@
 //! The commands of pipelines as real calls, and the encoding of their replies.
 
-use apexkv::commands;
 use apexkv::dispatch::request::{Action, Request};
-use apexkv::keyspace::args::Args;
 use apexkv::keyspace::command::flags::WRITE;
 use apexkv::keyspace::command::{Call, Command, KeySpec};
 use apexkv::keyspace::txn::{Stop, Txn};
@@ -15,6 +13,7 @@ use crate::simulation::oracles::pipelines::{DATABASE, OwnKeys, PipelineCommand, 
 use crate::simulation::plan::MILLISECOND;
 use crate::simulation::random::Random;
 use crate::simulation::world::executors::{EARLY_ENDS, WORKED};
+use crate::simulation::world::requests::call_in;
 
 pub(crate) const FORMAT: ReplyFormat = ReplyFormat::new(encode, 0);
 const SHARED: &[u8] = b"shared";
@@ -119,7 +118,5 @@ pub(super) fn request_of(command: PipelineCommand, keys: &OwnKeys, timeout_ms: u
 }
 
 fn call(parts: &[&[u8]]) -> Call<'static> {
-    let mut args = Args::from_parts(parts);
-    args.database = DATABASE;
-    Call { command: commands::find(parts[0]).expect("the command exists"), args }
+    call_in(DATABASE, parts)
 }

@@ -11,7 +11,7 @@ use apexkv::executor::numbered::{NumberedBatch, NumberedRequest};
 use apexkv::executor::solo::SoloJob;
 use apexkv::keyspace::command::flags::BLIND;
 use apexkv::protocols::etcd::put_procedure;
-use apexkv::replica::event::{self, ClientBatch, Event, Slot};
+use apexkv::replica::event::{ClientBatch, Event, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
 use apexkv::runtime::deadline::Deadline;
@@ -112,7 +112,8 @@ impl World {
             return self.execute_part(node, batch, start..end);
         }
         bind_term(&mut records, sent.term);
-        self.propose_records(node, PIPELINES, slots, records, timeout_ms(left));
+        let writes = ClientBatch::writes(PIPELINES, slots, records, timeout_ms(left), Permissions::Root);
+        self.post(node, Event::Client(writes));
     }
 
     fn execute_part(&mut self, node: usize, batch: usize, part: Range<usize>) {
@@ -148,20 +149,8 @@ impl World {
         process.shared.fences.lock().raise(id);
         process.coordination.last += 1;
         let slot = process.coordination.last;
-        self.propose_records(node, FENCES, slot..slot + 1, fence_record(id, term), FENCE_TIMEOUT_MS);
-    }
-
-    fn propose_records(&mut self, node: usize, client: u64, slots: Range<Slot>, records: Vec<u8>, deadline_ms: u32) {
-        self.members[node].running_mut().inbox.push(Event::Client(ClientBatch {
-            client,
-            requests: slots.map(|slot| event::Request::Write { slot }).collect(),
-            records,
-            barrier: None,
-            deadline_ms,
-            timed: 0,
-            rights: Permissions::Root,
-        }));
-        self.wake_soon(node);
+        let fence = ClientBatch::writes(FENCES, [slot], fence_record(id, term), FENCE_TIMEOUT_MS, Permissions::Root);
+        self.post(node, Event::Client(fence));
     }
 
     /// Handles the Raft thread's outcome for a direct write.
