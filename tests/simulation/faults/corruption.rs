@@ -200,7 +200,6 @@ impl World {
     /// Finds the peers that can detect that a node was rolled back. If there are none, the node stays down.
     pub(crate) fn look_for_witnesses(&mut self, node: usize) {
         self.counts.rolled_back += 1;
-
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
         let since = member.rolled_back.as_ref().map_or(process.incarnation, |rolled_back| rolled_back.since);

@@ -186,7 +186,6 @@ impl Oracle {
             ghost.sent_term
         );
         let terms = self.full_log(node, found.base, &found.terms);
-        let ghost = &self.nodes[node];
         let (kept, last) = (common_prefix(&terms, &ghost.terms), terms.len());
         let durable = self.promised(node);
         let covered = found.floor >= self.position(node, durable);
@@ -201,7 +200,6 @@ impl Oracle {
             ghost.floor,
             found.floor
         );
-        let quarantined = (kept < durable).then(|| ghost.terms[..durable as usize].to_vec());
         if let Some(vote) = self.votes.get(&(node, term)) {
             assert!(
                 found.hard_state.vote == Some(*vote),
@@ -209,27 +207,22 @@ impl Oracle {
                 found.hard_state
             );
         }
-        let (sent_term, floor) = (ghost.sent_term, found.floor);
-        let (on_disk, base) = (terms.clone(), found.base.index);
-        let acknowledged = self.nodes[node].acknowledged;
-        let hard_state = found.hard_state;
-        let was_quarantined = quarantined.is_some();
-        let mut all_quarantined = std::mem::take(&mut self.nodes[node].quarantined);
-        all_quarantined.extend(quarantined);
-        if floor.term == 0 {
-            all_quarantined.clear();
+        let was_quarantined = kept < durable;
+        let mut before = std::mem::take(&mut self.nodes[node]);
+        if was_quarantined {
+            before.quarantined.push(before.terms[..durable as usize].to_vec());
         }
-        let ghost = Ghost {
+        self.nodes[node] = Ghost {
             durable: last as u64,
-            on_disk,
-            base,
-            hard_state,
-            sent_term,
-            acknowledged,
-            floor,
+            on_disk: terms.clone(),
+            base: found.base.index,
+            hard_state: found.hard_state,
+            sent_term: before.sent_term,
+            acknowledged: before.acknowledged,
+            floor: found.floor,
+            quarantined: if found.floor.term == 0 { Vec::new() } else { before.quarantined },
             ..Ghost::default()
         };
-        self.nodes[node] = Ghost { quarantined: all_quarantined, ..ghost };
         for (position, entry) in terms.iter().enumerate() {
             self.append(node, position as u64 + 1, *entry);
         }
@@ -257,16 +250,9 @@ impl Oracle {
         if floor.term > 0 {
             return (floor < ghost.floor).then_some(ghost.floor);
         }
-        let entries = |log: &[u64]| {
-            let committed =
-                log.iter().zip(&self.committed).enumerate().filter(|(_, (term, committed))| term == committed);
-            let lost = committed
-                .filter(|(position, (term, _))| terms.get(*position) != Some(term))
-                .map(|(position, (term, _))| (position, *term))
-                .next();
-            lost.map(|(position, term)| EntryId { term, index: position as u64 + 1 })
-        };
-        ghost.quarantined.iter().find_map(|log| entries(log))
+        let holds = |log: &[u64], id: &EntryId| log.get(id.index as usize - 1) == Some(&id.term);
+        let committed = || (1..).zip(&self.committed).map(|(index, &term)| EntryId { term, index });
+        ghost.quarantined.iter().find_map(|log| committed().find(|id| holds(log, id) && !holds(terms, id)))
     }
 
     /// Returns the terms of all entries of a log that starts after `base`, including the compacted ones, which are
@@ -399,15 +385,13 @@ impl Oracle {
     }
 
     /// Records the content of new entries, including those that the leader created itself.
-    pub(crate) fn recorded(&mut self, mut records: &[u8]) {
-        while !records.is_empty() {
-            let (record, length) = record::view(records);
+    pub(crate) fn recorded(&mut self, records: &[u8]) {
+        for bytes in record::split(records) {
+            let (record, _) = record::view(bytes);
             if self.origin(record.id).is_none() {
                 self.create(record.id, None);
             }
-            let known = self.origin(record.id).map(|origin| &mut origin.record);
-            known.into_iter().for_each(|known| *known = Some(records[..length].to_vec()));
-            records = &records[length..];
+            self.origin(record.id).expect("the entry exists").record = Some(bytes.to_vec());
         }
     }
 

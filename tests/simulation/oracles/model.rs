@@ -107,14 +107,14 @@ impl Model {
 
     /// Returns the version of a key right after the entry at `index`.
     pub(crate) fn version_at(&self, key: &[u8], index: u64) -> u64 {
-        let Some(history) = self.versions.get(key) else { return 0 };
+        let history = self.history(key);
         let after = history.partition_point(|(from, _)| *from <= index);
         after.checked_sub(1).map_or(0, |position| history[position].1)
     }
 
     /// Returns the value and expiry time of a key at a version.
     pub(crate) fn value(&self, key: &[u8], version: u64) -> (&[u8], u64) {
-        let written = operations(&self.entries[version as usize - 1].record);
+        let written = operations(self.record(version));
         let change = written.iter().filter(|operation| operation.key() == key).find_map(Operation::change);
         let Some(Change::Stored { value, life: expires_at }) = change else {
             panic!("version {version} of {} has no value", key.escape_ascii())
@@ -122,8 +122,14 @@ impl Model {
         (value, expires_at)
     }
 
+    /// Returns the value of a key right after the entry at `index`, unless the key is absent.
+    pub(crate) fn value_at(&self, key: &[u8], index: u64) -> Option<&[u8]> {
+        let version = self.version_at(key, index);
+        (version > 0).then(|| self.value(key, version).0)
+    }
+
     fn typed_put(&self, key: &[u8], version: u64) -> Option<TypedPut<'_>> {
-        ops(&self.entries[version as usize - 1].record)
+        ops(self.record(version))
             .find_map(|op| if let Op::Typed(put) = op { (put.key == key).then_some(put) } else { None })
     }
 
@@ -156,11 +162,7 @@ impl Model {
         let page = store.scan_all(b"", usize::MAX, usize::MAX);
         let mut found = page.entries.iter();
         let (mut bytes, mut counts) = (Vec::new(), (0, 0));
-        for key in self.versions.keys() {
-            let version = self.version_at(key, applied);
-            if version == 0 {
-                continue;
-            }
+        for (key, version) in self.state(b"", applied) {
             let next = found.next().filter(|(found, located)| **found == key[..] && located.version == version);
             let Some((_, located)) = next else {
                 panic!("at {applied}, {node} has no version {version} of {}: {:?}", key.escape_ascii(), page.entries);

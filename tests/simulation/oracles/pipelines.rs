@@ -149,8 +149,7 @@ impl Oracle {
     pub(crate) fn check_own_keys(&self, keys: &OwnKeys) {
         let commit = self.commit();
         let key = database_key(DATABASE, &keys.number_key);
-        let version = self.model.version_at(&key, commit);
-        let number = (version > 0).then(|| self.model.value(&key, version).0.to_vec());
+        let number = self.model.value_at(&key, commit).map(<[u8]>::to_vec);
         assert!(number == keys.number.map(decimal), "at {commit}, the number is {number:?} instead of {keys:?}");
         let head = database_key(DATABASE, &keys.list_key);
         let list =

@@ -88,11 +88,7 @@ impl Oracle {
         {
             return;
         }
-        let read = |index: u64| {
-            Some(model.version_at(&journal, index))
-                .filter(|at| *at > 0)
-                .map_or(&[][..], |at| model.value(&journal, at).0)
-        };
+        let read = |index| model.value_at(&journal, index).unwrap_or_default();
         let added =
             if model.version_at(&journal, index) == index { &read(index)[read(index - 1).len()..] } else { &[] };
         added.chunks(8).for_each(|number| self.queues.replay(writer_of(number)));

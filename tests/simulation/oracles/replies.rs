@@ -115,10 +115,9 @@ impl Oracle {
 
     /// Records a read from a keys-only scan, which returns a version without its value.
     pub(crate) fn read_version(&mut self, read: usize) {
-        if let Some((_, Learned::Found { version, .. })) = self.operations[read].learned {
-            let writer = Some(writer_of(self.model.value(&key_bytes(self.operations[read].key), version).0));
-            self.operations[read].learned =
-                self.operations[read].learned.map(|(at, _)| (at, Learned::Found { version, writer }));
+        let operation = &mut self.operations[read];
+        if let Some((_, Learned::Found { version, writer })) = &mut operation.learned {
+            *writer = Some(writer_of(self.model.value(&key_bytes(operation.key), *version).0));
         }
     }
 }

@@ -49,10 +49,10 @@ impl Oracle {
             let sessions = model.changes(index).filter(|(key, _)| key.starts_with(SESSIONS));
             sessions.map(|(key, version)| writer_of(model.value(key, version).0)).collect()
         } else {
-            let (value, before) = (model.value(KEY, version).0, model.version_at(KEY, index - 1));
+            let value = model.value(KEY, version).0;
             let appends =
                 self.session_writes[writer_of(&value[value.len() - 8..]) as usize - 1].kind == WriteKind::Append;
-            let kept = if appends && before > 0 { model.value(KEY, before).0 } else { &[] };
+            let kept = if appends { model.value_at(KEY, index - 1).unwrap_or_default() } else { &[] };
             let added = value
                 .strip_prefix(kept)
                 .unwrap_or_else(|| panic!("entry {index} appends to {kept:?}, and stores {value:?}"));

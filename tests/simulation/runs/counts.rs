@@ -27,7 +27,6 @@ counts! {
     /// Inputs of all Raft cores: events, ticks and rounds.
     events: "core events",
     messages: "messages sent",
-    /// Messages that were lost silently.
     lost: "messages lost unnoticed",
     repeated: "messages repeated",
     /// Messages that the sender knows to be lost.
@@ -40,7 +39,6 @@ counts! {
     fatal: "exits on disk errors",
     full: "segments without space",
     hints: "hints made" COVERED,
-    /// Retirements of segments.
     retirements: "retirements" COVERED,
     merges: "merges" COVERED,
     /// Merges during which the Raft thread handled other events.
@@ -49,7 +47,6 @@ counts! {
     merge_rounds: "rounds while merging",
     /// Files that were removed because the manifest no longer lists them.
     discarded: "files discarded" COVERED,
-    /// Snapshot transfers that were started.
     snapshots_begun: "snapshots begun",
     /// Connections that broke during a snapshot transfer.
     snapshots_interrupted: "snapshots interrupted" COVERED,
@@ -61,14 +58,10 @@ counts! {
     snapshots_received: "snapshots received",
     /// Of these, snapshots that had arrived before.
     snapshots_repeated: "snapshots repeated" COVERED,
-    /// Snapshots that were installed.
     installations: "snapshots installed" COVERED,
     refusals: "peers refused",
-    /// Disks that were lost with their members.
     disks_lost: "members' disks lost",
-    /// Machines that became members.
     admitted: "machines admitted",
-    /// Disks that were mounted again.
     disks_back: "disks mounted again",
     /// Nodes that learned that they were removed.
     removed: "nodes removed",
@@ -84,19 +77,15 @@ counts! {
     without_witness: "of these without witness",
     /// Corruption faults that were skipped because too few nodes would have stayed intact.
     corruption_skipped: "corruption skipped",
-    /// Files that the scrubber has read.
     scrubs: "files scrubbed",
-    /// Corruptions that the scrubber has found.
     scrub_finds: "corruption found by scrub" COVERED,
     /// Processes that exited because a link hit corruption.
     link_corruptions: "corruption hit by links",
-    /// Logs that were quarantined.
     quarantines: "logs quarantined" COVERED,
     /// Of these, logs whose earlier quarantine had not ended.
     quarantines_again: "of these again",
     /// Quarantines for which the node had to guess its vote floor.
     floors_guessed: "of these of unknown end" COVERED,
-    /// Guessed floors that a leader corrected.
     floors_lowered: "floors lowered by leader" COVERED,
     /// Corruption faults on nodes whose log was quarantined.
     corrupted_in_quarantine: "corrupted in quarantine" COVERED,
@@ -113,7 +102,6 @@ counts! {
     /// Logs whose lost entries came from other nodes, or were not lost after all.
     repairs_done: "logs repaired" COVERED,
     entries_fetched: "lost entries fetched" COVERED,
-    /// Logs that were opened without their state.
     logs_opened: "logs without their state",
     /// Nodes that took part with their state although some values were corrupt.
     opened_corrupt: "states with corrupt values",
@@ -123,7 +111,6 @@ counts! {
     repairs_given_up: "log repairs given up",
     /// Healed majorities that depended on a corrupt node.
     corrupt_needed: "corrupt nodes needed",
-    /// Notes between nodes.
     notes: "notes about states" COVERED,
     /// Times that a majority had to serve reads from full disks.
     full_disks_served: "reads from full disks" COVERED,
@@ -149,7 +136,6 @@ counts! {
     appended: "appended to texts" COVERED,
     /// Key listings through the executor.
     lists: "lists of all keys" COVERED,
-    /// Values that expired.
     expired: "values expired" COVERED,
     /// Records that removed an expired key ahead of a request.
     expired_on_access: "expired on access" COVERED,
@@ -163,11 +149,9 @@ counts! {
     handovers: "drained handovers" COVERED,
     /// States of followers whose age was known.
     peeks: "ages of states" COVERED,
-    /// Clusters that raised their feature level.
     upgrades: "upgrades of the level",
     /// Of these, clusters that had committed commands before.
     upgrades_with_data: "of these with data" COVERED,
-    /// Segments that were started without fill.
     segments_without_fill: "segments without fill" COVERED,
     /// Deaths while a batch was written to such a segment.
     marked_batches_interrupted: "their batches interrupted" COVERED,

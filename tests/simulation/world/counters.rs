@@ -34,17 +34,13 @@ pub(crate) enum CounterCommand {
 
 /// The outcomes of the increments of a counter.
 #[derive(Clone, Copy, Debug, Default)]
-struct IncrementTally {
+pub(crate) struct IncrementTally {
     sent: u64,
     done: u64,
     without_effect: u64,
 }
 
-/// What the clients know about the counters and strings.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Counters {
-    tallies: [IncrementTally; KEYS as usize],
-}
+pub(crate) type Counters = [IncrementTally; KEYS as usize];
 
 fn counter(number: u64) -> [u8; 2] {
     [b'c', b'0' + number as u8]
@@ -60,15 +56,15 @@ impl World {
         let number = self.random.below(KEYS);
         let ttl = self.random.pick(&TTLS).to_string();
         let suffix = self.random.number().to_le_bytes();
-        let version = self.oracle.model.version_at(&text(number), self.oracle.commit());
-        let has_room = version == 0 || self.oracle.model.value(&text(number), version).0.len() < TEXT_MAX;
+        let has_room =
+            self.oracle.model.value_at(&text(number), self.oracle.commit()).map_or(0, <[u8]>::len) < TEXT_MAX;
         let (command, parts): (_, &[&[u8]]) = match self.random.below(5) {
             0 | 1 => (CounterCommand::Add(number), &[b"INCR", &counter(number)]),
             2 if has_room => (CounterCommand::Append(number, suffix), &[b"APPEND", &text(number), &suffix]),
             2 | 3 => (CounterCommand::Expire(number), &[b"PEXPIRE", &text(number), ttl.as_bytes()]),
             _ => (CounterCommand::List(self.oracle.high_water), &[b"KEYS", b"k*"]),
         };
-        self.counters.tallies[number as usize].sent += u64::from(matches!(command, CounterCommand::Add(_)));
+        self.counters[number as usize].sent += u64::from(matches!(command, CounterCommand::Add(_)));
         self.schedule_call(node, Recipient::Counter(command), call_in(0, parts));
     }
 
@@ -76,7 +72,7 @@ impl World {
         let model = &self.oracle.model;
         match (command, reply) {
             (CounterCommand::Add(number), Reply::Int(sum)) => {
-                let tally = &mut self.counters.tallies[number as usize];
+                let tally = &mut self.counters[number as usize];
                 tally.done += 1;
                 self.counts.additions += 1;
                 // Later increments in the same entry may have changed the value again.
@@ -94,7 +90,7 @@ impl World {
                 assert!(self.oracle.expiries.is_recorded(expires_at), "PEXPIRE has set {expires_at} in {version}");
             }
             (CounterCommand::Add(number), Reply::Error(fault)) if fault.kind != FaultKind::Unknown => {
-                self.counters.tallies[number as usize].without_effect += 1;
+                self.counters[number as usize].without_effect += 1;
             }
             (CounterCommand::List(floor), Reply::Array(told)) => {
                 self.counts.lists += 1;
@@ -112,9 +108,8 @@ impl World {
 
     /// Checks at the end that every acknowledged increment took effect, and none twice.
     pub(crate) fn check_counters(&self) {
-        for (number, tally) in (0..).zip(&self.counters.tallies) {
-            let version = self.oracle.model.version_at(&counter(number), self.oracle.commit());
-            let value = if version == 0 { 0 } else { number_in(self.oracle.model.value(&counter(number), version).0) };
+        for (number, tally) in (0..).zip(&self.counters) {
+            let value = self.oracle.model.value_at(&counter(number), self.oracle.commit()).map_or(0, number_in);
             assert!(
                 (tally.done..=tally.sent - tally.without_effect).contains(&value),
                 "counter {number} is {value} after {tally:?}"

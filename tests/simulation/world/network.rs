@@ -166,6 +166,10 @@ impl World {
 
     // ---- opening ----
 
+    pub(super) fn can_connect(&self, one: usize, other: usize) -> bool {
+        self.blocked_until(one, other) <= self.now && !self.lacks_evidence(one, other)
+    }
+
     /// Dials a link after a pause.
     pub(crate) fn dial_later(&mut self, from: usize, to: usize, class: LinkClass, pause: Time) {
         let at = self.now + pause;
@@ -187,16 +191,13 @@ impl World {
     }
 
     pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, dialing: u64) {
-        let receiver_incarnation = match &self.members[to].process {
-            _ if self.is_blocked(from, to) || self.is_blocked(to, from) || self.lacks_evidence(from, to) => None,
-            Some(process) => Some(process.incarnation),
-            None => None,
-        };
+        let is_reachable = self.can_connect(from, to);
+        let receiver_incarnation = self.members[to].process.as_ref().map(|process| process.incarnation);
         let process = self.members[from].running_mut();
         if process.links.get(&(to, class)).is_none_or(|link| link.dialing != dialing || link.connection.is_some()) {
             return;
         }
-        let Some(receiver_incarnation) = receiver_incarnation else {
+        let Some(receiver_incarnation) = receiver_incarnation.filter(|_| is_reachable) else {
             let timeout = if self.members[to].powered && !self.is_blocked(from, to) { 0 } else { 500 * MILLISECOND };
             return self.dial_again(from, to, class, timeout);
         };
@@ -213,7 +214,7 @@ impl World {
     fn can_continue(&mut self, handshake: &Handshake) -> bool {
         let Handshake { from, to, .. } = *handshake;
         let alive = self.alive(from, handshake.sender_incarnation) && self.alive(to, handshake.receiver_incarnation);
-        let open = alive && !self.is_blocked(from, to) && !self.is_blocked(to, from) && !self.lacks_evidence(from, to);
+        let open = alive && self.can_connect(from, to);
         if open && self.introduce(from, to) {
             return true;
         }
@@ -240,8 +241,7 @@ impl World {
         match self.members[to].running().admit(&self.bootstrap, handshake.from, &handshake.hello) {
             Ok(Ok(())) => {
                 self.check_accepted_peer(to, handshake.from);
-                let Some(process) = &mut self.members[to].process else { return };
-                handshake.welcome = Some(process.hello(&self.bootstrap, handshake.hello.link));
+                handshake.welcome = Some(self.members[to].running_mut().hello(&self.bootstrap, handshake.hello.link));
                 let at = self.now + self.latency(to, handshake.from) + self.random.below(2 * MILLISECOND);
                 self.schedule(at, SimEvent::Welcome(handshake));
             }
@@ -268,10 +268,9 @@ impl World {
             return self.refused(&handshake, 0);
         }
         self.check_accepted_peer(from, to);
-        let Some(process) = &mut self.members[from].process else { return };
         let class = handshake.hello.link;
         let number = self.network.connections.len();
-        let Some(link) = process.links.get_mut(&(to, class)) else { return };
+        let Some(link) = self.members[from].running_mut().links.get_mut(&(to, class)) else { return };
         if link.dialing != handshake.dialing || link.connection.is_some() {
             return;
         }
@@ -309,8 +308,7 @@ impl World {
             return;
         }
         let stream = Arc::new(Sever { connection: number, list: self.network.severed.clone() });
-        let Some(process) = &self.members[to].process else { return };
-        if !process.registry.open(number_of(from), hello, stream) {
+        if !self.members[to].running().registry.open(number_of(from), hello, stream) {
             return self.sender_ends(number);
         }
         self.network.connections[number].receiving = true;
@@ -436,7 +434,8 @@ impl World {
 
     /// Delivers the next packet of a connection, unless a partition holds it back.
     pub(crate) fn deliver(&mut self, number: usize) {
-        let PeerConnection { from, to, receiver_incarnation, receiving, .. } = self.network.connections[number];
+        let PeerConnection { from, to, class, age, sender_incarnation, receiver_incarnation, receiving, .. } =
+            self.network.connections[number];
         if self.is_blocked(from, to) {
             let at = self.network.blocked[from][to];
             return self.schedule(at, SimEvent::Deliver(number));
@@ -449,7 +448,6 @@ impl World {
             return;
         }
         self.network.connections[number].last_heard = self.now;
-        let sender_incarnation = self.network.connections[number].sender_incarnation;
         self.check_sender(from, sender_incarnation);
         let bytes = match packet {
             Packet::Bytes(bytes) => bytes,
@@ -467,7 +465,11 @@ impl World {
         }
         let (envelope, records) = match decode(frame) {
             LinkFrame::Message { envelope, records } => (envelope, records),
-            LinkFrame::Note(note) => return self.note_arrives(number, note),
+            LinkFrame::Note(note) => {
+                let registry = &self.members[to].running().registry;
+                registry.deliver(number_of(from), class, age, |inbox| inbox.note(number_of(from), note));
+                return self.wake_soon(to);
+            }
             LinkFrame::Keepalive | LinkFrame::Vitals(_) | LinkFrame::Members(_) => return,
         };
         self.trace.note(&[3, number as u64, envelope.term, records.len() as u64]);
@@ -488,13 +490,13 @@ impl World {
             connection.passed_on = self.now;
         }
         if self.members[to].paused_until <= self.now
-            && process.registry.deliver(number_of(from), connection.class, connection.age, |_| ())
+            && process.registry.deliver(number_of(from), class, age, |_| ())
             && let Some((heartbeats, replies)) = process.direct_rounds.on_message(&envelope)
         {
             return self.end_direct_round(to, heartbeats, replies);
         }
         let incoming = Incoming { envelope, records };
-        process.registry.deliver(number_of(from), connection.class, connection.age, |inbox| inbox.message(incoming));
+        process.registry.deliver(number_of(from), class, age, |inbox| inbox.message(incoming));
         self.wake_soon(to);
     }
 
@@ -510,13 +512,6 @@ impl World {
             self.members[node].process.iter_mut().for_each(|process| process.traffic.release(reply.client, reply.slot));
             self.answer(node, reply);
         }
-    }
-
-    fn note_arrives(&mut self, number: usize, note: ReplicaMessage) {
-        let PeerConnection { from, to, class, age, .. } = self.network.connections[number];
-        let process = self.members[to].running();
-        process.registry.deliver(number_of(from), class, age, |inbox| inbox.note(number_of(from), note));
-        self.wake_soon(to);
     }
 
     /// Delivers a message a second time, regardless of the state of its connection.

@@ -49,7 +49,7 @@ impl World {
         let seed = self.random.number();
         match start(self, node, seed) {
             Ok(StartOutcome::Running(begun)) => self.has_started(node, begun.0, begun.1),
-            Ok(StartOutcome::Corrupt(start)) => self.begin_repair(node, start),
+            Ok(StartOutcome::Corrupt(repairing)) => self.begin_repair(node, repairing),
             Err(error) => self.not_started(node, &error),
         }
     }

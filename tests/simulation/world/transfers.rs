@@ -5,7 +5,7 @@
 //! after the last chunk that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot
 //! may be offered again.
 
-use apexkv::peers::members::identity::{IdentityError, judge};
+use apexkv::peers::members::identity::judge;
 use apexkv::peers::wire::handshake::LinkClass;
 use apexkv::replica::actions::OutgoingSnapshot;
 use apexkv::runtime::mailbox::bounded;
@@ -131,7 +131,7 @@ impl World {
             return self.schedule(blocked, SimEvent::Transfer { number, connection, leg: step });
         }
         let breaks = matches!(step, TransferStep::Chunk(..)) && self.random.per_mille(self.plan.chunk_breaks);
-        if breaks || blocked > self.now || !self.alive(to, receiver_incarnation) || self.lacks_evidence(from, to) {
+        if breaks || !self.can_connect(from, to) || !self.alive(to, receiver_incarnation) {
             return self.break_transfer(number);
         }
         let busy = self.members[self.transfers[number].actor(&step)].hung_until;
@@ -170,10 +170,9 @@ impl World {
     /// space is free by then.
     pub(crate) fn note_full_sender(&mut self, node: usize) {
         if self.members[node].process.as_ref().is_some_and(|process| process.replica.preparing.is_disk_full()) {
-            self.transfers
-                .iter_mut()
-                .filter(|transfer| transfer.from == node)
-                .for_each(|transfer| transfer.sender_was_full = true);
+            for transfer in self.transfers.iter_mut().filter(|transfer| transfer.from == node) {
+                transfer.sender_was_full = true;
+            }
         }
     }
 
@@ -188,7 +187,7 @@ impl World {
         }
         let hello = process.hello(&self.bootstrap, LinkClass::Bulk);
         let mark = process.watermarks.of(Some(number_of(to)), &process.position);
-        if self.blocked_until(from, to) > self.now || self.lacks_evidence(from, to) {
+        if !self.can_connect(from, to) {
             return self.break_transfer(number);
         }
         let Some(receiver) = &mut self.members[to].process else { return self.break_transfer(number) };
@@ -196,23 +195,22 @@ impl World {
         let welcome = receiver.hello(&self.bootstrap, LinkClass::Bulk);
         match receiver.admit(&self.bootstrap, from, &hello) {
             Ok(Ok(())) => self.check_accepted_peer(to, from),
-            Ok(Err(refusal)) => return self.refuse_transfer(number, from, &refusal),
+            Ok(Err(refusal)) => {
+                self.note_refusal(from, &refusal);
+                return self.break_transfer(number);
+            }
             Err(error) => {
                 self.fatal_link(to, &error);
                 return self.break_transfer(number);
             }
         }
         if let Err(refusal) = judge(this_node(&self.members[from].name, &self.bootstrap), mark.as_ref(), &welcome) {
-            return self.refuse_transfer(number, to, &refusal);
+            self.note_refusal(to, &refusal);
+            return self.break_transfer(number);
         }
         self.check_accepted_peer(from, to);
         let pause = 3 * self.latency(from, to);
         self.step_later(number, pause, TransferStep::Begin);
-    }
-
-    fn refuse_transfer(&mut self, number: usize, refused: usize, refusal: &IdentityError) {
-        self.note_refusal(refused, refusal);
-        self.break_transfer(number);
     }
 
     /// Tells the receiver which snapshot is coming. It replies with its position.

@@ -271,8 +271,7 @@ impl World {
                 before @ (Phase::Opened | Phase::State(..) | Phase::Events),
             ) => {
                 if !(asked_for_state && matches!(before, Phase::Opened | Phase::State(..))) {
-                    let oldest =
-                        self.members[node].process.as_ref().map_or(0, |process| process.store.history().oldest());
+                    let oldest = self.members[node].running().store.history().oldest();
                     assert!(
                         oldest > watch.seen + 1,
                         "{watch:?} is resynchronized by {node}, whose history begins at {oldest}"
@@ -282,7 +281,7 @@ impl World {
                 (Vec::new(), is_last, items)
             }
             (Body::State { is_first: false, is_last, items }, Phase::State(at, pages)) if at == revision => {
-                let applied = self.members[node].process.as_ref().map_or(0, |process| process.store.applied());
+                let applied = self.members[node].running().store.applied();
                 self.counts.watch_pages_undone += u64::from(applied > revision);
                 (pages, is_last, items)
             }
