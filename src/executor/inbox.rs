@@ -26,14 +26,14 @@ use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// What the executor runs for a client.
+/// A client's command or transaction.
 #[derive(Debug)]
 pub(crate) enum ClientWork {
     Call(Call<'static>),
     Multi(Arc<Multi>),
 }
 
-/// What the commands that a client submits together have in common.
+/// The connection, user and term of commands that a client submits together.
 #[derive(Debug)]
 pub(crate) struct JobOrigin {
     pub(crate) replies: Arc<ReplyQueue>,
@@ -51,7 +51,7 @@ pub(crate) struct ClientJob {
     pub(crate) origin: Arc<JobOrigin>,
     pub(crate) slot: Slot,
     pub(crate) work: ClientWork,
-    /// If its entry must name it: its number, and the format of its reply.
+    /// The request number and reply format, if the job's entry must record the reply.
     pub(crate) numbered: Option<(NumberedRequest, ReplyFormat)>,
 }
 
@@ -104,7 +104,7 @@ impl ClientJob {
     }
 }
 
-/// What the executor thread runs.
+/// A job of either executor.
 #[derive(Debug)]
 pub(crate) enum ExecutorJob {
     Client(ClientJob),
@@ -203,7 +203,7 @@ impl Job for ExecutorJob {
     }
 }
 
-/// Sends a solo job to the executor, or finishes it if that has stopped.
+/// Sends a solo job to the executor. The job fails if the executor has stopped.
 pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Deadline) {
     static NEXT_CLIENT: AtomicU64 = AtomicU64::new(1);
     let client = NEXT_CLIENT.fetch_add(1, Relaxed);

@@ -18,13 +18,13 @@ pub(crate) trait Job {
     /// Runs the job once. `term` is the term in which this node serves, or 0.
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Self::Output, Stop>;
 
-    /// Returns the current permissions of its client. They may change while the job waits.
+    /// Returns the client's current permissions, which may change while the job waits.
     fn permissions(&self) -> Permissions;
 
-    /// Returns a key that the job will probably use. There is no point in running it while that key is busy.
+    /// Returns a key that the job will probably use. The job does not run while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
 
-    /// Whether it is a put of that key which may follow another one in the same batch.
+    /// Whether the job is a put that may follow another put of the same key in one batch.
     fn may_follow(&self) -> bool {
         false
     }
@@ -37,42 +37,42 @@ pub(crate) trait Job {
         false
     }
 
-    /// Returns false while its client has too many unsent replies.
+    /// Backpressure: returns false while the client has too many unsent replies.
     fn may_run(&self) -> bool {
         true
     }
 
-    /// Whether its client has closed the connection, and may have sent it again.
+    /// Whether the client has hung up, and may have resent the request.
     fn is_abandoned(&self) -> bool {
         false
     }
 
-    /// Whether SCRIPT KILL may be what aborts it.
+    /// Whether SCRIPT KILL can abort the job.
     fn may_be_killed(&self) -> bool {
         false
     }
 
-    /// Whether it waits for the fate of its entry when this node is deposed, instead of ending as UNKNOWN.
+    /// Whether the job waits for its entry's fate when this node is deposed, instead of ending as UNKNOWN.
     fn is_patient(&self) -> bool {
         false
     }
 
-    /// For a job of several entries: whether its client sends it to the next leader, although a part has taken effect.
+    /// Whether the client resends a job of several entries to the next leader, although a part has taken effect.
     fn may_restart(&self) -> bool {
         false
     }
 
-    /// Returns the id that its client's node has for the connection, or 0.
+    /// Returns the connection's id at the client's node, or 0.
     fn connection(&self) -> u64 {
         0
     }
 
-    /// Returns its number, if its entry must name it.
+    /// Returns the request number that the job's entry must record.
     fn numbered(&self) -> Option<&NumberedRequest> {
         None
     }
 
-    /// For a numbered job: appends what its entry records as the reply to its last run, and returns the status.
+    /// Appends the reply that a numbered job's entry records, and returns the reply's status.
     fn record(&self, _result: Result<&Self::Output, &Fault>, _out: &mut Vec<u8>) -> u8 {
         unreachable!("only a numbered job is recorded")
     }
@@ -84,14 +84,14 @@ pub(crate) struct ScheduledJob<J> {
     pub(crate) job: J,
     /// Each reply to an earlier command of the client counts as progress.
     pub(crate) deadline: Deadline,
-    /// Whether part of it has taken effect. Only for jobs that need several entries.
+    /// Whether a part of the job has taken effect. Only for jobs that need several entries.
     pub(crate) has_begun: bool,
     pub(super) retry: Retry,
-    /// Whether a long run of it has been aborted.
+    /// Whether a long run of the job has been aborted.
     pub(super) has_aborted: bool,
     /// How many runs have ended early because of torn reads.
     pub(super) torn_runs: u32,
-    /// Set if it must not run again, even if its group conflicts.
+    /// Set if the job must not run again, even after a conflict.
     pub(super) final_abort: Option<Box<FinalAbort>>,
 }
 
@@ -100,7 +100,7 @@ pub(crate) struct ScheduledJob<J> {
 pub(super) struct FinalAbort {
     pub(super) term: u64,
     pub(super) fault: Fault,
-    /// Set if SCRIPT KILL has caused it.
+    /// Set if SCRIPT KILL has caused the abort.
     pub(super) killers: Option<Killers>,
 }
 
@@ -128,7 +128,7 @@ pub(super) enum Retry {
     Together,
     /// In a batch of its own. Also for a transaction that lists keys.
     Alone,
-    /// Even the removal of its expired keys was refused, so it treats them as not yet expired.
+    /// Even the removal of expired keys was refused, so the job treats these keys as not yet expired.
     WithoutExpiry,
 }
 

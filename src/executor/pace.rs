@@ -1,4 +1,4 @@
-//! Reports the executor's long work, and decides when its next batch must wait because of it.
+//! Reports the executor's long work, and decides when the next batch must wait for earlier replies or a barrier.
 
 use crate::keyspace::cpu_budget::WALL_CLOCK_FACTOR;
 use crate::replica::event::Slot;
@@ -26,7 +26,7 @@ impl AwaitedGroups {
     }
 }
 
-/// What a batch has done.
+/// The duration and size of a finished batch.
 pub(super) struct BatchReport {
     pub(super) began: Instant,
     pub(super) is_long: bool,
@@ -38,7 +38,7 @@ pub(super) struct BatchReport {
 pub(super) struct Pace {
     executor: ExecutorKind,
     large: VecDeque<AwaitedGroups>,
-    /// The groups of a long batch. If another long one began now, their replies would wait for it.
+    /// The groups of a long batch. Their replies must not wait for the next long batch.
     long: Option<AwaitedGroups>,
     barrier_until: Option<Instant>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Pace {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum NextStep {
     Run,
-    /// It sends the replies that it has, and runs a batch in the next turn.
+    /// The executor sends the finished replies, and runs a batch in the next turn.
     ReplyFirst,
     Wait,
 }

@@ -1,4 +1,4 @@
-//! One run of a job: its result, what its entry records of it, and how the outcome of its group ends it.
+//! One run of a job: the result, the reply that the log records, and the outcome for the client.
 
 use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
-/// Runs a job once. A numbered one is returned to its node if it must not run, or must have no effect.
+/// Runs a job once. A numbered job that must not run, or must have no effect, goes back to the client's node.
 pub(super) fn run_job<J: Job>(
     ScheduledJob { job, final_abort, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
@@ -55,8 +55,8 @@ pub(super) fn run_job<J: Job>(
     result
 }
 
-/// Notes that a long run was aborted. It may have reached its limit only because it has read several states, and so
-/// gets one more attempt if its reads are not valid.
+/// Notes that a long run was aborted. Torn reads may have driven the run to its limit, so the job gets one retry if
+/// its read set is invalid.
 pub(super) fn note_long_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, term: u64) {
     if task.has_aborted && task.final_abort.is_none() {
         task.final_abort = Some(Box::new(FinalAbort { term, fault: fault.clone(), killers: None }));
@@ -67,15 +67,15 @@ pub(super) fn note_long_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, term
 /// A job that has run. Its result is valid if its group commits.
 pub(super) struct RanCommand<J: Job> {
     pub(super) client: u64,
-    /// `None` once its client was told that the deadline has passed.
+    /// `None` once the client was told that the deadline has passed.
     pub(super) task: Option<ScheduledJob<J>>,
     pub(super) result: Result<J::Output, Fault>,
     pub(super) effects: RunEffects,
     /// See [`Job::is_patient`].
     pub(super) is_patient: bool,
-    /// Whether the entry of its group records its reply.
+    /// Whether the group's entry records the command's reply.
     pub(super) is_recorded: bool,
-    /// Whether its result is that of SCRIPT KILL.
+    /// Whether the result is the error of SCRIPT KILL.
     is_killed: bool,
     /// Whether the run has ended early, so that its group must run again.
     pub(super) has_torn_reads: bool,
@@ -124,17 +124,17 @@ impl<J: Job> RanCommand<J> {
         }
     }
 
-    /// Whether it needs an entry even if it changes no key, because its node would otherwise resend it.
+    /// Whether the command needs an entry even without changes, because the client's node would otherwise resend.
     pub(super) fn needs_origin(&self) -> bool {
         self.is_recorded && (self.effects.are_visible() || self.is_killed)
     }
 
-    /// Whether it counts as executed if its entry commits, however late.
+    /// Whether the command counts as executed if its entry commits, however late.
     pub(super) fn is_decided_by_entry(&self) -> bool {
         self.effects.changes || self.needs_origin()
     }
 
-    /// Whether the feed must get its messages if its entry commits.
+    /// Whether the feed must get the command's messages if the entry commits.
     pub(super) fn owes_messages(&self) -> bool {
         self.is_decided_by_entry() && !self.effects.messages.is_empty()
     }

@@ -57,11 +57,11 @@ struct CommandGroup<J: Job> {
     /// In the order in which they take effect.
     commands: Vec<RanCommand<J>>,
     keys: Arc<[Key]>,
-    /// The ranges that its entry depends on.
+    /// The ranges that the group's entry depends on.
     ranges: Option<ReadRanges>,
-    /// Whether it has a log entry. If so, its keys are busy.
+    /// Whether the group has a log entry. If so, the group's keys are busy.
     has_entry: bool,
-    /// Whether it has the only command of its batch.
+    /// Whether the group's command is the only command of the batch.
     is_alone: bool,
     repetition: Repetition,
     term: u64,
@@ -91,9 +91,9 @@ impl Repetition {
 struct ClientQueue<J> {
     waiting: VecDeque<ScheduledJob<J>>,
     in_flight: bool,
-    /// How many times in a row its first commands have failed with a conflict.
+    /// How many times in a row the client's first commands have failed with a conflict.
     conflicts: u32,
-    /// The last key that its first command waited for, and how many keys it has waited for.
+    /// The last busy key that the first command has met, and the number of such keys.
     waits: Option<(Key, u32)>,
     /// When the client last got a reply.
     progress: Option<Instant>,
@@ -152,7 +152,7 @@ pub(crate) struct Scheduler<J: Job> {
     other: OtherExecutor,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
     abandoned: usize,
-    /// The messages of those that have committed since.
+    /// The messages of timed-out commands that have committed since.
     late_messages: Vec<LateMessages>,
     bytes: usize,
     last_slot: Slot,
@@ -348,7 +348,7 @@ impl<J: Job> Scheduler<J> {
             }
             let (result, effects) = match ran {
                 Ok(ran) => ran,
-                // It begins the next batch.
+                // The listing begins the next batch.
                 Err(_) if has_listed && !is_first => continue,
                 // If the client already has commands in a group, it continues when that group is answered.
                 Err(_) if group.is_some() => break,
@@ -620,7 +620,7 @@ impl<J: Job> Scheduler<J> {
                 continue;
             };
             if is_conflict {
-                // It runs again in the same way.
+                // The retry runs in the same way.
             } else if is_full && task.retry == Retry::Together && !group.is_alone {
                 task.retry = Retry::Alone;
             } else if is_full && task.retry != Retry::WithoutExpiry && !command.effects.changes {
@@ -680,7 +680,7 @@ impl<J: Job> Scheduler<J> {
         for (client, queue) in &mut self.queues {
             let progress = queue.progress;
             // Some libraries reconnect and resend after a second. Their copies must not pile up behind a long run or a
-            // stalled disk. What has begun, or waits only for the client's own entry, is not cut short.
+            // stalled disk. A command that has begun, or that waits for the client's own entry, keeps its timeout.
             let is_abandoned = queue.waiting.front().is_some_and(|task| {
                 let wait = if task.has_begun || queue.in_flight { None } else { self.hung_up_wait };
                 deadline_of(task, progress).after_hang_up(wait).has_passed(now, self.grace) && task.job.is_abandoned()
@@ -725,8 +725,8 @@ impl<J: Job> Scheduler<J> {
     }
 }
 
-/// Checks that all that a group has read belongs to one state. If so, returns an index up to which no entry has changed
-/// what it has listed or watched.
+/// Checks that a group's read set belongs to one state. If so, returns an index up to which no entry has changed the
+/// listed or watched keys.
 fn validate(footprint: &Footprint<'_>, listed: &Prefixes, node: &dyn BatchSource, start: BatchStart) -> Option<u64> {
     let listed_store = node.store().filter(|_| !listed.is_empty());
     let applied = listed_store.map_or(start.applied, |store| store.applied());
@@ -755,7 +755,7 @@ struct GroupDraft<'a, J: Job> {
     footprint: Footprint<'a>,
 }
 
-/// Sorts the commands of a batch, and all that they have used, into their groups. The key of a group is its root cell.
+/// Sorts the commands and cells of a batch into their groups. The key of a group is its root cell.
 fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) -> BTreeMap<usize, GroupDraft<'_, J>> {
     let mut groups = BTreeMap::new();
     for (mut command, permissions) in ran {

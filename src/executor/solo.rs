@@ -1,4 +1,4 @@
-//! Solo jobs. One belongs to no pipeline, so it is ordered with no other job, and it shares its entry with none.
+//! A solo job belongs to no pipeline, so it is not ordered with other jobs. Each solo job has an entry of its own.
 //! Entries of one batch still share a commit.
 
 use crate::executor::numbered::{NumberedBatch, NumberedRequest};
@@ -22,7 +22,7 @@ pub(crate) trait SoloProcedure: Send + Sync {
     /// See [`Job::may_follow`](crate::executor::job::Job::may_follow).
     fn may_follow(&self) -> bool;
 
-    /// Appends what another node needs to answer the last run from its entry.
+    /// Appends the record from which another node can build the reply to the last run.
     fn record(&self, out: &mut Vec<u8>);
 
     /// Takes the outcome: the index of the entry, or 0 if the last run proposed none and was confirmed. It must not

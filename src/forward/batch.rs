@@ -42,7 +42,7 @@ const COLLECTED_BYTES: usize = 4 << 20;
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
 pub(crate) type EncodeRequest<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
 
-/// What a client's next batch needs to know about its earlier ones.
+/// The state that a client keeps from one batch to the next.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct BatchHistory {
     /// Requests of the last batch were returned unexecuted, perhaps because the leader lacks a script.
@@ -53,7 +53,7 @@ pub(crate) struct BatchHistory {
     requests_max: Option<usize>,
     /// The last batch was congested or withdrawn, or this node had no memory to send the batch.
     pub(crate) is_congested: bool,
-    /// The moving average of its batches' latency.
+    /// The moving average of the latency of the client's batches.
     pub(crate) latency: Duration,
 }
 
@@ -64,11 +64,11 @@ pub(crate) struct ForwardedBatch {
     replies: Arc<BatchReplies>,
     timeout_ms: u32,
     sent: Instant,
-    /// If it has a PUBLISH: the path of messages before it was sent.
+    /// If the batch has a PUBLISH: the path of messages before the batch was sent.
     message_path: Option<MessagePath>,
-    /// The size of its payload.
+    /// The size of the encoded requests.
     pub(crate) bytes: usize,
-    /// Whether a healthy leader may return a part of it, because no entry records an earlier reply.
+    /// Whether a healthy leader may return a part of the batch, because no entry records an earlier reply.
     pub(crate) may_be_cut: bool,
 }
 
@@ -147,18 +147,18 @@ impl ForwardedBatch {
         })
     }
 
-    /// Whether all its requests have their replies.
+    /// Whether all requests have their replies.
     pub(crate) fn is_complete(&self) -> bool {
         self.replies.state.lock().is_complete
     }
 
-    /// Returns the number of its requests.
+    /// Returns the number of requests.
     pub(crate) fn len(&self) -> usize {
         self.replies.requests.len()
     }
 
-    /// Returns how long to wait for the leader, which has sent no reply since `since`. The timeout restarts while it
-    /// reports long work. The wait ends early if the client has hung up, and may have sent its requests again.
+    /// Returns how long to wait for the leader, which has sent no reply since `since`. Reports of long work restart the
+    /// timeout. The wait ends early if the client has hung up, and may have sent its requests again.
     fn time_left_at_leader(&self, pipeline: &mut Pipeline, since: Instant) -> Duration {
         let now = Instant::now();
         let progress = if now > since + POLL_INTERVAL { self.link.progress_after(since) } else { None };
@@ -485,7 +485,7 @@ impl Recipient for BatchReplies {
                 bytes = &bytes[taken..];
             }
             if let Some(envelope) = state.envelope {
-                // The log may know better. It does not for a command of several entries that has failed halfway.
+                // The log may show the outcome, unless a command of several entries has failed halfway.
                 if envelope.summary.status == Status::Unknown
                     && state.inquiry.is_some()
                     && !self.requests[state.next].has(LONG)

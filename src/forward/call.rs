@@ -36,11 +36,11 @@ pub(crate) type ServeCalls = Box<dyn Fn(&mut Vec<InboundCall>) + Send + Sync>;
 /// A call of another node's client.
 pub(crate) struct InboundCall {
     pub(crate) peer: NodeId,
-    /// It may run only in this term.
+    /// The call may run only in this term.
     pub(crate) term: u64,
-    /// Set if its entry must name it.
+    /// The id that the call's entry must record.
     pub(crate) id: Option<RequestId>,
-    /// What the protocol needs to decode the request.
+    /// Tells the protocol how to decode the request.
     pub(crate) context: u64,
     pub(crate) deadline: Deadline,
     pub(crate) principal: Arc<Principal>,
@@ -81,17 +81,17 @@ impl Drop for ReturnPath {
 /// How a forwarded call has ended.
 pub(crate) enum CallEnd {
     Replied(ReplySummary, Vec<u8>, Reservation),
-    /// Its reply has begun, and is too long to collect. The call has become its [`ReplyChunks`].
+    /// The reply has begun, and is too long to collect. The call now serves as the reply's [`ReplyChunks`].
     Streaming(ReplySummary),
     Unanswered(BatchEnd),
 }
 
 /// The encoded request of a call.
 pub(crate) struct CallRequest<'a> {
-    /// What the protocol needs to decode it.
+    /// Tells the protocol how to decode the request.
     pub(crate) context: u64,
     pub(crate) bytes: &'a [u8],
-    /// Whether it must not run twice.
+    /// Whether the call must not run twice.
     pub(crate) writes: bool,
     /// A longer reply ends the call as [`CallEnd::Streaming`].
     pub(crate) collected_max: usize,
@@ -204,7 +204,7 @@ impl ReplyChunks for ForwardedCall {
         2 * CREDIT_BYTES
     }
 
-    /// It wakes the thread that has sent the call.
+    /// A new chunk wakes the thread that has sent the call.
     fn poll(&mut self, _: &Waker) -> NextChunk {
         let (chunk, credit) = self.reply.take_chunk();
         self.link.grant(self.id, credit);
@@ -291,7 +291,7 @@ impl CallReply {
         }
     }
 
-    /// Returns what has arrived of a long reply, and the credit to grant.
+    /// Returns the received part of a long reply, and the credit to grant.
     fn take_chunk(&self) -> (NextChunk, usize) {
         let state = &mut *self.state.lock();
         if state.bytes.is_empty() {

@@ -5,7 +5,7 @@ use crate::storage::files::origin::RequestId;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// While it exists, the Raft thread collects what the log shows of its requests.
+/// While an inquiry exists, the Raft thread collects the fates of the batch's requests.
 pub(super) struct Inquiry {
     outcomes: Arc<Mutex<Outcomes>>,
     pub(super) first: RequestId,

@@ -1,4 +1,4 @@
-//! What this node's log shows of the requests that it has forwarded. It uses no threads, sockets or clocks.
+//! The fates of forwarded requests, as this node's log shows them. No threads, sockets or clocks are used.
 //!
 //! **A request runs only in the term that this node named, and its entry names the request.** So once this node has
 //! applied an entry of a later term, or a fence, it has seen every entry that will ever hold the request. What was not
@@ -17,18 +17,18 @@ use std::ops::Range;
 /// all their requests, whose replies thus need not be copied.
 const UNREAD_BYTES_MAX: usize = 64 << 10;
 
-/// What has become of a request.
+/// The outcome of a request, as far as the log shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It may have had an effect, or may still have one.
+    /// The request may have had an effect, or may still have one.
     Open,
-    /// It has had no effect, and never will.
+    /// The request has had no effect, and never will.
     NotExecuted,
-    /// It was a direct write, with this result.
+    /// The request was a direct write, with this result.
     Applied(WriteResult),
-    /// It has run, and the entry `index` has its reply.
+    /// The request has run, and the entry `index` has the reply.
     Replied { index: u64, status: u8, bytes: Vec<u8> },
-    /// It has run, and its reply was too long for the log.
+    /// The request has run, and the reply was too long for the log.
     ReplyOmitted,
 }
 
@@ -72,7 +72,7 @@ impl Outcomes {
         }
     }
 
-    /// For a process that starts. Its log may still commit the requests of the one before it.
+    /// For a process that starts. The log may still commit the requests of the previous process.
     pub(crate) fn with_random_source() -> Outcomes {
         Outcomes::new(rand::random())
     }
@@ -107,7 +107,7 @@ impl Outcomes {
         }
     }
 
-    /// Takes in what this node has applied.
+    /// Takes the origins of the entries that this node has applied.
     pub(crate) fn learn(&mut self, report: OriginReport) {
         self.applied_term = report.term;
         if self.batches.is_empty() {

@@ -40,7 +40,7 @@ pub(crate) struct LimitFlags {
     pub(crate) history_disk_bytes: Option<u64>,
     /// CPU time that one command, transaction or script may take [default: 30s]
     ///
-    /// One that takes longer ends without effect. Plain reads and writes, and etcd calls, go on while it runs.
+    /// A command that takes longer ends without effect. Plain reads and writes, and etcd calls, usually go on meanwhile.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_COMMAND_TIME", display_order = 29)]
     pub(crate) command_time: Option<Duration>,
     /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]

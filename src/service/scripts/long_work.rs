@@ -39,9 +39,9 @@ pub(crate) struct LongWork(Mutex<[Option<WorkSpan>; 2]>);
 #[derive(Clone, Copy, Debug)]
 struct WorkSpan {
     began: Instant,
-    /// When it has ended, or counts as stuck.
+    /// When the work has ended, or counts as stuck.
     until: Instant,
-    /// The grace when it began.
+    /// The grace when the work began.
     inherited: Grace,
     grace_max: Duration,
 }

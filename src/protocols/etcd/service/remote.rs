@@ -33,7 +33,7 @@ pub(super) enum RemoteStep {
     Ended(Outcome),
     /// A long reply has begun; see [`RemoteAttempt::into_reply`].
     Streaming,
-    /// It has taken effect in the entry `index`, whose origin has this record.
+    /// The call has taken effect in the entry `index`, whose origin has this record.
     Logged {
         index: u64,
         record: Vec<u8>,
@@ -45,7 +45,7 @@ impl RemoteAttempt {
         RemoteAttempt { call, check_at: now + CHECK_INTERVAL, first_deadline: job.deadline(), end: None }
     }
 
-    /// Whether the leader may still be working on it.
+    /// Whether the leader may still be working on the call.
     pub(super) fn is_running(&self) -> bool {
         self.call.is_running()
     }

@@ -71,7 +71,7 @@ pub(super) struct Unary {
     /// When the last attempt began, and the term of the last one that went to a leader.
     tried_at: Instant,
     tried_term: Option<u64>,
-    /// The duration of its attempts, which does not count as waiting for a leader.
+    /// The duration of all attempts, which does not count as waiting for a leader.
     tried_for: Duration,
 }
 
@@ -209,7 +209,7 @@ impl Unary {
         }
     }
 
-    /// Whether it is between two attempts, and so has had no effect.
+    /// Whether the call is between two attempts, and so has had no effect.
     pub(super) fn is_paused(&self) -> bool {
         matches!(self.state, UnaryState::Paused(..))
     }
@@ -288,7 +288,7 @@ impl Unary {
         is_readable && (!matches!(route, Route::Link(..)) || headers.has_caught_up() && !self.has_failed_here)
     }
 
-    /// Whether it is a read that this node tries first, and the leader if that fails.
+    /// Whether the call is a read that this node tries first, with the leader as the fallback.
     fn is_tried_here_first(&self) -> bool {
         matches!(self.job.operation, Operation::Read(_)) && !self.has_failed_here
     }
