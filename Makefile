@@ -144,7 +144,7 @@ lint-js:
 	sed -e '1,/<script>/s/.*//' -e '/<\/script>/,$$d' src/admin/page.html | cat - src/admin/browse/page.js >$(BUILD)/lint-js/page.js && \
 	cd $(BUILD)/lint-js && "$$biome" lint --error-on-warnings page.js
 
-# cargo-audit takes an empty folder for a database without advisories.
+# cargo-audit passes if its database is empty.
 ADVISORIES ?= $(BUILD)/advisory-db
 audit:
 	@audit=$(or $(CARGO_AUDIT),$$($(LOCATE) cargo-audit)) && "$$audit" audit --db '$(ADVISORIES)' --deny unsound $(ARGS)
