@@ -58,12 +58,13 @@ fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
 fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
     let mut etcd = Etcd::new(3);
     for node in &mut etcd.cluster.nodes {
-        node.flags.extend(["--request-timeout".to_owned(), "2s".to_owned()]);
+        let flag = node.flags.iter().position(|flag| flag == "--request-timeout").expect("all etcd tests set it");
+        node.flags[flag + 1] = "3s".to_owned();
     }
     let etcd = etcd.start();
     let [leader, follower, _] = etcd.roles();
     let mut redis = Redis::connect(&etcd.cluster.nodes[follower].client_address).expect("the port is open");
-    let script = std::thread::spawn(move || redis.call(&["EVAL", LONG, "0", "3"]).expect("it is answered"));
+    let script = std::thread::spawn(move || redis.call(&["EVAL", LONG, "0", "4"]).expect("it is answered"));
     std::thread::scope(|scope| {
         for node in [leader, follower] {
             let script = &script;
