@@ -130,10 +130,9 @@ impl ForwardedCall {
             timeout_ms,
             client_ms: link.takes_client_deadlines.then(|| client_time_left.map_or(u32::MAX, leader_timeout_ms)),
             context,
-            has_scripts: false,
-            follows_gap: false,
             is_call: true,
             first: inquiry.as_ref().map(|inquiry| inquiry.first),
+            ..BatchHeader::default()
         };
         let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);

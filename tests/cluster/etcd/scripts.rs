@@ -5,6 +5,8 @@ use apexkv_chaos::etcd::number;
 use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
 use serde_json::json;
+use std::io::Write;
+use std::net::{Shutdown, TcpStream};
 
 /// Reads the key `hot`, takes so many seconds, and writes.
 const LONG: &str = "local function now() local time = redis.call('time') return time[1] + time[2] / 1e6 end \
@@ -54,6 +56,16 @@ fn calls_go_on_during_an_endless_script_and_starve_no_long_one() {
     assert_eq!(long.join().expect("it ends"), Reply::Number(1));
 }
 
+/// Closes the sending side after a put of `hot`, and returns the response.
+fn put_and_hang_up(address: &str) -> String {
+    let body = pair("hot", "").to_string();
+    let mut stream = TcpStream::connect(address).expect("the port is open");
+    let head = format!("POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}", body.len());
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).expect("the connection is open");
+    stream.shutdown(Shutdown::Write).expect("the connection is open");
+    std::io::read_to_string(stream).expect("the node closes the connection")
+}
+
 #[test]
 fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
     let mut etcd = Etcd::new(3);
@@ -64,7 +76,7 @@ fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
     let etcd = etcd.start();
     let [leader, follower, _] = etcd.roles();
     let mut redis = Redis::connect(&etcd.cluster.nodes[follower].client_address).expect("the port is open");
-    let script = std::thread::spawn(move || redis.call(&["EVAL", LONG, "0", "4"]).expect("it is answered"));
+    let script = std::thread::spawn(move || redis.call(&["EVAL", LONG, "0", "6"]).expect("it is answered"));
     std::thread::scope(|scope| {
         for node in [leader, follower] {
             let script = &script;
@@ -74,6 +86,10 @@ fn writes_outlast_their_timeout_behind_a_script_that_has_reserved_their_keys() {
                     call(&mut putter, "kv/put", &pair("hot", "late"));
                     script.is_finished()
                 });
+            });
+            let address = &etcd.addresses[node];
+            scope.spawn(move || {
+                wait_until("a client that has hung up gets no grace", || put_and_hang_up(address).is_empty())
             });
             // A revocation waits for its keys to expire, and the script postpones that.
             let mut revoker = etcd.gateway(node);

@@ -23,7 +23,7 @@ use rustix::io::Errno;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Receives in one turn, if each fills the buffer. More would delay the replies.
 const RECEIVES_MAX: usize = 8;
@@ -96,6 +96,9 @@ impl Socket<'_> {
         self.pass_input(&mut server);
         let mut is_woken = false;
         let mut has_ended = false;
+        // A client that has hung up gets no grace, or its retries would pile up behind a long script.
+        let hung_up_wait = self.node.shared.limits.request_timeout + Duration::from_millis(500);
+        let mut give_up_at = None;
         loop {
             if server.has_flow_control() {
                 // No exchange has this id.
@@ -103,13 +106,17 @@ impl Socket<'_> {
             }
             let now = Instant::now();
             let turn = server.advance(is_woken, now, &mut self.output);
+            if has_ended && (give_up_at.is_none() || !self.output.is_empty() || self.blocked_since.is_some()) {
+                give_up_at = Some(now + hung_up_wait);
+            }
             let retry = self.send(now)?;
             let due = match turn {
                 Turn::Close => return Ok(()),
+                _ if give_up_at.is_some_and(|time| time <= now) => return Ok(()),
                 Turn::Full(_) if retry.is_none() => Some(now),
                 Turn::Full(due) | Turn::Wait(due) => {
                     let idle_from = self.note_idleness(&mut server, now);
-                    earliest(earliest(due, retry), idle_from)
+                    [due, retry, idle_from, give_up_at].into_iter().fold(None, earliest)
                 }
             };
             let reading = if !has_ended && server.wants_input() && self.output.len() < UNSENT_BYTES_MAX {
