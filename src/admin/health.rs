@@ -8,6 +8,7 @@ use crate::admin::status::StatusView;
 use crate::admin::tolerance::{SURVEY_TIMEOUT, Survey, ToleranceVerdict};
 use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::RoleName;
+use crate::service::cluster::drain::DrainPhase;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,8 @@ pub(super) struct ReadyOptions<'a> {
     /// Number of voter failures that the cluster must be able to survive.
     tolerance: Option<usize>,
     verbose: bool,
+    /// `draining=404`. After a 404, HAProxy sends no new clients, but keeps the open connections.
+    drains_as_404: bool,
 }
 
 impl ReadyOptions<'_> {
@@ -83,6 +86,7 @@ impl ReadyOptions<'_> {
             excluded,
             wait: query.values("wait").next().map(wait).transpose()?.unwrap_or_default(),
             tolerance: query.values(TOLERANCE).next().map(tolerance).transpose()?,
+            drains_as_404: query.values("draining").any(|status| status == "404"),
             verbose: query.values("verbose").next().is_some(),
         })
     }
@@ -124,7 +128,7 @@ impl ReadyReport {
     }
 }
 
-/// Handles `/readyz` with its parameters `verbose`, `exclude`, `wait` and `failure-tolerance`.
+/// Handles `/readyz` with its parameters `verbose`, `exclude`, `wait`, `draining` and `failure-tolerance`.
 pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &HttpConnection) -> HttpResponse {
     let options = match ReadyOptions::parse(&request.query) {
         Ok(options) => options,
@@ -151,7 +155,9 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
             return HttpResponse::text("503 Service Unavailable", "too many requests are waiting; try again");
         }
     }
-    if report.has_failed {
+    if report.has_failed && options.drains_as_404 && running(status).is_some() {
+        HttpResponse::text("404 Not Found", report.lines.join("\n"))
+    } else if report.has_failed {
         HttpResponse::text("503 Service Unavailable", report.lines.join("\n"))
     } else if options.verbose {
         HttpResponse::text("200 OK", report.lines.join("\n"))
@@ -230,5 +236,8 @@ fn applied(status: &StatusView) -> Option<String> {
 }
 
 fn running(status: &StatusView) -> Option<String> {
-    status.stop.load(SeqCst).then(|| "this node is stopping".to_owned())
+    if status.stop.load(SeqCst) {
+        return Some("this node is stopping".to_owned());
+    }
+    (status.drain_phase() != DrainPhase::None).then(|| "this node is being removed".to_owned())
 }

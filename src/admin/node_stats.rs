@@ -18,6 +18,7 @@ use crate::runtime::metrics::HistogramSnapshot;
 use crate::runtime::notify;
 use crate::runtime::threads::spawn;
 use crate::service::cluster::archivers;
+use crate::service::cluster::drain::DrainPhase;
 use crate::service::cluster::topology::DOWN_AFTER;
 use crate::storage::files::membership::{LEVEL_MAX, Member, Role};
 use parking_lot::Mutex;
@@ -201,6 +202,8 @@ impl StatsBoard {
         let own = Arc::new(self.sample(samples, problems));
         let extras = Arc::new(StatsExtras {
             admin_url: self.status.admin_url.clone(),
+            departing: self.status.member.get().map_or_else(Vec::new, |member| member.departures.lock().clone()),
+            needs_drain: self.status.drain_phase() != DrainPhase::Drained,
             memory_bytes: Some(memory::size()),
             index_capacity: self
                 .status

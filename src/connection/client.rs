@@ -1,5 +1,6 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
+use crate::connection::dismissal::QUIET_TIME;
 use crate::connection::dispatched::DispatchedRequests;
 use crate::dispatch::follower_read;
 use crate::dispatch::node::NodeContext;
@@ -11,6 +12,7 @@ use crate::forward::forwarder::{Forwarder, Route};
 use crate::forward::outbound::Outbound;
 use crate::forward::verdict::{RequestKind, Verdict};
 use crate::keyspace::command::flags::TAKES;
+use crate::runtime::bell::BellListener;
 use crate::service::budgets::input_budget::may_forward;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::BULK_BYTES;
@@ -31,8 +33,6 @@ const BACKOFF_MAX: Duration = Duration::from_millis(8);
 /// The bounds of [`ConnectedClient::settle_after`].
 const SETTLE_MIN_MS: u64 = 4;
 const SETTLE_MAX_MS: u64 = 32;
-/// The same for requests that run on this node. These are resent only after an election timeout has passed anyway.
-const SETTLE_LOCAL: Duration = Duration::from_millis(100);
 /// The backoff after congestion. A batch that the leader had no memory for is large, so it is resent less often.
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
@@ -144,6 +144,7 @@ pub(crate) struct ConnectedClient {
     /// A request has failed because this node has withdrawn. The connection is closed once the requests that have
     /// arrived are answered: only that makes a Redis client look for another node.
     pub(crate) is_turned_away: bool,
+    pub(crate) bell: BellListener,
 }
 
 impl ConnectedClient {
@@ -161,11 +162,17 @@ impl ConnectedClient {
             backoff: BACKOFF_MIN,
             batches_to_forward: 0,
             is_turned_away: false,
+            bell: BellListener::default(),
         }
     }
 
     pub(crate) fn node(&self) -> &NodeContext {
         &self.host.node
+    }
+
+    /// Must precede each look at the drain or the users, before a sleep.
+    pub(crate) fn listen_to_bell(&mut self) {
+        self.bell.listen(&self.host.node.shared.bell);
     }
 
     /// Whether this client's requests currently run on another node.
@@ -192,7 +199,8 @@ impl ConnectedClient {
     /// called. Changing it and hitting it each cost a system call, so it has few values, well above the usual latency.
     pub(super) fn settle_after(&self) -> Option<Duration> {
         if !self.has_forwarded() {
-            return self.has_dispatched.then_some(SETTLE_LOCAL);
+            // Requests that run on this node are resent only after an election timeout has passed anyway.
+            return self.has_dispatched.then_some(QUIET_TIME);
         }
         let ms = (3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS);
         Some(Duration::from_millis(ms.next_power_of_two()))

@@ -126,6 +126,10 @@ impl Connection {
         self.idle_since.lock().map(|since| since.elapsed())
     }
 
+    pub(crate) fn is_idle(&self) -> bool {
+        self.idle_since.lock().is_some()
+    }
+
     /// Takes a lock, so it should not be called for every request.
     pub(crate) fn set_idle_since(&self, since: Option<Instant>) {
         *self.idle_since.lock() = since;
@@ -135,7 +139,7 @@ impl Connection {
     /// answered.
     pub(crate) fn stop_receiving(&self) {
         if let Some(wake) = self.wake_to_stop.get()
-            && self.idle_since.lock().is_none()
+            && !self.is_idle()
         {
             wake();
             return;

@@ -8,9 +8,11 @@
 //! | `dispatched` | copies of the requests in flight on this node, for the next leader |
 //! | `protocol` | what a protocol implements |
 //! | `client` | runs requests on this node or at the leader, in their order |
+//! | `dismissal` | when a draining node closes the connection |
 //! | `receive` | the thread's loop |
 
 pub(crate) mod client;
+pub(crate) mod dismissal;
 mod dispatched;
 pub(crate) mod handle;
 pub(crate) mod input;

@@ -65,6 +65,17 @@ pub(crate) enum Flow {
     Close,
 }
 
+/// What a client does between its requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Activity {
+    #[default]
+    None,
+    /// It has subscriptions or watches.
+    Listening,
+    /// It is between WATCH or MULTI, and EXEC.
+    Transaction,
+}
+
 pub(crate) trait Protocol {
     /// Decodes the first request in `input`. After [`Decoded::Incomplete`], the next call gets the same bytes followed
     /// by more.
@@ -89,6 +100,13 @@ pub(crate) trait Protocol {
 
     fn forwarding(&mut self) -> &mut dyn Forwarding;
 
+    fn activity(&self) -> Activity;
+
+    /// Asks the client of a draining node to change connections, if it understands that. Returns whether it was asked.
+    fn ask_to_move(&mut self, _client: &mut ConnectedClient) -> Result<bool, Closed> {
+        Ok(false)
+    }
+
     /// Returns how often [`Protocol::poll`] must be called, if at all. A connection that is polled never counts as
     /// idle.
     fn poll_interval(&self) -> Option<Duration> {
@@ -98,7 +116,7 @@ pub(crate) trait Protocol {
     fn poll(&mut self, _client: &ConnectedClient) {}
 
     /// Called before each receive, which blocks for at most `timeout`. A protocol that sends messages unasked does so
-    /// here, until `socket` has input. Returns false if the timeout has passed first.
+    /// here, until `socket` has input. Returns false if the timeout has passed or the client's bell has rung.
     fn wait_for_input(
         &mut self,
         _: &ConnectedClient,

@@ -1,7 +1,11 @@
 //! The thread of one client connection. It owns the receive buffer, and sends only through the reply queue. Whenever it
-//! sleeps, some event is certain to wake it: input, a timeout, a reply, or the connection closing.
+//! sleeps, some event is certain to wake it: input, a timeout, a reply, the node's bell, or the connection closing.
+//!
+//! An active connection sleeps in a plain receive, which costs one system call. After [`QUIET_TIME`] without input it
+//! sleeps in poll(2), where the bell reaches it.
 
 use crate::connection::client::{ConnectedClient, Host};
+use crate::connection::dismissal::{ConnectionState, QUIET_TIME};
 use crate::connection::handle::Connection;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
@@ -10,6 +14,7 @@ use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::service::budgets::input_budget::FREE_BYTES;
+use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
 use crate::service::replies::format::{Encoded, ReplyFormat};
@@ -55,7 +60,9 @@ pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choo
             timeout: None,
             received: None,
             receives: 0,
+            silent_since: None,
             is_idle: false,
+            drain: DrainProgress::default(),
         };
         // Ignore errors: the connection has ended either way.
         let _ = receiver.run(choose);
@@ -123,7 +130,7 @@ enum ReceiveResult {
     Late,
     /// An unauthenticated client is sending a large request. The input budget is only for authenticated clients.
     Unauthenticated,
-    /// The client should use another node.
+    /// The client should use another connection.
     TurnedAway,
 }
 
@@ -139,7 +146,20 @@ struct ReceiveLoop<'a> {
     /// When the last bytes arrived, if timeouts count from then.
     received: Option<Instant>,
     receives: u8,
+    /// Set once nothing has arrived for [`QUIET_TIME`].
+    silent_since: Option<Instant>,
     is_idle: bool,
+    drain: DrainProgress,
+}
+
+/// The state of a connection while its node drains.
+#[derive(Default)]
+struct DrainProgress {
+    is_moving: bool,
+    /// Since when the silent client has had all its replies.
+    answered_since: Option<Instant>,
+    /// Requests have arrived whose replies are held back.
+    holds_replies: bool,
 }
 
 impl ReceiveLoop<'_> {
@@ -177,7 +197,8 @@ impl ReceiveLoop<'_> {
                 Pause::Incomplete { bytes, is_oversized } => match self.receive(bytes, is_oversized)? {
                     ReceiveResult::Bytes => {}
                     ReceiveResult::TurnedAway => {
-                        self.client.settle(self.protocol.forwarding())?;
+                        self.connection.socket().hold_output();
+                        self.finish(false)?;
                         return self.close_gracefully();
                     }
                     ReceiveResult::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
@@ -263,18 +284,26 @@ impl ReceiveLoop<'_> {
             if poll_interval.is_some() {
                 self.protocol.poll(&self.client);
             }
-            if self.input.bytes().is_empty() {
+            self.client.listen_to_bell();
+            let phase = self.client.node().shared.drain.phase();
+            let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
+            let mut limit = if self.input.bytes().is_empty() {
                 self.frame_began = None;
                 // Wake up after a while, to free memory and to note that the client is idle.
-                let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
-                let timeout = Some(self.client.settle_after().unwrap_or(idle_time));
-                if !self.is_idle && self.timeout != timeout {
-                    self.set_timeout(timeout)?;
+                (!self.is_idle).then_some(idle_time)
+            } else {
+                match self.prepare_frame(frame_bytes, is_oversized)? {
+                    Ok(left) => Some(left),
+                    Err(refused) => return Ok(refused),
                 }
-            } else if let Some(refused) = self.prepare_frame(frame_bytes, is_oversized)? {
-                return Ok(refused);
+            };
+            if phase >= DrainPhase::Dismissing {
+                if self.follow_drain(phase)? == Flow::Close {
+                    return Ok(ReceiveResult::TurnedAway);
+                }
+                limit = Some(QUIET_TIME);
             }
-            let has_input = self.protocol.wait_for_input(&self.client, self.connection.socket(), self.timeout)?;
+            let has_input = self.wait_for_input(limit)?;
             let received = if has_input { self.input.receive() } else { Err(Errno::AGAIN) };
             self.receives = self.receives.wrapping_add(1);
             if self.receives % 16 == 1
@@ -285,9 +314,8 @@ impl ReceiveLoop<'_> {
             if self.client.node().is_stopping.load(SeqCst) {
                 return Ok(ReceiveResult::End);
             }
-            if self.is_idle && received != Err(Errno::AGAIN) {
-                self.is_idle = false;
-                self.connection.set_idle_since(None);
+            if received != Err(Errno::AGAIN) {
+                self.note_input();
             }
             match received {
                 Ok(0) => return Ok(ReceiveResult::End),
@@ -296,15 +324,12 @@ impl ReceiveLoop<'_> {
                     self.note_arrival();
                     return Ok(ReceiveResult::Bytes);
                 }
-                Err(Errno::AGAIN) if self.client.settle_after().is_some() => {
-                    self.client.note_silence(self.protocol.forwarding())?
-                }
                 // A subscriber, also of the Sentinel port, would wait here in vain.
                 Err(Errno::AGAIN) if poll_interval.is_some() && self.client.is_withdrawn() => {
                     return Ok(ReceiveResult::End);
                 }
-                Err(Errno::AGAIN) if self.input.bytes().is_empty() => self.enter_idle()?,
-                Err(Errno::AGAIN | Errno::INTR) => {}
+                Err(Errno::AGAIN) => self.note_silence(idle_time)?,
+                Err(Errno::INTR) => {}
                 Err(error) => {
                     log::debug!("{:?}: {error}", self.connection.replies);
                     return Err(Closed);
@@ -313,10 +338,76 @@ impl ReceiveLoop<'_> {
         }
     }
 
-    /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That time
-    /// counts from its first byte, so a client gains nothing by trickling bytes. Returns the reason if the request
-    /// cannot be completed.
-    fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<ReceiveResult>, Closed> {
+    /// Prepares the next receive. Returns false if `limit` has passed without input, or the bell has rung.
+    fn wait_for_input(&mut self, limit: Option<Duration>) -> Result<bool, Closed> {
+        let settle_after = self.client.settle_after();
+        self.set_timeout(settle_after.unwrap_or(QUIET_TIME))?;
+        let socket = self.connection.socket();
+        if !self.protocol.wait_for_input(&self.client, socket, limit)? {
+            return Ok(false);
+        }
+        let is_active = self.silent_since.is_none() || settle_after.is_some();
+        Ok(is_active || socket.wait_for_input(&self.client.bell, limit))
+    }
+
+    fn note_input(&mut self) {
+        self.silent_since = None;
+        self.drain.answered_since = None;
+        if self.is_idle {
+            self.is_idle = false;
+            self.connection.set_idle_since(None);
+        }
+        if self.client.node().shared.drain.phase() >= DrainPhase::Closing {
+            self.connection.socket().hold_output();
+            self.drain.holds_replies = true;
+        }
+    }
+
+    fn note_silence(&mut self, idle_time: Duration) -> Result<(), Closed> {
+        self.client.note_silence(self.protocol.forwarding())?;
+        if self.timeout < Some(QUIET_TIME) {
+            return Ok(());
+        }
+        let silence = QUIET_TIME + self.silent_since.get_or_insert_with(Instant::now).elapsed();
+        if self.input.bytes().is_empty()
+            && self.client.settle_after().is_none()
+            && silence >= idle_time
+            && !self.is_idle
+        {
+            self.enter_idle();
+        }
+        Ok(())
+    }
+
+    /// Asks the client of a draining node to move, and decides whether to close its connection now.
+    #[cold]
+    fn follow_drain(&mut self, phase: DrainPhase) -> Result<Flow, Closed> {
+        if phase == DrainPhase::Dismissing && !self.drain.is_moving {
+            self.drain.is_moving = self.protocol.ask_to_move(&mut self.client)?;
+        }
+        let has_input = self.connection.socket().has_input();
+        let is_silent = self.silent_since.is_some() && !has_input;
+        if is_silent && self.connection.replies.with(|slots| slots.satisfies(Wait::Drained)) {
+            self.drain.answered_since.get_or_insert_with(Instant::now);
+        }
+        // Native clients repeat no pipeline, so their redirects need not wait for a quiet point.
+        let awaits_redirect = self.client.pipeline.scope == Scope::Redirected && self.drain.holds_replies && !has_input;
+        let state = ConnectionState {
+            activity: self.protocol.activity(),
+            has_partial_request: !self.input.bytes().is_empty(),
+            is_moving: self.drain.is_moving,
+            has_paused: is_silent || awaits_redirect,
+            is_at_rest: is_silent && self.drain.answered_since.is_some_and(|since| since.elapsed() >= QUIET_TIME),
+        };
+        Ok(if state.must_close(phase) { Flow::Close } else { Flow::Continue })
+    }
+
+    /// Makes space for the incomplete request. Returns when to look again, or why the request cannot be completed.
+    fn prepare_frame(
+        &mut self,
+        frame_bytes: usize,
+        is_oversized: bool,
+    ) -> Result<Result<Duration, ReceiveResult>, Closed> {
         self.client.make_way(self.protocol.forwarding())?;
         let node = self.client.node();
         // A follower that has no user records yet cannot tell whether the client is a user.
@@ -324,7 +415,7 @@ impl ReceiveLoop<'_> {
             && self.client.session.caller.is_unauthenticated()
             && (node.serving() > 0 || node.users.last_change() > 0)
         {
-            return Ok(Some(ReceiveResult::Unauthenticated));
+            return Ok(Err(ReceiveResult::Unauthenticated));
         }
         let limits = &node.shared.limits;
         let allowed = if is_oversized { limits.oversized_time } else { limits.frame_timeout(self.input.bytes().len()) };
@@ -332,26 +423,23 @@ impl ReceiveLoop<'_> {
         let has_space = self.input.reserve(frame_bytes, began + allowed);
         let left = allowed.saturating_sub(began.elapsed());
         if left.is_zero() || !has_space {
-            return Ok(Some(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
+            return Ok(Err(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
         }
-        let left = self.client.settle_after().map_or(left, |soon| soon.min(left));
-        // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change
-        // is a system call.
-        if self.timeout.is_none_or(|set| set > left + left / 8 || set < left / 2) {
-            self.set_timeout(Some(left))?;
-        }
-        Ok(None)
+        Ok(Ok(left))
     }
 
-    fn set_timeout(&mut self, timeout: Option<Duration>) -> Result<(), Closed> {
+    fn set_timeout(&mut self, timeout: Duration) -> Result<(), Closed> {
+        if self.timeout == Some(timeout) {
+            return Ok(());
+        }
         // The socket timeout is in microseconds, and zero disables it.
-        self.timeout = timeout.map(|timeout| timeout.max(Duration::from_millis(1)));
+        self.timeout = Some(timeout.max(Duration::from_millis(1)));
         self.connection.socket().set_receive_timeout(self.timeout).map_err(|_| Closed)
     }
 
     /// Frees the memory of a connection that has been idle for a while. Unless it has pending replies or is polled, the
     /// connection then receives without a timeout, and may be evicted for another client.
-    fn enter_idle(&mut self) -> Result<(), Closed> {
+    fn enter_idle(&mut self) {
         self.input.shrink();
         self.protocol.shrink();
         let is_drained = self.connection.replies.with(|slots| {
@@ -359,11 +447,10 @@ impl ReceiveLoop<'_> {
             slots.satisfies(Wait::Drained)
         });
         if !is_drained || self.protocol.poll_interval().is_some() {
-            return Ok(());
+            return;
         }
         self.is_idle = true;
         self.connection.set_idle_since(Instant::now().checked_sub(self.client.node().shared.limits.idle_time));
-        self.set_timeout(None)
     }
 
     /// Waits until all requests are answered, after the client has stopped sending or its request has timed out
@@ -411,7 +498,9 @@ impl ReceiveLoop<'_> {
         let deadline = Instant::now() + self.client.node().shared.limits.linger_time;
         let mut discarded = Vec::with_capacity(8 << 10);
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            self.set_timeout(Some(left))?;
+            // An idle pool does not close its side, and must not hold up a drain.
+            let is_draining = self.client.node().shared.drain.dismisses_clients();
+            self.set_timeout(if is_draining { left.min(QUIET_TIME) } else { left })?;
             discarded.clear();
             if !matches!(self.connection.socket().receive(&mut discarded), Ok(1..)) {
                 break;

@@ -1,11 +1,13 @@
 //! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
+use crate::runtime::bell::BellListener;
 use crate::runtime::memory;
+use crate::service::replies::flusher::timespec;
 use crate::service::session::SocketAddresses;
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::sockopt::socket_incoming_cpu;
+use rustix::net::sockopt::{set_tcp_cork, socket_incoming_cpu};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
@@ -81,6 +83,22 @@ impl ClientSocket {
     /// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
     pub(crate) fn has_hung_up(&self) -> bool {
         poll(&mut [PollFd::new(self, PollFlags::RDHUP)], Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+    }
+
+    /// Sleeps until the socket has input or has ended, and returns true. Returns false after `limit`, or when the bell
+    /// rings.
+    pub(crate) fn wait_for_input(&self, bell: &BellListener, limit: Option<Duration>) -> bool {
+        let socket = PollFd::new(self, PollFlags::IN);
+        let mut sources = [bell.poll_entry(&socket), socket];
+        // Ignore errors: after an interruption, nothing is reported as ready.
+        let _ = poll(&mut sources, limit.map(timespec).as_ref());
+        !sources[1].revents().is_empty()
+    }
+
+    /// From now on, the last segment of the output waits for the end of the stream, at most for 200 ms.
+    pub(crate) fn hold_output(&self) {
+        // Ignore errors: some sandboxes lack this option.
+        let _ = set_tcp_cork(&self.stream, true);
     }
 
     /// Returns the stream, for the blocking I/O of a TLS handshake.

@@ -4,15 +4,18 @@
 //! |---|---|
 //! | this file | starts and stops the request path |
 //! | `accept` | connection slots: admits, evicts or refuses |
+//! | `listeners`, `drain` | the listening sockets; sends the clients away before a stop or a removal |
 //! | `messenger`, `invalidator` | deliver the pub/sub messages of the log; keep the clients' caches current |
 //! | `monitor` | decides whether clients are sent to other nodes |
 //! | `overflow` | sends refused clients an error |
 //! | `protocols` | the list of protocols |
 
 mod accept;
+mod drain;
 #[cfg(test)]
 mod fixture;
 mod invalidator;
+mod listeners;
 mod messenger;
 mod monitor;
 mod overflow;
@@ -26,9 +29,11 @@ use crate::executor::thread::ExecutorThread;
 use crate::executor::turn::ExecutorCore;
 use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
+use crate::frontend::drain::Drain;
+use crate::frontend::listeners::Listeners;
 use crate::frontend::monitor::{Monitor, MonitoredNode};
 use crate::frontend::protocols::Listener;
-use crate::net::accept::{Acceptor, Connections};
+use crate::net::accept::Connections;
 use crate::net::tls::Tls;
 use crate::peers::Peers;
 use crate::protocols::etcd;
@@ -39,6 +44,7 @@ use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::budgets::memory::ClientMemory;
+use crate::service::cluster::drain::DrainPhase;
 use crate::service::cluster::node_view::NodeView;
 use crate::service::replies::flusher::Flusher;
 use crate::service::replies::reply_queue::Outlet;
@@ -55,7 +61,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 pub(crate) use crate::protocols::etcd::EtcdMetrics;
 pub(crate) use messenger::Messenger;
@@ -105,7 +111,7 @@ struct MemberThreads {
 /// The running client port. Dropping it stops it.
 pub(crate) struct Frontend {
     port: Arc<Port>,
-    acceptors: Vec<Acceptor>,
+    listeners: Vec<Listeners>,
     member_threads: Option<MemberThreads>,
     monitor: Option<Monitor>,
     threads: Vec<JoinHandle<()>>,
@@ -139,6 +145,8 @@ impl Frontend {
             backups: Backups::default(),
             is_stopping: AtomicBool::new(false),
         });
+        // The first ring creates the descriptor on which connections listen.
+        node.shared.bell.ring()?;
         let host = Arc::new(Host::new(node));
         let port = Arc::new(Port {
             etcd: etcd::Services::new(Arc::clone(&host)),
@@ -153,7 +161,7 @@ impl Frontend {
         // From here on, an error drops the frontend, which stops the threads that have started.
         let mut frontend = Frontend {
             port: Arc::clone(&port),
-            acceptors: Vec::new(),
+            listeners: Vec::new(),
             member_threads: None,
             monitor: None,
             threads: Vec::new(),
@@ -163,16 +171,10 @@ impl Frontend {
         frontend.threads.push(spawn("client-flusher", flush)?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);
-        for (name, listener, sockets) in
-            [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)]
-        {
-            if sockets.is_empty() {
-                continue;
+        for (kind, sockets) in [(Listener::Client, listeners), (Listener::Etcd, etcd_listeners)] {
+            if !sockets.is_empty() {
+                frontend.listeners.push(Listeners::start(kind, &sockets, Arc::clone(&port), overflow.clone())?);
             }
-            let port = Arc::clone(&port);
-            let overflow = overflow.clone();
-            let acceptor = Acceptor::start(name, &sockets, move |stream| port.accept(listener, stream, &overflow))?;
-            frontend.acceptors.push(acceptor);
         }
         Ok(frontend)
     }
@@ -272,6 +274,29 @@ impl Frontend {
         assert!(self.node().backups.maker.set(snapshots).is_ok(), "the client port serves backups already");
     }
 
+    /// Closes the listeners after `delay`, and then each connection between two commands. The Raft thread must run,
+    /// unless the drain `is_aborted`. Connections that outlast the request timeout stay open.
+    pub(crate) fn drain(&mut self, delay: Duration, is_aborted: &dyn Fn() -> bool) {
+        Drain { port: &self.port, is_aborted }.run(&mut self.listeners, delay);
+    }
+
+    /// Closes the connections that have outlasted a drain.
+    pub(crate) fn complete_drain(&self) {
+        for connection in self.port.connections.all() {
+            connection.replies.close();
+        }
+        self.node().shared.drain.publish(DrainPhase::Drained);
+    }
+
+    /// Serves clients again after a drain.
+    pub(crate) fn reopen(&mut self) -> Result<()> {
+        for listeners in &mut self.listeners {
+            listeners.reopen()?;
+        }
+        self.node().shared.drain.publish(DrainPhase::None);
+        Ok(())
+    }
+
     /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for
     /// their threads. Calling it again does nothing.
     pub(crate) fn stop(&mut self) {
@@ -281,9 +306,7 @@ impl Frontend {
         node.is_stopping.store(true, SeqCst);
         self.monitor = None;
         node.outlet.memory.input.close();
-        for acceptor in self.acceptors.drain(..) {
-            acceptor.stop();
-        }
+        self.listeners.clear();
         for connection in connections.all() {
             connection.stop_receiving();
         }

@@ -37,6 +37,11 @@ impl Protocols {
         Protocols { resp: resp::RespOptions::new(sentinel, persona) }
     }
 
+    /// Whether the receipt of a delivered item has yet to be removed. After a stop, that item would be delivered again.
+    pub(super) fn has_pending_removals(&self) -> bool {
+        !self.resp.removals().is_empty()
+    }
+
     /// See [`Choose`](crate::connection::receive::Choose).
     pub(super) fn choose(&self, first: Option<u8>, session: &ClientSession) -> Option<Box<dyn Protocol>> {
         match first {

@@ -22,6 +22,8 @@ pub(crate) struct Handover {
     pub(crate) phase: HandoverPhase,
     /// The process was asked to stop.
     pub(crate) stopping: bool,
+    /// Set while the node sends its clients away: the earliest time of its next handover.
+    pub(crate) leaving_due: Option<u64>,
     /// When a stopping node that is still the leader gives up; `None` until its drain has ended.
     pub(crate) give_up_at: Option<u64>,
     /// The term that ended after a complete drain, until the host has taken it.

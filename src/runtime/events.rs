@@ -72,6 +72,7 @@ pub const EVENTS: [(&str, &str); 62] = [
 const ADDED: &[(&str, &str)] = &[
     ("certificate_refused", "a client of the etcd port was denied, and its certificate names no user"),
     ("copy_on_write", "files are copy-on-write, so a full disk can make this node exit"),
+    ("draining", "this node sends its clients away, because it is about to be removed"),
     ("election_timeout", "the election timeout is stretched for late nodes or slow links, or is back to normal"),
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),
     ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis or etcd clients"),
@@ -88,7 +89,7 @@ const ADDED: &[(&str, &str)] = &[
     ("relay_failed", "this node cannot reach the client port of a leader that runs 0.1.0"),
     ("request_banned", "another node has reported the request that crashed it"),
     ("request_refused", "a request was refused, because the same request crashed another node"),
-    ("serving_again", "this node had withdrawn, and reaches a leader again"),
+    ("serving_again", "this node had sent its clients away, and serves again"),
     ("setting_doubtful", "a setting is valid, but probably unintended"),
     ("withdrawn", "this node reaches no leader, and sends its clients to other nodes"),
 ];

@@ -3,8 +3,7 @@
 use crate::config::Flags;
 use crate::config::sources::Settings;
 use crate::error::{Error, Result};
-use crate::replica::event::Event;
-use crate::runtime::mailbox::{Receiver, Sender, bounded};
+use crate::runtime::mailbox::{Receiver, bounded};
 use crate::runtime::threads::spawn;
 use crate::runtime::{log_output, slow};
 use crate::storage::disk::mapping;
@@ -13,16 +12,12 @@ use signal_hook::iterator::Signals;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Starts the signal thread. The first SIGINT or SIGTERM sets `stop` and notifies the Raft thread; a second one exits
-/// immediately. Each SIGHUP is also signalled on the returned channel.
-pub(super) fn handle<C: Send + 'static>(
-    stop: &Arc<AtomicBool>,
-    inbox: &Sender<Event<C>>,
-    settings: &Settings,
-) -> Result<Receiver<()>> {
+/// Starts the signal thread. The first SIGINT or SIGTERM sets `stop` and unparks the calling thread; a second one
+/// exits immediately. Each SIGHUP is also signalled on the returned channel.
+pub(super) fn handle(stop: &Arc<AtomicBool>, settings: &Settings) -> Result<Receiver<()>> {
     let (hung_up, hangups) = bounded(1);
     let stop = Arc::clone(stop);
-    let inbox = inbox.clone();
+    let main_thread = std::thread::current();
     let settings = settings.clone();
     let mut signals = Signals::new([SIGHUP, SIGINT, SIGTERM]).map_err(Error::io("handle signals"))?;
     let handle = move || {
@@ -42,7 +37,7 @@ pub(super) fn handle<C: Send + 'static>(
                 std::process::exit(0);
             }
             log_output::say("stopping", "stopping");
-            let _ = inbox.send(Event::Shutdown);
+            main_thread.unpark();
         }
     };
     spawn("signals", handle)?;

@@ -1,12 +1,14 @@
 //! A client's session, and the state that commands share besides the keys.
 
 use crate::replica::fences::Fences;
+use crate::runtime::bell::Bell;
 use crate::service::bans::Bans;
 use crate::service::budgets::excess::ExcessMemory;
 use crate::service::budgets::export_slots::ExportSlots;
 use crate::service::budgets::memory::Share;
 use crate::service::budgets::space::PublishedSpace;
 use crate::service::cluster::clock::PublishedTime;
+use crate::service::cluster::drain::PublishedDrain;
 use crate::service::cluster::etcd_urls::EtcdUrls;
 use crate::service::cluster::node_view::NodeView;
 use crate::service::cluster::standing::PublishedStanding;
@@ -64,6 +66,11 @@ pub(crate) struct SharedState {
     pub(crate) long_work: LongWork,
     pub(crate) cursors: Cursors,
     pub(crate) standing: PublishedStanding,
+    pub(crate) drain: PublishedDrain,
+    /// `--advertise-balancer`.
+    pub(crate) balancer: Option<String>,
+    /// Wakes the threads of all connections when the drain advances, or a user changes.
+    pub(crate) bell: Bell,
     pub(crate) exports: Arc<ExportSlots>,
     pub(crate) lookups: LookupCounts,
     /// The linearizable reads that this node has answered without leading.

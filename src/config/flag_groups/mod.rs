@@ -2,6 +2,7 @@
 //! programs. The structs have no doc comments, because clap would make these the description of the program.
 
 mod access;
+mod drain;
 pub(crate) mod etcd;
 mod limits;
 pub(crate) mod redis;
@@ -21,6 +22,8 @@ pub(crate) struct FlagGroups {
     pub(crate) redis: redis::RedisFlags,
     #[command(flatten)]
     pub(crate) limits: limits::LimitFlags,
+    #[command(flatten)]
+    pub(crate) drain: drain::DrainFlags,
 }
 
 impl FlagGroups {
@@ -34,6 +37,7 @@ impl FlagGroups {
         self.limits.check()?;
         self.etcd.check(flags)?;
         self.access.check()?;
+        self.drain.check(flags, &self.redis)?;
         self.redis.check(flags)
     }
 }

@@ -22,10 +22,13 @@
 //! | 4 | the causes of the sender's critical problems, as text, separated by commas; absent up to 0.2.0 |
 //! | 5 | the size of the index that the sender's memory can hold, in 8 bytes; absent up to 0.3.0 |
 //! | 6 | the limit on the sender's memory, in 8 bytes; absent up to 0.3.0 |
+//! | 7 | the numbers of the members that the sender asks to drain, in 4 bytes each; absent if there are none |
+//! | 8 | empty; present while the sender must be drained before its removal; absent up to 0.3.0 |
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
+use crate::raft::NodeId;
 use crate::storage::files::fields::{Fields, Put};
 use std::sync::Arc;
 
@@ -41,6 +44,8 @@ const ADMIN_URL: u16 = 3;
 const CRITICAL: u16 = 4;
 const INDEX_CAPACITY: u16 = 5;
 const MEMORY_BYTES: u16 = 6;
+const DEPARTING: u16 = 7;
+const NEEDS_DRAIN: u16 = 8;
 
 /// What a node reports besides its [`NodeStats`], whose fields are frozen.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,6 +58,10 @@ pub(crate) struct StatsExtras {
     pub(crate) index_capacity: Option<u64>,
     /// The limit on its memory.
     pub(crate) memory_bytes: Option<u64>,
+    /// The members that the node, as the leader, is about to remove.
+    pub(crate) departing: Vec<NodeId>,
+    /// The node accepts clients, or still has some.
+    pub(crate) needs_drain: bool,
 }
 
 /// What a node reports about itself.
@@ -185,6 +194,11 @@ impl NodeStats {
                 }
                 INDEX_CAPACITY => extras.index_capacity = Some(item.u64()?),
                 MEMORY_BYTES => extras.memory_bytes = Some(item.u64()?),
+                DEPARTING => {
+                    let (numbers, _) = item.rest().as_chunks();
+                    extras.departing = numbers.iter().map(|bytes| NodeId(u32::from_le_bytes(*bytes))).collect();
+                }
+                NEEDS_DRAIN => extras.needs_drain = true,
                 _ => {}
             }
             Ok(())
@@ -208,6 +222,13 @@ pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, extras: &StatsExtras)
         }
         if let Some(bytes) = extras.memory_bytes {
             put_item(head, MEMORY_BYTES, &bytes.to_le_bytes());
+        }
+        if !extras.departing.is_empty() {
+            let numbers: Vec<u8> = extras.departing.iter().flat_map(|member| member.0.to_le_bytes()).collect();
+            put_item(head, DEPARTING, &numbers);
+        }
+        if extras.needs_drain {
+            put_item(head, NEEDS_DRAIN, &[]);
         }
     };
     frame::write(out, head, |_| Ok(()))

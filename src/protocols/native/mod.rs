@@ -25,7 +25,7 @@ mod watch;
 
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
-use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
+use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::blocking::Failure;
 use crate::dispatch::pipeline::Scope;
@@ -171,8 +171,13 @@ impl Protocol for Native {
         self
     }
 
-    fn poll_interval(&self) -> Option<Duration> {
+    fn activity(&self) -> Activity {
         let has_watches = self.watches.as_ref().is_some_and(WatchConnection::has_watches);
+        if has_watches { Activity::Listening } else { Activity::None }
+    }
+
+    fn poll_interval(&self) -> Option<Duration> {
+        let has_watches = self.activity() == Activity::Listening;
         (self.backup.is_some() || self.export.is_some() || has_watches).then_some(POLL_INTERVAL)
     }
 

@@ -226,18 +226,18 @@ impl WatchConnection {
             };
             let timeout = Duration::from_millis(wake_at.saturating_sub(now).min(u32::MAX.into()));
             let input = if unsent > 0 { PollFlags::IN | PollFlags::OUT } else { PollFlags::IN };
-            let bell = signals.wake.descriptor();
-            let mut descriptors = [PollFd::new(socket, input), PollFd::new(&bell, PollFlags::IN)];
+            let signal = PollFd::from_borrowed_fd(signals.wake.descriptor(), PollFlags::IN);
+            let mut descriptors = [PollFd::new(socket, input), client.bell.poll_entry(&signal), signal];
             // Ignore errors: after an interruption, nothing is reported as ready.
             let _ = poll(&mut descriptors, Some(&timespec(timeout)));
-            let [socket_events, bell_events] = descriptors.map(|descriptor| descriptor.revents());
-            if !bell_events.is_empty() {
+            let [socket_events, _, signal_events] = descriptors.map(|descriptor| descriptor.revents());
+            if !signal_events.is_empty() {
                 signals.wake.clear();
             }
             if !(socket_events - PollFlags::OUT).is_empty() {
                 return Ok(true);
             }
-            if machine_time() >= until {
+            if machine_time() >= until || client.bell.has_rung() {
                 return Ok(false);
             }
             if unsent > 0 {

@@ -6,6 +6,7 @@ use crate::commands::numbers::{integer, parse_integer};
 use crate::connection::protocol::Context;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::moving;
 use crate::protocols::resp::node::{ClientDetails, ClientRecord};
 use crate::protocols::resp::state::{LocalCommand, ReplyMode, RespState, local_permissions, printable};
 use crate::protocols::resp::tracking::{NO_CHOICE, Tracking, TrackingOptions};
@@ -22,7 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-const HELP: [&str; 13] = [
+const HELP: [&str; 14] = [
     "CLIENT <subcommand> [<arg> ...]. Subcommands are:",
     "ID, INFO, GETNAME: describe this connection.",
     "SETNAME <name>, SETINFO LIB-NAME|LIB-VER <value>: label this connection.",
@@ -35,6 +36,7 @@ const HELP: [&str; 13] = [
     "CACHING YES|NO: says whether the next command is cached.",
     "TRACKINGINFO, GETREDIR: describe the tracking of this connection.",
     "REPLY ON|OFF|SKIP: turns replies on or off, or off for the next command.",
+    "MAINT_NOTIFICATIONS ON|OFF: asks for a MOVING before this node stops. The node needs --advertise-balancer.",
     "NO-EVICT ON|OFF, NO-TOUCH ON|OFF: do nothing.",
     "HELP: prints this.",
 ];
@@ -64,6 +66,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("TRACKINGINFO", 2) => return Ok(Tracking::describe(state.tracking.as_ref())),
         ("GETREDIR", 2) => return Ok(Reply::Int(state.tracking.as_ref().map_or(-1, Tracking::redirect_id))),
         ("REPLY", 3) => set_reply_mode(state, context, args)?,
+        ("MAINT_NOTIFICATIONS", 3..) if context.shared.balancer.is_some() => moving::set_notifications(state, args)?,
         ("HELP", 2) => return Ok(Reply::help(&HELP)),
         _ => return Err(bad_subcommand(args)),
     }

@@ -12,6 +12,7 @@
 //! | `client`, `command_table`, `slowlog` | CLIENT, COMMAND and SLOWLOG |
 //! | `command_docs/` | COMMAND DOCS: the syntax and a summary of each command |
 //! | `cluster`, `tracking/`, `wait` | CLUSTER and MOVED; client-side caching; WAIT and WAITAOF |
+//! | `moving` | asks the clients of a draining node to change connections |
 //! | `unknown` | the errors for unknown and unsupported commands |
 //! | `node` | what the connections of a node share |
 //! | `sentinel/` | the Sentinel port, which names the leader |
@@ -28,6 +29,7 @@ mod forwarded;
 mod info;
 mod legacy_relay;
 mod login;
+mod moving;
 mod node;
 mod parse;
 mod select;
@@ -45,7 +47,7 @@ use crate::commands::blocking::Awaited;
 use crate::commands::{self, scripting};
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
-use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
+use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
@@ -339,6 +341,14 @@ impl Protocol for Resp {
 
     fn forwarding(&mut self) -> &mut dyn Forwarding {
         &mut self.state.remote
+    }
+
+    fn activity(&self) -> Activity {
+        self.state.activity()
+    }
+
+    fn ask_to_move(&mut self, client: &mut ConnectedClient) -> Result<bool, Closed> {
+        moving::push(&mut self.state, client)
     }
 
     fn poll_interval(&self) -> Option<Duration> {

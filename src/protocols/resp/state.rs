@@ -1,7 +1,7 @@
 //! The state of one connection.
 
 use crate::connection::client::{ConnectedClient, Host};
-use crate::connection::protocol::Context;
+use crate::connection::protocol::{Activity, Context};
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
@@ -84,6 +84,8 @@ pub(super) struct RespState {
     pub(super) library_version: String,
     /// The client is a node of release 0.1.0, which relays the commands of its own client.
     pub(super) is_relay: bool,
+    /// CLIENT MAINT_NOTIFICATIONS.
+    pub(super) takes_moving: bool,
     pub(super) sentinel: Option<Sentinel>,
     pub(super) subscriptions: Option<Subscriptions>,
     pub(super) tracking: Option<Tracking>,
@@ -244,6 +246,7 @@ impl RespState {
             library_name: String::new(),
             library_version: String::new(),
             is_relay: false,
+            takes_moving: false,
             sentinel: options.sentinel_at(addresses).cloned().map(Sentinel::new),
             subscriptions: None,
             tracking: None,
@@ -346,6 +349,16 @@ impl RespState {
 
     pub(super) fn is_subscribed(&self) -> bool {
         self.subscriptions.as_ref().is_some_and(|subscriptions| subscriptions.count() > 0)
+    }
+
+    pub(super) fn activity(&self) -> Activity {
+        if self.transaction.queue.is_some() || !self.transaction.watched.is_empty() {
+            Activity::Transaction
+        } else if self.is_subscribed() {
+            Activity::Listening
+        } else {
+            Activity::None
+        }
     }
 
     /// Runs a command on the leader on behalf of a local request, and waits for its outcome.

@@ -92,7 +92,8 @@ pub(super) fn run(
     if let Some(index) = ask(state, client, &APPLIED, None, time_left())? {
         while let Some(count) = ask(state, client, &REPLICAS, Some(index), time_left())? {
             replicas = replicas.max(count);
-            if replicas >= wait.wanted || time_left().is_zero() || input.has_hung_up() {
+            let is_draining = client.node().shared.drain.dismisses_clients();
+            if replicas >= wait.wanted || is_draining || time_left().is_zero() || input.has_hung_up() {
                 break;
             }
             std::thread::sleep(pause.min(time_left()));

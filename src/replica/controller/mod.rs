@@ -7,6 +7,7 @@
 //! | `view.rs` | the controller's view of the cluster, and its fault tolerance |
 //! | `rules.rs` | which automatic change comes next |
 //! | `commands.rs` | operators' commands |
+//! | `departures.rs` | the live members that are drained before their removal |
 //! | `auto_join.rs` | which nodes may join without a command |
 //! | `catch_up.rs` | whether a learner has caught up enough to be promoted |
 //! | `upgrade.rs` | whether the members allow a higher feature level; `handlers/upgrade.rs` proposes it |
@@ -17,6 +18,7 @@
 mod auto_join;
 pub(super) mod catch_up;
 pub mod commands;
+pub(crate) mod departures;
 pub mod rules;
 pub(crate) mod upgrade;
 pub mod view;
@@ -55,6 +57,7 @@ pub(crate) struct MembershipController {
     pub(super) due: u64,
     /// A change of the voters that waits for the future voters to confirm that they are live.
     pub(super) proposal: Option<PendingVoterChange>,
+    pub(super) departures: departures::Departures,
     /// No further leadership transfer starts before this time.
     pub(super) handover_due: u64,
     /// Members whose address differs from the one in the membership, with their new addresses.

@@ -6,6 +6,7 @@ use crate::replica::Replica;
 use crate::replica::controller::AutoJoinList;
 use crate::replica::controller::catch_up::CatchUpRounds;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand, judge};
+use crate::replica::controller::departures::PublishedDepartures;
 use crate::replica::controller::rules::{ControllerAction, next_step};
 use crate::replica::controller::view::{ClusterView, JoinRequest, MemberHealth};
 use crate::replica::controller::{MembershipController, PendingVoterChange};
@@ -23,6 +24,8 @@ const SILENT_MS: u64 = 3_000;
 const HANDOVER_PAUSE_MS: u64 = 5_000;
 /// A node that is repairing its log repeats its request for entries within this time.
 const REPAIR_TIMEOUT_MS: u64 = 30_000;
+/// A drain is cancelled once its removal has been unsafe for this long. A voter may seem dead for a moment.
+const DEPARTURE_PATIENCE_MS: u64 = 2_000;
 
 impl<C: Clone> Replica<C> {
     /// Records that a node which is repairing its log has requested entries.
@@ -35,17 +38,29 @@ impl<C: Clone> Replica<C> {
         self.controller.eligible = Some(eligible);
     }
 
+    /// From now on, a live member is asked to drain before it is removed.
+    pub(crate) fn drain_before_removals(&mut self) -> PublishedDepartures {
+        self.controller.departures.enable()
+    }
+
+    /// Reports which of the members that were asked to drain have done so.
+    pub(crate) fn note_drained(&mut self, is_drained: impl Fn(NodeId) -> bool) {
+        self.controller.departures.note_drained(is_drained);
+    }
+
     /// Periodically observes the members, and proposes a membership change if the rules call for one.
     pub(crate) fn run_controller(&mut self) {
         if !self.node.is_leader() {
             if self.controller.leads_since.is_some() {
-                let MembershipController { repairing_until, eligible, levels, origin, .. } =
+                self.controller.departures.cancel_before(u64::MAX);
+                let MembershipController { repairing_until, eligible, levels, origin, departures, .. } =
                     std::mem::take(&mut self.controller);
                 self.controller = MembershipController {
                     repairing_until,
                     eligible,
                     levels,
                     origin,
+                    departures,
                     ..MembershipController::default()
                 };
             }
@@ -71,6 +86,20 @@ impl<C: Clone> Replica<C> {
         if self.check_may_propose().is_err() {
             return;
         }
+        for command in self.controller.departures.commands() {
+            if let CommandVerdict::Change(next, _) = judge(&self.view(), &command)
+                && self.drain_for(&next, Some(&command))
+            {
+                // If there is no space for the entry now, the next observation proposes it again.
+                let _ = self.propose(&next);
+                return;
+            }
+        }
+        self.apply_rules();
+        self.controller.departures.cancel_before(self.now.saturating_sub(DEPARTURE_PATIENCE_MS));
+    }
+
+    fn apply_rules(&mut self) {
         let is_eligible = |request: &&JoinRequest| {
             self.controller.eligible.as_ref().is_none_or(|eligible| eligible.contains(request))
         };
@@ -78,12 +107,25 @@ impl<C: Clone> Replica<C> {
             self.controller.status.applicants.iter().filter(is_eligible).cloned().collect();
         match next_step(&ClusterView { applicants: &requests, ..self.view() }) {
             Some(ControllerAction::Change(next)) => {
-                // If there is no space for the entry now, the next observation proposes it again.
-                let _ = self.propose(&next);
+                let may_propose = self.drain_for(&next, None);
+                if may_propose {
+                    // If there is no space for the entry now, the next observation proposes it again.
+                    let _ = self.propose(&next);
+                }
             }
             Some(ControllerAction::HandOver) => self.hand_over(None),
             None => {}
         }
+    }
+
+    /// If the membership `next` removes a member that responds, asks that member to drain. Returns whether `next` may be
+    /// proposed now.
+    fn drain_for(&mut self, next: &Membership, command: Option<&MembershipCommand>) -> bool {
+        let view = self.view();
+        let responds = |(_, health): &(&NodeId, &MemberHealth)| health.silent_ms < view.silent_after_ms;
+        let removed = view.contacts.iter().filter(responds).find(|(member, _)| next.member(**member).is_none());
+        let Some((&member, _)) = removed else { return true };
+        self.controller.departures.request(member, command, self.now)
     }
 
     /// Starts a membership change. A change that affects only learners is proposed immediately.
@@ -202,7 +244,11 @@ impl<C: Clone> Replica<C> {
         self.observe();
         let verdict = judge(&self.view(), command);
         match &verdict {
-            CommandVerdict::Change(next, _) => {
+            CommandVerdict::Change(next, text) => {
+                let may_propose = self.drain_for(next, Some(command));
+                if !may_propose {
+                    return CommandVerdict::Waits(text.clone());
+                }
                 if let Err(refused) = self.propose(next) {
                     return CommandVerdict::Busy(self.explain(refused));
                 }

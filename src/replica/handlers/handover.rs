@@ -14,6 +14,8 @@ const DRAIN_MS: u64 = 600;
 const LARGE_ENTRY_MS: u64 = 3_000;
 /// How long a stopping leader waits for its leadership transfer, and then to learn who the next leader is.
 const STOP_WAIT_MS: u64 = 1_000;
+/// A leaving node tries to hand over this often. Each attempt that fails stalls the writes for an election timeout.
+const LEAVING_RETRY_MS: u64 = 3_000;
 
 impl<C: Clone> Replica<C> {
     /// The state that the host must publish, after the result of [`Replica::serving`].
@@ -64,6 +66,20 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    /// Reports whether the node is sending its clients away. It then hands over whenever it leads and has a successor.
+    pub(crate) fn set_leaving(&mut self, is_leaving: bool) {
+        self.node.set_leaving(is_leaving);
+        if !is_leaving {
+            self.handover.leaving_due = None;
+            return;
+        }
+        let due = *self.handover.leaving_due.get_or_insert(self.now);
+        if self.now >= due && self.serving() > 0 && self.node.best_transfer_target().is_some() {
+            self.handover.leaving_due = Some(self.now + LEAVING_RETRY_MS);
+            self.begin_handover(None);
+        }
+    }
+
     pub(crate) fn on_shutdown(&mut self) {
         self.handover.stopping = true;
         if !self.admission_control {
@@ -73,7 +89,7 @@ impl<C: Clone> Replica<C> {
     }
 
     fn begin_transfer(&mut self, to: Option<NodeId>, drained: bool) {
-        if self.handover.stopping {
+        if self.handover.stopping || self.handover.leaving_due.is_some() {
             self.save_clock();
         }
         self.node.transfer(to);

@@ -35,7 +35,7 @@ pub(super) fn version() -> String {
 pub(super) fn health(services: &Services) -> Result<(), Status> {
     let node = services.node();
     let (attached, _) = services.member().ok_or(Status::NO_LEADER)?;
-    if node.is_stopping.load(SeqCst) {
+    if node.is_stopping.load(SeqCst) || node.shared.drain.has_begun() {
         return Err(STOPPING);
     }
     match services.route() {

@@ -29,6 +29,8 @@ pub(super) struct Calls {
     counts: Rc<Counts>,
     /// No further call is accepted. Calls that have their request are still answered, and all others end.
     pub(super) is_stopping: bool,
+    /// The client is asked to close the connection. Open-ended calls end, and all others are served.
+    pub(super) is_draining: bool,
     pub(super) handshake: Handshake,
     /// The client was told to use another node.
     pub(super) is_dismissed: bool,
@@ -75,6 +77,7 @@ impl Calls {
             memory: ConnectionMemory::new(caller, memory, limits),
             counts: Rc::new(Counts { open: Cell::new(0), streaming: Cell::new(0), metrics }),
             is_stopping: false,
+            is_draining: false,
             handshake: Handshake::New,
             is_dismissed: false,
             open_max: ETCD_CALLS_MAX,

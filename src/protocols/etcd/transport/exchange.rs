@@ -315,7 +315,8 @@ impl Exchange {
         if running.has_all_requests && !method.is_open_ended() {
             return Ok(None);
         }
-        if calls.is_stopping && (method.waits() || !self.requests.has_ended()) && !running.open.call.wind_down() {
+        let is_ending = calls.is_stopping || (calls.is_draining && method.is_open_ended());
+        if is_ending && (method.waits() || !self.requests.has_ended()) && !running.open.call.wind_down() {
             return Err(Status::STOPPED);
         }
         if is_overdue {

@@ -172,6 +172,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Current, usize)>, Status> {
 impl Current {
     /// Returns `None` when the exchange is over.
     fn advance(&mut self, input: &mut Vec<u8>, calls: &mut Calls, now: Instant, out: &mut Vec<u8>) -> Option<Turn> {
+        self.keeps_alive &= !calls.is_draining;
         loop {
             let was_held = self.exchange.is_held();
             if !was_held {

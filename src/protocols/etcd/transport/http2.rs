@@ -21,6 +21,7 @@ pub(super) struct Http2 {
     streams: Streams,
     /// No stream is due before this time. Streams that have ended may have left it too early.
     due: Option<Instant>,
+    is_draining: bool,
     has_gone_away: bool,
 }
 
@@ -53,7 +54,13 @@ struct Stream {
 
 impl Http2 {
     pub(super) fn new() -> Http2 {
-        Http2 { session: Session::new(), streams: Streams::default(), due: None, has_gone_away: false }
+        Http2 {
+            session: Session::new(),
+            streams: Streams::default(),
+            due: None,
+            is_draining: false,
+            has_gone_away: false,
+        }
     }
 }
 
@@ -72,7 +79,7 @@ impl Carrier for Http2 {
     }
 
     fn advance(&mut self, calls: &mut Calls, woken: &[StreamId], now: Instant, out: &mut Vec<u8>) -> Turn {
-        let Http2 { session, streams, due, has_gone_away } = self;
+        let Http2 { session, streams, due, is_draining, has_gone_away } = self;
         if session.is_finished() {
             return Turn::Close;
         }
@@ -81,6 +88,11 @@ impl Carrier for Http2 {
             Handshake::DelayedUntil(until) => return Turn::Wait(Some(until.min(now + HANDSHAKE_POLL))),
             Handshake::Refused => return Turn::Close,
             Handshake::New | Handshake::Prompt | Handshake::Late(_) => {}
+        }
+        let begins_to_drain = calls.is_draining && !*is_draining;
+        if begins_to_drain {
+            *is_draining = true;
+            session.drain();
         }
         let begins_to_stop = calls.is_stopping && !*has_gone_away;
         if begins_to_stop {
@@ -94,9 +106,10 @@ impl Carrier for Http2 {
         if is_due {
             *due = None;
         }
-        if is_due || begins_to_stop {
+        let concerns_all = begins_to_drain || begins_to_stop;
+        if is_due || concerns_all {
             for (id, stream) in &mut streams.open {
-                if begins_to_stop || stream.due.is_some_and(|due| due <= now) {
+                if concerns_all || stream.due.is_some_and(|due| due <= now) {
                     stream.mark_ready(*id, &mut streams.ready);
                 } else {
                     *due = earliest(*due, stream.due);

@@ -59,6 +59,11 @@ impl HttpServer {
         }
     }
 
+    /// Asks the client to use another connection.
+    pub(super) fn drain(&mut self) {
+        self.calls.is_draining = true;
+    }
+
     /// Accepts no further call. The requests that have arrived are still answered.
     pub(super) fn stop(&mut self) {
         self.calls.is_stopping = true;

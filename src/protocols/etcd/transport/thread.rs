@@ -14,7 +14,9 @@ use crate::dispatch::node::NodeContext;
 use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::protocols::etcd::call::Service;
 use crate::protocols::etcd::metrics::EtcdMetrics;
+use crate::runtime::bell::BellListener;
 use crate::runtime::wake::Wake;
+use crate::service::cluster::drain::DrainPhase;
 use crate::service::replies::flusher::timespec;
 use crate::service::replies::reply_queue::ReplySink;
 use crate::service::users::caller::Caller;
@@ -39,7 +41,15 @@ pub(crate) fn serve(
     connect: impl FnOnce(Arc<Caller>) -> Box<dyn Service>,
 ) {
     let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&node.outlet.memory.input));
-    let mut socket = Socket { connection, node, input, output: Vec::new(), blocked_since: None, is_idle: false };
+    let mut socket = Socket {
+        connection,
+        node,
+        input,
+        output: Vec::new(),
+        blocked_since: None,
+        is_idle: false,
+        bell: BellListener::default(),
+    };
     metrics.connections.raise();
     if let Err(error) = socket.serve(metrics, connect) {
         log::debug!("{:?}: {error}", connection.replies);
@@ -56,6 +66,7 @@ struct Socket<'a> {
     /// Since when the socket has taken none of the output.
     blocked_since: Option<Instant>,
     is_idle: bool,
+    bell: BellListener,
 }
 
 impl Socket<'_> {
@@ -104,6 +115,7 @@ impl Socket<'_> {
                 // No exchange has this id.
                 self.connection.wake_to_stop.get_or_init(|| wakeups.waker(0));
             }
+            self.follow_drain(&mut server);
             let now = Instant::now();
             let turn = server.advance(is_woken, now, &mut self.output);
             if has_ended && (give_up_at.is_none() || !self.output.is_empty() || self.blocked_since.is_some()) {
@@ -140,13 +152,23 @@ impl Socket<'_> {
         }
     }
 
+    fn follow_drain(&mut self, server: &mut HttpServer) {
+        self.bell.listen(&self.node.shared.bell);
+        match self.node.shared.drain.phase() {
+            DrainPhase::None | DrainPhase::Announced => {}
+            DrainPhase::Dismissing | DrainPhase::Closing => server.drain(),
+            DrainPhase::Finishing | DrainPhase::Drained => server.stop(),
+        }
+    }
+
     /// Sleeps until the socket has one of the events `reading` or takes blocked output, until a wake-up, or until
     /// `due`. Returns the socket's events, and whether there was a wake-up.
     fn sleep(&self, reading: PollFlags, wake: Option<&Wake>, due: Option<Instant>) -> io::Result<(PollFlags, bool)> {
         let writing = if self.blocked_since.is_some() { PollFlags::OUT } else { PollFlags::empty() };
         let socket = PollFd::new(self.connection.socket(), reading | writing);
-        let bell = wake.map_or(socket.clone(), |wake| PollFd::from_borrowed_fd(wake.descriptor(), PollFlags::IN));
-        let mut sources = [socket, bell];
+        let signal = wake.map_or(socket.clone(), |wake| PollFd::from_borrowed_fd(wake.descriptor(), PollFlags::IN));
+        let bell = if wake.is_some() { self.bell.poll_entry(&socket) } else { socket.clone() };
+        let mut sources = [socket, signal, bell];
         let timeout = due.map(|due| timespec(due.saturating_duration_since(Instant::now())));
         match poll(&mut sources, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => {}

@@ -55,7 +55,7 @@ const POSITION_BYTES: usize = 64;
 const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
 
-/// Runs a blocking command. If the client disconnects while it waits, or the node stops or withdraws, the connection
+/// Runs a blocking command. If the client disconnects while it waits, or the node drains or withdraws, the connection
 /// is closed without a reply.
 pub(super) fn run(
     mut attempts: Attempts<'_>,
@@ -185,6 +185,10 @@ fn wait(
     let blocked = Blocked::new(&host.node.shared.blocked_clients, Arc::clone(&attempts.session.unblocker), sleeper);
     let mut check_at = Instant::now() + PROBE_INTERVAL;
     loop {
+        attempts.client.listen_to_bell();
+        if host.node.shared.drain.dismisses_clients() {
+            return Ok(None);
+        }
         let latest_users = host.node.users.last_change();
         must_probe |= latest_users != users;
         users = latest_users;
@@ -218,7 +222,7 @@ fn wait(
         }
         must_probe = outcome == Outcome::Failed;
         let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };
-        if !sleeper.sleep(input, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
+        if !sleeper.sleep(input, &attempts.client.bell, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
             return Ok(None);
         }
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);

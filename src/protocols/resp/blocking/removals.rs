@@ -18,6 +18,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
+#[derive(Clone)]
 struct Removal {
     id: ReceiptId,
     principal: Arc<Principal>,
@@ -28,6 +29,10 @@ struct Removal {
 pub(crate) struct PendingRemovals(Mutex<VecDeque<Removal>>);
 
 impl PendingRemovals {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
     /// Tries to remove a receipt, for as long as an election takes. Returns false if that must be repeated.
     pub(super) fn remove(&self, id: ReceiptId, client: &mut ConnectedClient, remote: &mut dyn Forwarding) -> bool {
         let call = Call { command: &ACKNOWLEDGE, args: request_of([ACKNOWLEDGE.name.as_bytes(), &id]) };
@@ -49,7 +54,7 @@ impl PendingRemovals {
 
     /// Repeats the oldest removal. Returns false if there is none, or it has failed again.
     pub(super) fn repeat_next(&self, host: &Arc<Host>, remote: &mut dyn Forwarding) -> bool {
-        let Some(Removal { id, principal }) = self.0.lock().pop_front() else { return false };
+        let Some(Removal { id, principal }) = self.0.lock().front().cloned() else { return false };
         let session = ClientSession {
             caller: Arc::new(Caller::of(principal, false)),
             replies: ReplyQueue::detached(&host.node.outlet),
@@ -57,6 +62,9 @@ impl PendingRemovals {
         };
         let mut client = ConnectedClient::new(Arc::clone(host), session);
         client.pipeline.scope = Scope::Forwardable;
-        self.remove(id, &mut client, remote)
+        let is_final = self.remove(id, &mut client, remote);
+        // Only now, so that a drain waits for the attempt. A failed attempt has added the removal again.
+        self.0.lock().pop_front();
+        is_final
     }
 }

@@ -4,6 +4,7 @@
 use crate::connection::client::ConnectedClient;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::socket::ClientSocket;
+use crate::runtime::bell::BellListener;
 use crate::runtime::system::has_spare_files;
 use crate::runtime::wake::Wake;
 use crate::service::fault::Fault;
@@ -51,16 +52,16 @@ impl Sleeper {
     }
 
     /// Sleeps until it is woken, at most until `until`. Returns false if the client has hung up.
-    pub(super) fn sleep(&self, input: &mut ReceiveBuffer, until: Instant) -> bool {
+    pub(super) fn sleep(&self, input: &mut ReceiveBuffer, bell: &BellListener, until: Instant) -> bool {
         if input.has_closed_tls() {
             return false;
         }
-        let signal = self.wake.descriptor();
+        let signal = PollFd::from_borrowed_fd(self.wake.descriptor(), PollFlags::IN);
         let events = if input.may_read_ahead() { PollFlags::RDHUP | PollFlags::IN } else { PollFlags::RDHUP };
-        let mut descriptors = [PollFd::new(input.socket(), events), PollFd::new(&signal, PollFlags::IN)];
+        let mut descriptors = [PollFd::new(input.socket(), events), bell.poll_entry(&signal), signal];
         // Ignore errors: after an interruption, nothing is reported as ready.
         let _ = poll(&mut descriptors, Some(&timespec(until.saturating_duration_since(Instant::now()))));
-        let [has_event, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
+        let [has_event, _, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
         if is_woken {
             self.wake.clear();
         }

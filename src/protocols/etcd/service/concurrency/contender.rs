@@ -184,7 +184,10 @@ impl Drop for Contender {
             _ => None,
         };
         let written = self.written.take();
-        if (entering.is_none() && written.is_none()) || self.sender.services.node().is_stopping.load(SeqCst) {
+        let node = self.sender.services.node();
+        // A client that is sent away finds its place in the queue again at another node.
+        let is_sent_away = node.is_stopping.load(SeqCst) || node.shared.drain.dismisses_clients();
+        if (entering.is_none() && written.is_none()) || is_sent_away {
             return;
         }
         let sender = self.sender.clone();
