@@ -229,10 +229,18 @@ fn log(status: &StatusView) -> Option<String> {
 fn applied(status: &StatusView) -> Option<String> {
     let position = status.position.latest();
     match position.to_apply {
-        Some(goal) if position.applied >= goal => None,
+        Some(goal) if position.applied >= goal => stuck(status),
         Some(goal) => Some(format!("{} of {goal} entries", position.applied)),
         None => Some("no leader has reported its commit index yet".to_owned()),
     }
+}
+
+/// A follower that gets no entries still forwards commands, but refuses subscribers and watches.
+fn stuck(status: &StatusView) -> Option<String> {
+    let position = status.current();
+    let follows = position.leader.is_some() && position.role != Some(RoleName::Leader);
+    let is_stuck = follows && status.member.get()?.shared.time.is_stuck();
+    is_stuck.then(|| format!("this node is behind the leader, and stuck at entry {}; check its disk", position.applied))
 }
 
 fn running(status: &StatusView) -> Option<String> {

@@ -3,6 +3,7 @@
 
 use crate::runtime::metrics::Counter;
 use crate::service::budgets::memory::{Reservation, Share};
+use crate::service::cluster::clock::AGE_MAX_MS;
 use crate::service::fault::Fault;
 use crate::service::limits::WATCHES_PER_CONNECTION_MAX;
 use crate::service::replies::values::Values;
@@ -14,8 +15,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst, fence};
 
-/// A node serves watches only while its state is at most this old.
-const AGE_MAX_MS: u64 = 5_000;
 /// When memory is exhausted, a client that has not read its last message for this long may be evicted.
 const BLOCKED_MIN_MS: u64 = 500;
 /// Approximate memory use of a watch, without its key.

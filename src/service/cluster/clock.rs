@@ -16,6 +16,8 @@ pub struct PublishedTime {
     fresh_at: AtomicU64,
     /// Takes the place of a leader's `fresh_at` when that runs out because the Raft thread is late. 0 if it is unknown.
     last_fresh_at: AtomicU64,
+    /// The [`machine_time`] at which an entry was last applied.
+    applied_at: AtomicU64,
     /// The milliseconds by which the election timeout is stretched.
     stretch_ms: AtomicU64,
     /// See [`PublishedTime::known`]; 0 if there is none.
@@ -24,6 +26,8 @@ pub struct PublishedTime {
     wall_offset: AtomicI64,
 }
 
+/// A node whose state is older than this serves no watches, and is not healthy.
+pub(crate) const AGE_MAX_MS: u64 = 5_000;
 /// The cached offset is refreshed once the wall clock has drifted by more than this many milliseconds.
 const DRIFT_MAX: i64 = 10;
 
@@ -72,6 +76,16 @@ impl PublishedTime {
 
     pub(crate) fn publish_last_fresh(&self, at: u64) {
         self.last_fresh_at.store(at, Ordering::Release);
+    }
+
+    pub(crate) fn note_applied(&self, at: u64) {
+        self.applied_at.store(at, Ordering::Relaxed);
+    }
+
+    /// Whether the state is too old, and does not advance either. In a bulk load it may be old, but advances.
+    pub(crate) fn is_stuck(&self) -> bool {
+        let unchanged_ms = machine_time().saturating_sub(self.applied_at.load(Ordering::Relaxed));
+        unchanged_ms > AGE_MAX_MS && self.age().is_some_and(|age| age > AGE_MAX_MS)
     }
 
     pub(crate) fn publish_stretch(&self, ms: u64) {

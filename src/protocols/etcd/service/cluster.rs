@@ -11,6 +11,7 @@ use crate::protocols::etcd::service::job::{Job, message};
 use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::raft::RoleName;
+use crate::service::cluster::clock::AGE_MAX_MS;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::membership::{self, Role};
@@ -20,8 +21,6 @@ use std::sync::atomic::Ordering::SeqCst;
 /// The release of etcd whose API is served. Kubernetes sends progress requests only to 3.5.13 and later.
 const VERSION: &str = "3.6.11";
 const CLUSTER_VERSION: &str = "3.6.0";
-/// A node is healthy while its state is at most this old. After that it ends its watches.
-const AGE_MAX_MS: u64 = 5_000;
 
 const STOPPING: Status = Status::constant(Code::Unavailable, "this node is stopping");
 const BEHIND: Status = Status::constant(Code::Unavailable, "this node has not caught up with the leader");
