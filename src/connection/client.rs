@@ -11,7 +11,7 @@ use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
 use crate::forward::outbound::Outbound;
 use crate::forward::verdict::{RequestKind, Verdict};
-use crate::keyspace::command::flags::TAKES;
+use crate::keyspace::command::flags::{LOGIN, TAKES};
 use crate::runtime::bell::BellListener;
 use crate::service::budgets::input_budget::may_forward;
 use crate::service::fault::{Fault, FaultKind};
@@ -52,6 +52,16 @@ pub(crate) trait Forwarding {
     /// Returns the error for a request that has reached no leader.
     fn without_leader(&self, _action: &Action<'_>, _node: &NodeContext) -> Fault {
         Fault::NO_LEADER
+    }
+
+    /// Returns another form of this refusal, after which the client's library reconnects and repeats its whole pipeline.
+    fn as_retryable(&self, _refusal: &Fault) -> Option<Fault> {
+        None
+    }
+
+    /// Whether [`Forwarding::as_retryable`] ever returns one.
+    fn has_retryable_refusals(&self) -> bool {
+        false
     }
 
     /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were
@@ -144,6 +154,11 @@ pub(crate) struct ConnectedClient {
     /// A request has failed because this node has withdrawn. The connection is closed once the requests that have
     /// arrived are answered: only that makes a Redis client look for another node.
     pub(crate) is_turned_away: bool,
+    /// The client has its last reply. No further request runs, and the connection is closed.
+    pub(crate) has_ended: bool,
+    /// The writes since the last quiet point that may have taken effect, or still may. They are counted only for a client
+    /// with [retryable refusals](Forwarding::as_retryable).
+    recent_writes: usize,
     pub(crate) bell: BellListener,
 }
 
@@ -162,6 +177,8 @@ impl ConnectedClient {
             backoff: BACKOFF_MIN,
             batches_to_forward: 0,
             is_turned_away: false,
+            has_ended: false,
+            recent_writes: 0,
             bell: BellListener::default(),
         }
     }
@@ -211,6 +228,25 @@ impl ConnectedClient {
         self.make_way(protocol)?;
         self.has_dispatched = !self.dispatched.is_empty();
         Ok(())
+    }
+
+    /// Notes that the client's next request begins a new pipeline.
+    pub(crate) fn note_quiet_point(&mut self) {
+        if !self.has_forwarded() && self.dispatched.is_empty() {
+            self.recent_writes = 0;
+        }
+    }
+
+    /// Returns the error for a request that an outage has kept from running. If the client may repeat its pipeline, that
+    /// is the retryable form, and its last reply.
+    pub(crate) fn refusal(&mut self, protocol: &dyn Forwarding, format: ReplyFormat, fault: Fault) -> Fault {
+        let Some(retryable) = protocol.as_retryable(&fault) else { return fault };
+        let is_hidden = format.to_bytes(&fault.clone().into()).is_empty();
+        if is_hidden || self.recent_writes > 0 {
+            return fault;
+        }
+        self.has_ended = true;
+        retryable
     }
 
     /// Returns the approximate bytes of unanswered requests, or 0 if they are few.
@@ -263,6 +299,7 @@ impl ConnectedClient {
         let mut rest = Vec::new();
         loop {
             let returned = self.take_returned()?;
+            self.recent_writes = self.recent_writes.saturating_sub(count_writes(&returned));
             rest.splice(..0, returned);
             if rest.is_empty() {
                 return Ok(());
@@ -328,6 +365,22 @@ impl ConnectedClient {
     /// Runs the first requests locally or on the leader, retrying until they time out. Returns their number, or 0 if
     /// the term of the requests in flight has ended: **nothing starts in a new term until these are settled.**
     fn step(
+        &mut self,
+        protocol: &mut dyn Forwarding,
+        requests: &[Request<'_>],
+        is_resend: bool,
+    ) -> Result<usize, Closed> {
+        if self.has_ended {
+            return Ok(requests.len());
+        }
+        let count = self.run_first(protocol, requests, is_resend)?;
+        if protocol.has_retryable_refusals() {
+            self.recent_writes += count_writes(&requests[..count]);
+        }
+        Ok(count)
+    }
+
+    fn run_first(
         &mut self,
         protocol: &mut dyn Forwarding,
         requests: &[Request<'_>],
@@ -405,8 +458,13 @@ impl ConnectedClient {
             Fault::new(FaultKind::Unknown, "")
         } else if is_congested {
             Fault::overload(CONGESTED)
+        } else if first.has(LOGIN) && self.pipeline.scope == Scope::Forwardable {
+            // Libraries take any error for a wrong password, but try again if the node seems to be down.
+            self.has_ended = true;
+            return Ok(requests.len());
         } else {
-            protocol.without_leader(&first.action, self.node())
+            let fault = protocol.without_leader(&first.action, self.node());
+            self.refusal(protocol, first.format, fault)
         };
         Ok(self.pipeline.answer(&requests[..1], fault))
     }
@@ -449,6 +507,9 @@ impl ConnectedClient {
         self.run(protocol, &[request], principal)?;
         self.settle(protocol)?;
         self.pipeline.wait_for_replies()?;
+        if self.has_ended {
+            return Ok(ReplySummary { status: Status::Error, index: 0 });
+        }
         let last = self.session.replies.with(|slots| slots.last());
         if last.status == Status::Ok {
             self.pipeline.note_progress(Instant::now());
@@ -512,4 +573,8 @@ impl ConnectedClient {
         }
         false
     }
+}
+
+fn count_writes(requests: &[Request<'_>]) -> usize {
+    requests.iter().filter(|request| request.writes()).count()
 }

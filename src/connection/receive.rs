@@ -8,7 +8,7 @@ use crate::connection::client::{ConnectedClient, Host};
 use crate::connection::dismissal::{ConnectionState, QUIET_TIME};
 use crate::connection::handle::Connection;
 use crate::connection::input::ReceiveBuffer;
-use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
+use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
@@ -184,10 +184,13 @@ impl ReceiveLoop<'_> {
         }
         loop {
             match self.run_requests()? {
+                _ if self.client.has_ended => return self.close_gracefully(),
                 Pause::Full => {}
                 Pause::Local => {
                     self.client.settle(self.protocol.forwarding())?;
-                    if self.protocol.run_local(&mut self.client, &mut self.input)? == Flow::Close {
+                    if self.client.has_ended
+                        || self.protocol.run_local(&mut self.client, &mut self.input)? == Flow::Close
+                    {
                         return self.close_gracefully();
                     }
                     self.protocol.after_requests(&mut self.client)?;
@@ -273,6 +276,9 @@ impl ReceiveLoop<'_> {
     /// Receives once. Costs one system call while the timeout stays the same.
     fn receive(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<ReceiveResult, Closed> {
         loop {
+            if self.client.has_ended {
+                return Ok(ReceiveResult::TurnedAway);
+            }
             if self.client.is_turned_away {
                 if self.client.is_withdrawn() {
                     return Ok(ReceiveResult::TurnedAway);
@@ -367,6 +373,9 @@ impl ReceiveLoop<'_> {
         self.client.note_silence(self.protocol.forwarding())?;
         if self.timeout < Some(QUIET_TIME) {
             return Ok(());
+        }
+        if self.input.bytes().is_empty() && self.protocol.activity() != Activity::Transaction {
+            self.client.note_quiet_point();
         }
         let silence = QUIET_TIME + self.silent_since.get_or_insert_with(Instant::now).elapsed();
         if self.input.bytes().is_empty()

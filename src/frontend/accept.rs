@@ -24,6 +24,9 @@ use std::time::Duration;
 
 /// How long a new client waits for the slot of an evicted one. Eviction normally takes far less.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
+/// The pause before each connection that a loading node accepts only to turn it away. Some libraries reconnect at once,
+/// and would take the processors from the recovery.
+const LOADING_PAUSE: Duration = Duration::from_millis(2);
 
 /// What the threads of the client port share.
 pub(super) struct Port {
@@ -47,6 +50,10 @@ impl Port {
         stream: TcpStream,
         overflow: &Sender<(Listener, ClientSocket)>,
     ) -> Result<()> {
+        let node = &self.host.node;
+        if node.attached.get().is_none() && node.shared.standing.is_withdrawn() {
+            std::thread::sleep(LOADING_PAUSE);
+        }
         let Ok(socket) = ClientSocket::new(stream) else { return Ok(()) };
         let metrics = &self.host.node.outlet.metrics;
         if !self.has_slot(socket.address()) {

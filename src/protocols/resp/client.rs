@@ -46,7 +46,10 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("ID", 2) => return Ok(Reply::Int(state.id as i64)),
         ("GETNAME", 2) => return Ok(if state.name.is_empty() { Reply::Nil } else { Reply::bytes(&state.name) }),
         ("SETNAME", 3) => state.name = printable(&args[2], "Client names")?,
-        ("SETINFO", 4) if args.is(2, "LIB-NAME") => state.library_name = printable(&args[3], &args.text(2))?,
+        ("SETINFO", 4) if args.is(2, "LIB-NAME") => {
+            state.library_name = printable(&args[3], &args.text(2))?;
+            state.remote.is_redis_py = state.library_name.starts_with("redis-py") && !state.is_relay;
+        }
         ("SETINFO", 4) if args.is(2, "LIB-VER") => state.library_version = printable(&args[3], &args.text(2))?,
         ("SETINFO", 4) => return Err(format!("Unrecognized option '{}'", args.text(2)).into()),
         ("NO-EVICT" | "NO-TOUCH", 3) if args.is(2, "ON") || args.is(2, "OFF") => {}

@@ -112,15 +112,15 @@ pub(super) fn run(
             Route::Relay if !is_relayed && !state.is_subscribed() => {
                 return state.remote.tunnel(client, input, args.wire(), format, &state.transaction.watched);
             }
-            _ => return Ok(close_without_leader(client, format)),
+            _ => return Ok(close_without_leader(state, client, format)),
         }
         match find_start(state, client)? {
             Some(found) => start = found,
-            None => return Ok(close_without_leader(client, format)),
+            None => return Ok(close_without_leader(state, client, format)),
         }
         // Check permissions only after this node has the leader's users. They are checked again for each message.
         if !client.sync_subscriptions(None, timeout) {
-            return Ok(close_without_leader(client, format));
+            return Ok(close_without_leader(state, client, format));
         }
         if let Err(fault) = check_permissions(client, kind, &names) {
             client.reply(format, fault);
@@ -133,7 +133,7 @@ pub(super) fn run(
     let (reply, flow) = match subscriptions.add(kind, &names, format, start) {
         Err(fault) => (fault.into(), Flow::Continue),
         Ok(_) if state.sentinel.is_none() && !client.sync_subscriptions(Some(subscriptions), timeout) => {
-            (Fault::NO_LEADER.into(), Flow::Close)
+            (client.refusal(&state.remote, format, Fault::NO_LEADER).into(), Flow::Close)
         }
         // The subscribers were closed for that switch before this one was among them.
         Ok(_) if state.sentinel.is_none() && client.node().message_path() > start.path => (Reply::Silent, Flow::Close),
@@ -220,8 +220,9 @@ fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> S
 }
 
 /// Replies with an error and closes. Libraries resubscribe after a disconnect, but few do after an error.
-fn close_without_leader(client: &mut ConnectedClient, format: ReplyFormat) -> Flow {
-    client.reply(format, Fault::NO_LEADER);
+fn close_without_leader(state: &RespState, client: &mut ConnectedClient, format: ReplyFormat) -> Flow {
+    let refusal = client.refusal(&state.remote, format, Fault::NO_LEADER);
+    client.reply(format, refusal);
     Flow::Close
 }
 

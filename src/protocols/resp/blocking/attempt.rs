@@ -93,7 +93,8 @@ impl<'a> Attempts<'a> {
         if fault.lacks_leader() {
             fault = self.session.remote.without_leader(&Action::Call(self.call.call.clone()), self.client.node());
         }
-        self.reply(fault)
+        let refusal = self.client.refusal(self.session.remote, encode::format(self.session.tag), fault);
+        self.reply(refusal)
     }
 
     /// Builds arguments in the command's database.

@@ -27,6 +27,7 @@ pub(super) mod removals;
 pub(super) mod sleep;
 pub(super) mod sweeper;
 
+use crate::connection::dismissal::QUIET_TIME;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
 use crate::forward::forwarder::Route;
@@ -183,7 +184,8 @@ fn wait(
         Err(fault) => return Ok(Some(fault.into())),
     };
     let blocked = Blocked::new(&host.node.shared.blocked_clients, Arc::clone(&attempts.session.unblocker), sleeper);
-    let mut check_at = Instant::now() + PROBE_INTERVAL;
+    let began = Instant::now();
+    let mut check_at = began + PROBE_INTERVAL;
     loop {
         attempts.client.listen_to_bell();
         if host.node.shared.drain.dismisses_clients() {
@@ -230,6 +232,10 @@ fn wait(
             return Ok(Some(reply));
         }
         if is_late {
+            // A worker that polls has no other pause.
+            if began.elapsed() >= QUIET_TIME && input.bytes().is_empty() && !input.socket().has_input() {
+                attempts.client.note_quiet_point();
+            }
             return Ok(Some(Reply::NilArray));
         }
     }

@@ -10,6 +10,7 @@ mod scanner;
 mod upstream;
 
 use crate::commands::connection::{CHECK_LOGIN, WATCH};
+use crate::commands::errors::error_line;
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
@@ -21,7 +22,7 @@ use crate::protocols::resp::cluster;
 use crate::protocols::resp::forwarded;
 use crate::protocols::resp::legacy_relay::exchange::{GROUP_BYTES, exchange, is_call_of};
 use crate::protocols::resp::legacy_relay::upstream::{LeaderWait, RelayFailure, Upstream};
-use crate::service::fault::Fault;
+use crate::service::fault::{Fault, FaultKind};
 use crate::service::replies::flusher::timespec;
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
@@ -48,12 +49,24 @@ pub(super) struct Remote {
     upstream: Option<Upstream>,
     /// Whether the client is sent to another node if this one reaches no leader.
     redirects: bool,
+    /// The workers of Celery and RQ exit after an error that redis-py does not know, but not after LOADING.
+    pub(super) is_redis_py: bool,
 }
 
 impl Forwarding for Remote {
     fn without_leader(&self, action: &Action<'_>, node: &NodeContext) -> Fault {
         let moved = if self.redirects { cluster::redirect(action, node.outlet.cluster.as_ref()) } else { None };
         moved.unwrap_or(Fault::NO_LEADER)
+    }
+
+    fn as_retryable(&self, refusal: &Fault) -> Option<Fault> {
+        // redis-py strips the first word, so programs see the usual message.
+        (self.is_redis_py && refusal.kind != FaultKind::Moved)
+            .then(|| Fault::coded(format!("LOADING {}", error_line(refusal))))
+    }
+
+    fn has_retryable_refusals(&self) -> bool {
+        self.is_redis_py
     }
 
     fn encode(&self, request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8>) {
@@ -125,7 +138,7 @@ fn group(requests: &[Request<'_>]) -> usize {
 
 impl Remote {
     pub(super) fn new(redirects: bool) -> Remote {
-        Remote { upstream: None, redirects }
+        Remote { upstream: None, is_redis_py: false, redirects }
     }
 
     /// Returns a connection to the leader on which `principal` is logged in. If `watched` is given, it must watch
