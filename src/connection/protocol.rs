@@ -102,6 +102,11 @@ pub(crate) trait Protocol {
 
     fn activity(&self) -> Activity;
 
+    /// Whether the connection must close, because its login no longer works. Called after each receive.
+    fn is_revoked(&mut self, _client: &mut ConnectedClient) -> Result<bool, Closed> {
+        Ok(false)
+    }
+
     /// Asks the client of a draining node to change connections, if it understands that. Returns whether it was asked.
     fn ask_to_move(&mut self, _client: &mut ConnectedClient) -> Result<bool, Closed> {
         Ok(false)

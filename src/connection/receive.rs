@@ -290,7 +290,6 @@ impl ReceiveLoop<'_> {
             if poll_interval.is_some() {
                 self.protocol.poll(&self.client);
             }
-            self.client.listen_to_bell();
             let phase = self.client.node().shared.drain.phase();
             let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
             let mut limit = if self.input.bytes().is_empty() {
@@ -319,6 +318,10 @@ impl ReceiveLoop<'_> {
             }
             if self.client.node().is_stopping.load(SeqCst) {
                 return Ok(ReceiveResult::End);
+            }
+            self.client.listen_to_bell();
+            if self.protocol.is_revoked(&mut self.client)? {
+                return Ok(ReceiveResult::TurnedAway);
             }
             if received != Err(Errno::AGAIN) {
                 self.note_input();

@@ -1,4 +1,4 @@
-//! The thread that decides the node's [`Standing`].
+//! The thread that decides the node's [`Standing`]. It also wakes the connections after a change of users.
 
 use crate::connection::client::Host;
 use crate::error::Result;
@@ -57,7 +57,12 @@ impl MonitoredNode {
         let mut outage = Outage::default();
         let mut has_warned = false;
         let mut interval = SHORT_INTERVAL;
+        let mut announced_users = 0;
         while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+            let users = self.host.node.users.version();
+            if users != announced_users && self.host.node.shared.bell.ring().is_ok() {
+                announced_users = users;
+            }
             let topology = self.host.node.outlet.cluster.topology();
             if self.reaches_leader(&topology) {
                 standing.publish(Standing::Serving);

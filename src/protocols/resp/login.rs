@@ -11,6 +11,7 @@ use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::VERSION;
 use crate::protocols::resp::parse::request_of;
+use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::state::{LocalCommand, Login, Relay, ReplyMode, RespState, printable};
 use crate::protocols::resp::unknown::bad_subcommand;
 use crate::service::fault::Fault;
@@ -131,6 +132,7 @@ pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login:
         }
         caller.log_in(login.candidate);
     }
+    state.revocation = RevocationCheck::default();
     state.set_version(login.version);
     if let Some(name) = login.name {
         state.name = name;

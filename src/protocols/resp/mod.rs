@@ -7,6 +7,7 @@
 //! | `state` | the state of a connection |
 //! | `session` | the table of the commands that need no leader; the others are in `src/commands/` |
 //! | `login`, `transaction`, `subscribe`, `info`, `config` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO and ROLE; CONFIG |
+//! | `revocation` | closes a connection whose login no longer works |
 //! | `select` | the database of a connection |
 //! | `blocking/` | waiting in BLPOP and the like |
 //! | `client`, `command_table`, `slowlog` | CLIENT, COMMAND and SLOWLOG |
@@ -32,6 +33,7 @@ mod login;
 mod moving;
 mod node;
 mod parse;
+mod revocation;
 mod select;
 mod sentinel;
 mod session;
@@ -228,7 +230,8 @@ impl Resp {
                     tag: state.format().tag,
                     remote: &mut state.remote,
                     timeout_ms,
-                    is_subscribed,
+                    subscriptions: state.subscriptions.as_ref().filter(|_| is_subscribed),
+                    revocation: &mut state.revocation,
                     unblocker,
                     removals: &state.node.removals,
                 };
@@ -345,6 +348,13 @@ impl Protocol for Resp {
 
     fn activity(&self) -> Activity {
         self.state.activity()
+    }
+
+    fn is_revoked(&mut self, client: &mut ConnectedClient) -> Result<bool, Closed> {
+        let RespState { sentinel: None, revocation, remote, subscriptions, .. } = &mut self.state else {
+            return Ok(false);
+        };
+        revocation.is_revoked(client, remote, subscriptions.as_ref())
     }
 
     fn ask_to_move(&mut self, client: &mut ConnectedClient) -> Result<bool, Closed> {

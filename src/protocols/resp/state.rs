@@ -13,6 +13,7 @@ use crate::protocols::resp::blocking::sleep::Sleeper;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::protocols::resp::node::{ClientDetails, Registration, RespNode};
+use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::tracking::Tracking;
 use crate::replica::permissions::Permissions;
@@ -94,6 +95,7 @@ pub(super) struct RespState {
     is_muted: bool,
     pub(super) transaction: MultiState,
     pub(super) remote: Remote,
+    pub(super) revocation: RevocationCheck,
     pub(super) sleeper: Option<Sleeper>,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is
     /// discarded.
@@ -254,6 +256,7 @@ impl RespState {
             is_muted: false,
             transaction: MultiState::default(),
             remote: Remote::new(options.persona.is_cluster),
+            revocation: RevocationCheck::default(),
             sleeper: None,
             local: None,
         }

@@ -20,7 +20,6 @@ use crate::replica::event::Slot as SlotId;
 use crate::service::budgets::memory::Share;
 use crate::service::fault::Fault;
 use crate::service::limits::SENTINEL_SESSION_BYTES;
-use crate::service::pubsub::keyspace::need_to_subscribe;
 use crate::service::pubsub::{MessagePath, StreamPosition, Subscriber, SubscriptionKind, Subscriptions};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
@@ -197,9 +196,7 @@ fn check_permissions(client: &ConnectedClient, kind: SubscriptionKind, names: &[
         return Err(Fault::coded(NO_ROOT_SECRET));
     }
     let permissions = caller.permissions();
-    let is_allowed = names
-        .iter()
-        .all(|name| permissions.include(need_to_subscribe(&kind.topic_name(name), kind == SubscriptionKind::Pattern)));
+    let is_allowed = names.iter().all(|name| kind.is_permitted(name, &permissions));
     if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
 }
 

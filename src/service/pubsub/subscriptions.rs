@@ -1,12 +1,13 @@
 //! The subscriptions of one connection, and their limits.
 
+use crate::replica::permissions::Permissions;
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
 use crate::service::limits::{CHANNEL_BYTES_MAX, SUBSCRIPTION_OVERHEAD};
 use crate::service::pubsub::channels::{Channels, TopicKind};
 use crate::service::pubsub::delivery::LocalSubscription;
 use crate::service::pubsub::feed::{FeedUse, Leader, Subscriber};
-use crate::service::pubsub::keyspace::may_match_events;
+use crate::service::pubsub::keyspace::{may_match_events, need_to_subscribe};
 use crate::service::pubsub::path::StreamPosition;
 use crate::service::pubsub::patterns::PatternTail;
 use crate::service::pubsub::shard::{shard_channel, shard_name};
@@ -31,6 +32,10 @@ impl SubscriptionKind {
 
     fn topic_kind(self) -> TopicKind {
         if self == Self::Pattern { TopicKind::Pattern } else { TopicKind::Channel }
+    }
+
+    pub(crate) fn is_permitted(self, name: &[u8], permissions: &Permissions) -> bool {
+        permissions.include(need_to_subscribe(&self.topic_name(name), self == Self::Pattern))
     }
 
     pub(crate) fn topic_name(self, name: &[u8]) -> Cow<'_, [u8]> {
@@ -77,6 +82,11 @@ impl Subscriptions {
 
     pub(crate) fn names(&self, kind: SubscriptionKind) -> Vec<Box<[u8]>> {
         self.names[kind as usize].iter().cloned().collect()
+    }
+
+    pub(crate) fn are_permitted(&self, permissions: &Permissions) -> bool {
+        let mut kinds = SubscriptionKind::ALL.into_iter();
+        kinds.all(|kind| self.names[kind as usize].iter().all(|name| kind.is_permitted(name, permissions)))
     }
 
     /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. The messages after `start`

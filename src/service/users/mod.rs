@@ -19,6 +19,7 @@ use apexkv_client::input::clean_secret;
 use apexkv_client::user::{Hash, ROOT, User};
 use parking_lot::Mutex;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, OnceLock};
 
 /// The users of a node.
@@ -27,6 +28,8 @@ pub struct Users {
     /// The hashes of the root secret, if this node has one: exactly as in its file, and without what an editor may have
     /// added.
     root: Option<Mutex<[Hash; 2]>>,
+    /// How often the root secret has changed.
+    root_changes: AtomicU64,
     /// `--insecure`: secrets may cross the network unencrypted.
     insecure: bool,
     /// Empty until the log has been recovered.
@@ -37,7 +40,7 @@ impl Users {
     /// Creates the users of a node from the hash of its root secret. If `insecure`, secrets may cross the network
     /// unencrypted.
     pub fn new(root: Option<Hash>, insecure: bool) -> Users {
-        Users { root: root.map(|hash| Mutex::new([hash; 2])), insecure, store: OnceLock::new() }
+        Users { root: root.map(|hash| Mutex::new([hash; 2])), insecure, ..Users::default() }
     }
 
     /// Starts to read user records from `store`.
@@ -50,13 +53,21 @@ impl Users {
         if let Some(root) = &self.root {
             let cleaned = clean_secret(secret);
             let hashes = [Hash::of(secret), Hash::of(cleaned.as_deref().unwrap_or(secret))];
-            *root.lock() = hashes;
+            let before = std::mem::replace(&mut *root.lock(), hashes);
+            if before != hashes {
+                self.root_changes.fetch_add(1, SeqCst);
+            }
         }
     }
 
     /// Returns the index of the last applied entry that changed a user, or 0.
     pub(crate) fn last_change(&self) -> u64 {
         self.store.get().map_or(0, |store| store.users())
+    }
+
+    /// Returns a number that grows whenever a user or the root secret changes.
+    pub(crate) fn version(&self) -> u64 {
+        self.last_change() + self.root_changes.load(SeqCst)
     }
 
     /// Whether the log has been recovered, so that user records are available.

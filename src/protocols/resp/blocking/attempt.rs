@@ -21,7 +21,9 @@ use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
+use crate::protocols::resp::revocation::RevocationCheck;
 use crate::service::fault::Fault;
+use crate::service::pubsub::Subscriptions;
 use crate::service::replies::format::ReplySummary;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
@@ -58,7 +60,9 @@ pub(crate) struct RespSession<'a> {
     pub(crate) tag: u64,
     /// The timeout of each attempt.
     pub(crate) timeout_ms: u32,
-    pub(crate) is_subscribed: bool,
+    /// `None` unless the client is a subscriber.
+    pub(crate) subscriptions: Option<&'a Subscriptions>,
+    pub(crate) revocation: &'a mut RevocationCheck,
     pub(crate) unblocker: Arc<Unblocker>,
     pub(crate) removals: &'a PendingRemovals,
 }
@@ -80,6 +84,10 @@ impl<'a> Attempts<'a> {
 
     pub(super) fn timeout(&self) -> Duration {
         Duration::from_millis(self.session.timeout_ms.into())
+    }
+
+    pub(super) fn is_revoked(&mut self) -> Result<bool, Closed> {
+        self.session.revocation.is_revoked(self.client, self.session.remote, self.session.subscriptions)
     }
 
     /// Ends the command with a reply from this node.

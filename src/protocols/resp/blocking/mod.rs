@@ -188,17 +188,17 @@ fn wait(
     let mut check_at = began + PROBE_INTERVAL;
     loop {
         attempts.client.listen_to_bell();
-        if host.node.shared.drain.dismisses_clients() {
+        let latest_users = host.node.users.last_change();
+        if host.node.shared.drain.dismisses_clients() || attempts.is_revoked()? {
             return Ok(None);
         }
-        let latest_users = host.node.users.last_change();
         must_probe |= latest_users != users;
         users = latest_users;
         if Instant::now() >= check_at {
             check_at = Instant::now() + PROBE_INTERVAL;
             let now = refresh(&sleeper.watches);
             must_probe |= !sleeper.watches.is_fresh_at(now.saturating_sub(PROBE_INTERVAL.as_millis() as u64));
-            if attempts.session.is_subscribed {
+            if attempts.session.subscriptions.is_some() {
                 host.node.shared.channels.follow(host.leader());
             }
         }
