@@ -5,6 +5,7 @@ use crate::dispatch::node::NodeContext;
 use crate::net::sockets::NonBlocking;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::Waker;
+use crate::service::budgets::input_budget::InputBudget;
 use crate::service::replies::reply_queue::{ReplyQueue, ReplySink};
 use crate::service::users::caller::Caller;
 use apexkv_client::tls::session::TlsSession;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use std::io;
 use std::net::Shutdown;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -30,11 +32,22 @@ pub(crate) struct Transport {
     pub(super) tls: OnceLock<Mutex<TlsSession>>,
     pub(crate) caller: Arc<Caller>,
     metrics: Arc<Metrics>,
+    /// Whether the client's protocol allows long pauses. Redis has no limit on them.
+    pub(super) allows_pauses: AtomicBool,
+    /// The input budget, while the receive buffer holds a part of it.
+    pub(super) charged_budget: Mutex<Option<Arc<InputBudget>>>,
 }
 
 impl Transport {
     pub(super) fn new(socket: ClientSocket, caller: Arc<Caller>, metrics: Arc<Metrics>) -> Transport {
-        Transport { socket, tls: OnceLock::new(), caller, metrics }
+        Transport {
+            socket,
+            tls: OnceLock::new(),
+            caller,
+            metrics,
+            allows_pauses: AtomicBool::new(false),
+            charged_budget: Mutex::default(),
+        }
     }
 
     /// Sends the TLS close notification, as far as the socket accepts it without blocking.
@@ -63,6 +76,12 @@ impl ReplySink for Transport {
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         Some(self.socket.as_fd())
+    }
+
+    fn may_pause(&self) -> bool {
+        let lacks_slots = self.metrics.connections_open.get() > self.metrics.connections_limit.get() / 4 * 3;
+        let holds_scarce_input = self.charged_budget.lock().as_ref().is_some_and(|budget| budget.is_scarce());
+        self.allows_pauses.load(Relaxed) && !self.is_unauthenticated() && !lacks_slots && !holds_scarce_input
     }
 
     fn has_input(&self) -> bool {

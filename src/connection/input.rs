@@ -130,6 +130,7 @@ impl ReceiveBuffer {
         }
         if needs_budget(target) {
             self.held = target;
+            *self.transport.charged_budget.lock() = Some(Arc::clone(&self.budget));
         }
         self.bytes.reserve_exact(target.saturating_sub(received));
         true
@@ -161,6 +162,7 @@ impl ReceiveBuffer {
         if self.held > 0 {
             self.budget.release(self.held);
             self.held = 0;
+            *self.transport.charged_budget.lock() = None;
         }
     }
 

@@ -8,12 +8,14 @@
 //! | `dispatched` | copies of the requests in flight on this node, for the next leader |
 //! | `protocol` | what a protocol implements |
 //! | `client` | runs requests on this node or at the leader, in their order |
+//! | `frame_clock` | how long an incomplete request may take |
 //! | `dismissal` | when a draining node closes the connection |
 //! | `receive` | the thread's loop |
 
 pub(crate) mod client;
 pub(crate) mod dismissal;
 mod dispatched;
+mod frame_clock;
 pub(crate) mod handle;
 pub(crate) mod input;
 pub(crate) mod protocol;

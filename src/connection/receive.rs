@@ -6,6 +6,7 @@
 
 use crate::connection::client::{ConnectedClient, Host};
 use crate::connection::dismissal::{ConnectionState, QUIET_TIME};
+use crate::connection::frame_clock::FrameClock;
 use crate::connection::handle::Connection;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Activity, Context, Decoded, Flow, Protocol};
@@ -13,13 +14,14 @@ use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::net::tls::{Alpn, TLS_ONLY};
+use crate::runtime::memory;
 use crate::service::budgets::input_budget::FREE_BYTES;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
 use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
-use crate::service::replies::reply_queue::Closed;
+use crate::service::replies::reply_queue::{Closed, ReplySink};
 use crate::service::replies::slots::{ReplySlot, Wait};
 use crate::service::session::ClientSession;
 use rustix::io::Errno;
@@ -32,6 +34,8 @@ const REQUESTS_MAX: usize = 1024;
 /// The maximum bytes of replies that a protocol may produce while decoding. Otherwise STATUS requests of 9 bytes each
 /// could turn into megabytes before the client reads anything.
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
+/// How often a paused request checks whether others need its memory.
+const FRAME_POLL: Duration = Duration::from_secs(1);
 
 const OVERSIZED: &str = "the frame's lengths are over this server's limits; the connection is closed";
 const NO_MEMORY: &str = "the node has too little receive memory left for this request; the connection is closed; try \
@@ -56,7 +60,7 @@ pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choo
             client,
             protocol,
             input,
-            frame_began: None,
+            frame_clock: None,
             timeout: None,
             received: None,
             receives: 0,
@@ -139,8 +143,8 @@ struct ReceiveLoop<'a> {
     client: ConnectedClient,
     protocol: Box<dyn Protocol>,
     input: ReceiveBuffer,
-    /// When the first byte of the incomplete request arrived.
-    frame_began: Option<Instant>,
+    /// Set while a request is incomplete.
+    frame_clock: Option<FrameClock>,
     /// The current timeout of the socket's receives.
     timeout: Option<Duration>,
     /// When the last bytes arrived, if timeouts count from then.
@@ -178,6 +182,7 @@ impl ReceiveLoop<'_> {
         }
         self.protocol = choose(self.input.bytes().first().copied(), &self.client.session).ok_or(Closed)?;
         self.client.pipeline.scope = self.protocol.scope();
+        self.connection.transport.allows_pauses.store(self.protocol.scope() == Scope::Forwardable, SeqCst);
         self.note_arrival();
         if is_refused {
             return self.refuse(TLS_ONLY.into());
@@ -261,7 +266,7 @@ impl ReceiveLoop<'_> {
         drop(requests);
         // Release the buffer's memory before waiting for the client.
         self.input.consume(used);
-        self.frame_began = None;
+        self.frame_clock = None;
         self.protocol.after_requests(&mut self.client)?;
         if !self.client.has_forwarded() {
             self.client.pipeline.wait_for_capacity()?;
@@ -293,7 +298,7 @@ impl ReceiveLoop<'_> {
             let phase = self.client.node().shared.drain.phase();
             let idle_time = poll_interval.unwrap_or(self.client.node().shared.limits.idle_time);
             let mut limit = if self.input.bytes().is_empty() {
-                self.frame_began = None;
+                self.frame_clock = None;
                 // Wake up after a while, to free memory and to note that the client is idle.
                 (!self.is_idle).then_some(idle_time)
             } else {
@@ -431,13 +436,18 @@ impl ReceiveLoop<'_> {
         }
         let limits = &node.shared.limits;
         let allowed = if is_oversized { limits.oversized_time } else { limits.frame_timeout(self.input.bytes().len()) };
-        let began = *self.frame_began.get_or_insert_with(Instant::now);
+        // Later frames wait for a frame that has queued.
+        let may_pause =
+            self.connection.transport.may_pause() && !self.input.has_queued_for_memory() && !memory::is_short();
+        let now = Instant::now();
+        let clock = self.frame_clock.get_or_insert(FrameClock::start(now));
+        let began = clock.advance(now, may_pause, self.silent_since, limits);
         let has_space = self.input.reserve(frame_bytes, began + allowed);
         let left = allowed.saturating_sub(began.elapsed());
         if left.is_zero() || !has_space {
             return Ok(Err(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
         }
-        Ok(Ok(left))
+        Ok(Ok(left.min(FRAME_POLL)))
     }
 
     fn set_timeout(&mut self, timeout: Duration) -> Result<(), Closed> {
@@ -471,10 +481,9 @@ impl ReceiveLoop<'_> {
         if is_late {
             let node = self.client.node();
             let received = self.input.bytes().len();
-            let allowed = node.shared.limits.frame_timeout(received);
             log::info!(
                 target: "client_cut",
-                "{:?}: closed, only {received} bytes of a frame came in {allowed:?}",
+                "{:?}: closed, only {received} bytes of a frame came in time",
                 self.connection.replies
             );
             node.outlet.metrics.connections_cut.increment();

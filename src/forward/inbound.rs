@@ -172,6 +172,7 @@ impl InboundReader<'_> {
             id,
             client: header.client,
             credit: AtomicUsize::new(CREDIT_BYTES),
+            holds_input: reserved.is_some(),
             is_cancelled: AtomicBool::new(false),
             running: Arc::clone(running),
         });
@@ -290,6 +291,8 @@ struct BatchSink {
     id: u64,
     client: u64,
     credit: AtomicUsize,
+    /// Whether the requests are charged to the input budget.
+    holds_input: bool,
     is_cancelled: AtomicBool,
     running: Arc<RunningBatches>,
 }
@@ -310,6 +313,14 @@ impl ReplySink for BatchSink {
             }
         }
         Ok((taken.len(), !taken.is_empty()))
+    }
+
+    fn may_pause(&self) -> bool {
+        let node = &self.link.node;
+        // Each batch may hold a worker, and all nodes share them.
+        let lacks_workers = self.running.lock().len() > node.shared.limits.connections_max / 2;
+        let holds_scarce_input = self.holds_input && node.outlet.memory.input.is_scarce();
+        !lacks_workers && !holds_scarce_input
     }
 
     fn is_link_congested(&self) -> bool {

@@ -166,8 +166,8 @@ impl Frontend {
             monitor: None,
             threads: Vec::new(),
         };
-        let stall_time = limits.stall_time;
-        let flush = move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted());
+        let shared = Arc::clone(&port.host.node.shared);
+        let flush = move || outlet.flusher.run(|| shared.stall_limits(), || outlet.memory.output.is_exhausted());
         frontend.threads.push(spawn("client-flusher", flush)?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);

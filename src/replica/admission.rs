@@ -106,6 +106,11 @@ impl AdmissionControl {
         self.in_flight.load(SeqCst)
     }
 
+    /// Whether more than half of the limit is in flight.
+    pub(crate) fn is_scarce(&self) -> bool {
+        self.in_flight() > self.limit / 2
+    }
+
     pub(crate) fn state(&self) -> AdmissionState {
         [AdmissionState::Open, AdmissionState::WritesPaused, AdmissionState::Closed]
             [usize::from(self.state.load(SeqCst))]

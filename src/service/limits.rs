@@ -330,6 +330,8 @@ pub(crate) struct Limits {
     pub(crate) oversized_time: Duration,
     /// A client that reads none of its replies for this long is closed.
     pub(crate) stall_time: Duration,
+    /// Extends `frame_time` and `stall_time` for a Redis client that has logged in, while it holds nothing scarce.
+    pub(crate) pause_time: Duration,
     /// Before a connection is closed after an error, its input is discarded for this long. For a connection over the
     /// connection limit, at most `linger_bytes` are discarded.
     pub(crate) linger_time: Duration,
@@ -373,6 +375,7 @@ impl Default for Limits {
             frame_bytes_per_second: 256 << 10,
             oversized_time: Duration::from_millis(250),
             stall_time: Duration::from_secs(10),
+            pause_time: Duration::from_secs(600),
             linger_time: Duration::from_secs(1),
             linger_bytes: 1 << 20,
             unsent_bytes: 64 << 10,

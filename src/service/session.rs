@@ -18,6 +18,7 @@ use crate::service::reads::cursors::Cursors;
 use crate::service::reads::lookups::LookupCounts;
 use crate::service::reads::polls::ConsumerPolls;
 use crate::service::replies::chunks::Streamer;
+use crate::service::replies::flusher::StallLimits;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::LongWork;
@@ -96,6 +97,11 @@ impl SharedState {
         let output = output.clone();
         let is_short = move || shared.lacks_space.load(Relaxed) || output.is_above(2);
         Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short), excess }
+    }
+
+    pub(crate) fn stall_limits(&self) -> StallLimits {
+        let lacks_space = self.lacks_space.load(Relaxed) || self.space.is_short.load(Relaxed);
+        StallLimits { stall_time: self.limits.stall_time, pause_time: self.limits.pause_time, lacks_space }
     }
 
     /// Returns the memory for the part of large replies that `output` does not take.

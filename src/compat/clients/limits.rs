@@ -99,6 +99,7 @@ impl ClientLimits {
             frame_bytes_per_second: self.frame_bytes_per_second,
             oversized_time: self.doomed_time,
             stall_time: self.stall_time,
+            pause_time: Duration::ZERO,
             linger_time: self.drain_time,
             linger_bytes: self.drain_bytes,
             unsent_bytes: self.unsent_bytes,

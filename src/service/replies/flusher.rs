@@ -7,10 +7,21 @@ use crate::runtime::memory;
 use crate::runtime::wake::Wake;
 use crossbeam_channel::{Receiver, Sender};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::cmp::Reverse;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
+
+/// How long clients may leave their replies unread.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StallLimits {
+    pub(crate) stall_time: Duration,
+    /// The additional time of a client that may pause.
+    pub(crate) pause_time: Duration,
+    /// Disk space is short, so no reply may pin files through a pause.
+    pub(crate) lacks_space: bool,
+}
 
 /// A connection with unsent replies.
 pub(crate) trait BlockedClient: Send + Sync {
@@ -18,8 +29,11 @@ pub(crate) trait BlockedClient: Send + Sync {
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 
     /// Sends more, and returns whether anything is left. Closes the connection if the client has read nothing for
-    /// `stall`.
-    fn flush(self: Arc<Self>, stall: Duration) -> bool;
+    /// too long.
+    fn flush(self: Arc<Self>, limits: StallLimits) -> bool;
+
+    /// Whether the client has read nothing for `time`.
+    fn has_stalled(self: Arc<Self>, time: Duration) -> bool;
 
     /// Returns the number of unsent bytes in the output share.
     fn unsent(self: Arc<Self>) -> usize;
@@ -60,13 +74,12 @@ impl Flusher {
     /// Runs the flusher thread.
     ///
     /// All reads wait while the output share is exhausted. So each time that has lasted for a full round, the client
-    /// with the most unsent bytes is evicted. All unauthenticated clients are evicted with it, since there may be
-    /// thousands of them.
-    pub(crate) fn run(&self, stall: Duration, is_exhausted: impl Fn() -> bool) {
+    /// with the most unsent bytes is evicted, and so are further clients that read nothing.
+    pub(crate) fn run(&self, current_limits: impl Fn() -> StallLimits, is_exhausted: impl Fn() -> bool) {
         // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable
         // only when much of its buffer is free, but a slow client that reads any byte is making progress and must not
         // be closed.
-        let round = (stall / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
+        let round = (current_limits().stall_time / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
         let mut last_round = Instant::now();
         let mut was_exhausted = false;
@@ -76,6 +89,7 @@ impl Flusher {
             if try_all {
                 last_round = Instant::now();
             }
+            let limits = current_limits();
             let mut ready = ready.into_iter();
             watched.retain(|connection| {
                 // `ready` has an item for each connection that has a socket.
@@ -83,14 +97,14 @@ impl Flusher {
                     Some(_) => ready.next().unwrap_or(true),
                     None => false,
                 };
-                if is_ready || try_all { Arc::clone(connection).flush(stall) } else { true }
+                if is_ready || try_all { Arc::clone(connection).flush(limits) } else { true }
             });
             if try_all {
-                let is_exhausted = is_exhausted();
-                if was_exhausted && is_exhausted {
-                    evict_for_memory(&watched);
+                let is_exhausted_now = is_exhausted();
+                if was_exhausted && is_exhausted_now {
+                    evict_for_memory(&watched, round, &is_exhausted);
                 }
-                was_exhausted = is_exhausted;
+                was_exhausted = is_exhausted_now;
             }
             while let Ok(connection) = self.arrivals.try_recv() {
                 watched.push(connection);
@@ -120,18 +134,24 @@ impl Flusher {
     }
 }
 
-/// Evicts the client with the most unsent bytes, and all unauthenticated ones.
-fn evict_for_memory(watched: &[Arc<dyn BlockedClient>]) {
-    let unsent = |connection: &Arc<dyn BlockedClient>| Arc::clone(connection).unsent();
-    let largest = watched.iter().max_by_key(|connection| unsent(connection));
-    // Watchers have no bytes in the output share.
-    if let Some(largest) = largest
-        && unsent(largest) > 0
-    {
-        Arc::clone(largest).evict_for_memory();
+/// Evicts all unauthenticated clients, since there may be thousands. While the share `is_exhausted`, also evicts the
+/// client with the most unsent bytes, and then those that have read nothing for a `round`, the largest first.
+fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exhausted: impl Fn() -> bool) {
+    let mut holders = Vec::new();
+    for client in watched {
+        if client.is_unauthenticated() {
+            Arc::clone(client).evict_for_memory();
+        } else {
+            holders.push((Arc::clone(client).unsent(), client));
+        }
     }
-    for connection in watched.iter().filter(|connection| connection.is_unauthenticated()) {
-        Arc::clone(connection).evict_for_memory();
+    // Watchers have no bytes in the output share.
+    holders.retain(|(unsent, _)| *unsent > 0);
+    holders.sort_unstable_by_key(|(unsent, _)| Reverse(*unsent));
+    for (rank, (_, client)) in holders.into_iter().enumerate() {
+        if is_exhausted() && (rank == 0 || Arc::clone(client).has_stalled(round)) {
+            Arc::clone(client).evict_for_memory();
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::service::budgets::memory::{ClientMemory, Reservation, Share};
 use crate::service::budgets::message_holders::MessageHolder;
 use crate::service::cluster::node_view::NodeView;
 use crate::service::replies::chunks::Streamer;
-use crate::service::replies::flusher::{BlockedClient, Flusher};
+use crate::service::replies::flusher::{BlockedClient, Flusher, StallLimits};
 use crate::service::replies::format::{Encoded, ReplyFormat};
 use crate::service::replies::reply::Reply;
 use crate::service::replies::slots::{ReplySlot, ReplySlots, Wait, WrittenEntry};
@@ -53,10 +53,14 @@ pub(crate) trait ReplySink: Send + Sync {
         false
     }
 
-    /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`],
-    /// and never counts as stalled.
+    /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`].
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
+    }
+
+    /// Whether the client may pause, as far as its protocol and the budgets of its requests are concerned.
+    fn may_pause(&self) -> bool {
+        false
     }
 
     /// Whether an authenticated client has sent requests that were not read yet.
@@ -347,8 +351,17 @@ impl ReplyQueue {
         self.with(|slots| slots.fill_with_message(slot, message));
     }
 
+    /// Whether the client may pause beyond the stall timeout, because it holds nothing that others need.
+    fn may_pause(self: &Arc<Self>, lacks_space: bool) -> bool {
+        let ClientMemory { output, in_flight, .. } = &self.outlet.memory;
+        let holds_scarce = |slots: &mut ReplySlots| {
+            output.is_above(2) || (slots.cost() > 0 && in_flight.is_scarce()) || (slots.is_streaming() && lacks_space)
+        };
+        self.sink.may_pause() && !memory::is_short() && !self.with(holds_scarce)
+    }
+
     /// Whether the client is exempt from the stall timeout.
-    fn may_pause(self: &Arc<Self>) -> bool {
+    fn is_plain_subscriber(self: &Arc<Self>) -> bool {
         let has_few_replies = |slots: &ReplySlots| slots.unsent() < PAUSED_REPLY_BYTES && !slots.is_streaming();
         !self.sink.is_unauthenticated()
             && self.with_state(|state| state.message_memory.is_some() && has_few_replies(&state.slots))
@@ -631,22 +644,28 @@ impl BlockedClient for ReplyQueue {
         self.sink.descriptor()
     }
 
-    fn flush(self: Arc<Self>, stall: Duration) -> bool {
+    fn flush(self: Arc<Self>, limits: StallLimits) -> bool {
         let blocked = self.with_state(|state| {
             self.send(state);
             state.watched = state.blocked.is_some();
             state.blocked
         });
-        if blocked.is_some_and(|since| since.elapsed() >= stall)
-            && self.sink.descriptor().is_some()
-            && !self.may_pause()
+        if let Some(stalled) = blocked.map(|since| since.elapsed())
+            && stalled >= limits.stall_time
+            && !self.is_plain_subscriber()
+            && !self.is_link_congested()
+            && (stalled >= limits.stall_time.saturating_add(limits.pause_time) || !self.may_pause(limits.lacks_space))
         {
-            self.evict(format_args!("the client read none of its replies for {stall:?}"));
+            self.evict(format_args!("the client read none of its replies for {stalled:.1?}"));
         }
         if self.with(|slots| slots.is_read_too_slowly()) {
             self.evict_slow_reader();
         }
         blocked.is_some()
+    }
+
+    fn has_stalled(self: Arc<Self>, time: Duration) -> bool {
+        self.stalled_for().is_some_and(|stalled| stalled >= time) && !self.is_link_congested()
     }
 
     fn unsent(self: Arc<Self>) -> usize {

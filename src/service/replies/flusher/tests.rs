@@ -1,10 +1,17 @@
 //! Which clients the flusher evicts while the output share is exhausted.
 
 use super::*;
-use std::cell::Cell;
+use Kind::*;
 
-/// A client that never reads.
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Reading,
+    Stalled,
+    Anonymous,
+}
+
 struct Stuck {
+    kind: Kind,
     unsent: usize,
     is_evicted: AtomicBool,
 }
@@ -14,8 +21,12 @@ impl BlockedClient for Stuck {
         None
     }
 
-    fn flush(self: Arc<Self>, _: Duration) -> bool {
+    fn flush(self: Arc<Self>, _: StallLimits) -> bool {
         !self.is_evicted.load(SeqCst)
+    }
+
+    fn has_stalled(self: Arc<Self>, _: Duration) -> bool {
+        self.kind != Reading
     }
 
     fn unsent(self: Arc<Self>) -> usize {
@@ -23,7 +34,7 @@ impl BlockedClient for Stuck {
     }
 
     fn is_unauthenticated(&self) -> bool {
-        false
+        self.kind == Anonymous
     }
 
     fn evict_for_memory(self: Arc<Self>) {
@@ -31,32 +42,31 @@ impl BlockedClient for Stuck {
     }
 }
 
-/// Runs the flusher while the share stays exhausted for `rounds` rounds. Returns which clients it has evicted.
-fn evicted<const N: usize>(unsent: [usize; N], rounds: u32) -> [bool; N] {
-    let flusher = Flusher::new().expect("a descriptor");
-    let left = Cell::new(rounds);
-    let clients = unsent.map(|unsent| Arc::new(Stuck { unsent, is_evicted: AtomicBool::new(false) }));
-    for client in &clients {
-        flusher.watch(client.clone());
-    }
-    flusher.run(Duration::ZERO, || {
-        left.set(left.get() - 1);
-        if left.get() == 0 {
-            flusher.stop();
-        }
-        true
-    });
+/// Returns which clients one round evicts from a share of `limit` bytes.
+fn evicted<const N: usize>(clients: [(Kind, usize); N], limit: usize) -> [bool; N] {
+    let clients = clients.map(|(kind, unsent)| Arc::new(Stuck { kind, unsent, is_evicted: AtomicBool::new(false) }));
+    let watched = clients.clone().map(|client| client as Arc<dyn BlockedClient>);
+    let held = || clients.iter().filter(|client| !client.is_evicted.load(SeqCst)).map(|client| client.unsent);
+    evict_for_memory(&watched, Duration::ZERO, || held().sum::<usize>() >= limit);
     clients.map(|client| client.is_evicted.load(SeqCst))
 }
 
 #[test]
-fn each_full_round_of_exhaustion_evicts_the_client_with_the_most_unsent_bytes() {
-    assert_eq!(evicted([10, 30, 20], 1), [false; 3]);
-    assert_eq!(evicted([10, 30, 20], 2), [false, true, false]);
-    assert_eq!(evicted([10, 30, 20], 3), [false, true, true]);
+fn of_the_clients_that_read_only_the_largest_is_evicted() {
+    assert_eq!(evicted([(Reading, 10), (Reading, 30), (Reading, 20)], 5), [false, true, false]);
+}
+
+#[test]
+fn stalled_clients_are_evicted_by_size_until_the_share_has_room() {
+    assert_eq!(evicted([(Stalled, 10), (Stalled, 30), (Stalled, 20)], 15), [false, true, true]);
+}
+
+#[test]
+fn no_user_is_evicted_for_the_memory_of_anonymous_clients() {
+    assert_eq!(evicted([(Stalled, 30), (Anonymous, 20), (Anonymous, 20)], 50), [false, true, true]);
 }
 
 #[test]
 fn a_client_without_bytes_in_the_output_share_is_not_evicted_for_it() {
-    assert_eq!(evicted([0, 1, 0], 5), [false, true, false]);
+    assert_eq!(evicted([(Stalled, 0), (Stalled, 1), (Stalled, 0)], 0), [false, true, false]);
 }
