@@ -5,7 +5,7 @@ use crate::net::stream::Stream;
 use crate::net::tls::uris::ShownUris;
 use crate::net::tls::{Tls, names};
 use crate::peers::wire::handshake::{
-    Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, TAKES_CLIENT_DEADLINES,
+    Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, TAKES_CLIENT_DEADLINES,
     TAKES_CRASH_REPORTS, bare_hello,
 };
 use crate::raft::NodeId;
@@ -39,6 +39,7 @@ impl LocalEndpoint {
             address,
             features: SUPPORTS_LEVEL_2
                 | SUPPORTS_LEVEL_3
+                | SUPPORTS_LEVEL_4
                 | OFFERS_FORWARDING
                 | TAKES_CRASH_REPORTS
                 | TAKES_CLIENT_DEADLINES,

@@ -1,5 +1,5 @@
-//! The upgrade for good: a cluster of a release, under load, gets this version and then feature level 3, and from then on
-//! keeps that release out, unless the release supports level 3 too.
+//! The upgrade for good: a cluster of a release, under load, gets this version and then feature level 4, and from then on
+//! keeps that release out, unless the release supports level 4 too.
 
 use crate::harness::files::copy_directory;
 use crate::harness::ledger::{self, Load};
@@ -18,7 +18,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The highest feature level of this version.
-const NEW_LEVEL: u32 = 3;
+const NEW_LEVEL: u32 = 4;
 const LEASE_TTL: Duration = Duration::from_secs(3600);
 
 #[test]
@@ -144,7 +144,7 @@ fn sessions_and_leases(cluster: &Cluster, client: &mut Client) -> [usize; 2] {
 fn features_work(cluster: &Cluster) {
     let mut client = cluster.client(TIMEOUT);
     let mut watch = client.watch(&WatchOptions::key(b"leased")).expect("the cluster serves");
-    let lease = client.grant_lease(LEASE_TTL).expect("the cluster is at level 3");
+    let lease = client.grant_lease(LEASE_TTL).expect("the cluster is at level 4");
     let version = client.set_leased(b"leased", b"value", lease).expect("the lease exists");
     assert!(sessions_and_leases(cluster, &mut client).iter().all(|records| *records > 0));
     client.revoke_lease(lease).expect("the lease exists");
@@ -184,7 +184,7 @@ fn old_tools_accept_a_backup(cluster: &Cluster) {
 /// The old client still takes backups, which only this version restores.
 fn old_tools_refuse_a_backup(cluster: &Cluster) {
     let reasons =
-        if old_level() == 1 { ["it has format version 3", "at offset 48"] } else { ["it has feature level 3"; 2] };
+        if old_level() == 1 { ["it has format version 3", "at offset 48"] } else { ["it has feature level 4"; 2] };
     for (client, reason) in [new(), old()].into_iter().zip(reasons) {
         let file = back_up(cluster, &client);
         let (refused, was_created) = restore(cluster, &old(), &file);
@@ -192,7 +192,7 @@ fn old_tools_refuse_a_backup(cluster: &Cluster) {
         let checked = run(Command::new(new()).arg("check").arg(&file));
         let (restored, _) = restore(cluster, &new(), &file);
         assert_eq!(restored.code, Some(0), "{}", restored.output());
-        assert!(checked.code == Some(0) && checked.out.contains("level     3\n"), "{}", checked.output());
+        assert!(checked.code == Some(0) && checked.out.contains("level     4\n"), "{}", checked.output());
     }
 }
 
@@ -221,7 +221,7 @@ fn old_node_is_kept_out(cluster: &mut Cluster, copy: &Path) {
     node.binary = old();
     let (code, said) = node.start_expecting_exit();
     assert!(
-        code == Some(7) && said.contains("manifest has format version 7") && said.contains("newer apexkv"),
+        code == Some(7) && said.contains("manifest has format version 8") && said.contains("newer apexkv"),
         "{said}"
     );
     assert!(files(node) == before, "the old version has changed the directory");

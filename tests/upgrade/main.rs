@@ -1,4 +1,4 @@
-//! A rolling upgrade from a release and back, under load; then up again for good, to feature level 3:
+//! A rolling upgrade from a release and back, under load; then up again for good, to feature level 4:
 //! `make upgrade-test`.
 //!
 //! `APEXKV_OLD` is the directory with that release's binaries, and `APEXKV_OLD_LEVEL` its feature level. After each

@@ -9,7 +9,7 @@ use crate::peers::fixture::*;
 use crate::peers::port::PENDING_MAX;
 use crate::peers::wire::frame;
 use crate::peers::wire::handshake::{
-    FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3,
+    FORWARD_LINK, Greeting, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4,
     TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS,
 };
 use crate::peers::*;
@@ -100,6 +100,7 @@ fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream
             | FORWARD_LINK
             | SUPPORTS_LEVEL_2
             | SUPPORTS_LEVEL_3
+            | SUPPORTS_LEVEL_4
             | TAKES_CRASH_REPORTS
             | TAKES_CLIENT_DEADLINES
     );
@@ -196,7 +197,12 @@ fn a_node_without_a_service_offers_a_link_but_grants_none() {
     };
     assert_eq!(
         welcome.features,
-        OFFERS_FORWARDING | SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | TAKES_CRASH_REPORTS | TAKES_CLIENT_DEADLINES
+        OFFERS_FORWARDING
+            | SUPPORTS_LEVEL_2
+            | SUPPORTS_LEVEL_3
+            | SUPPORTS_LEVEL_4
+            | TAKES_CRASH_REPORTS
+            | TAKES_CLIENT_DEADLINES
     );
     assert_closed(&mut stream);
 }

@@ -1,7 +1,7 @@
 //! Feature levels: what the peers support follows their current links, and a node that is too old is kept out.
 
 use crate::peers::fixture::*;
-use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3};
+use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4};
 use crate::raft::{EntryId, NodeId};
 use crate::replica::event::LinkChange;
 use crate::storage::files::membership::{Membership, MembershipEntry};
@@ -14,7 +14,9 @@ fn a_supported_level_is_that_of_the_current_hello() {
     let node = sites[0].start(1, &bootstrap);
     let peer = NodeId(2);
     let levels = node.peers.supported_levels();
-    for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1), (3, SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3, 3)] {
+    let up_to_3 = SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3;
+    let hellos = [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1), (3, up_to_3 | SUPPORTS_LEVEL_4, 4), (4, up_to_3, 3)];
+    for (boot, features, level) in hellos {
         let link = welcomed(
             &sites[0],
             &bootstrap,
@@ -32,6 +34,7 @@ fn a_supported_level_is_that_of_the_current_hello() {
 fn a_node_that_is_too_old_can_neither_return_nor_join() {
     assert_kept_out(2, 0);
     assert_kept_out(3, SUPPORTS_LEVEL_2);
+    assert_kept_out(4, SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3);
 }
 
 /// `features` are those of the last release before `level`.

@@ -1,4 +1,4 @@
-//! Tests of garbage collection and of large entries, on a sole voter at feature level 3.
+//! Tests of garbage collection and of large entries, on a sole voter at feature level 4.
 
 use super::*;
 use crate::replica::headroom::DiskSpace;
@@ -14,7 +14,7 @@ pub(super) fn upgraded(limits: Limits) -> Alone {
     alone.replica.enable_upgrades(Arc::default());
     alone.replica.enable_admission_control();
     alone.lead();
-    assert_eq!(alone.replica.level(), 3);
+    assert_eq!(alone.replica.level(), 4);
     alone
 }
 

@@ -35,6 +35,8 @@ pub(crate) enum Feature {
     SealedTokens,
     /// Requests for read points.
     FollowerReads,
+    /// The scripts of SCRIPT LOAD, as reserved keys.
+    StoredScripts,
 }
 
 impl Feature {
@@ -57,6 +59,7 @@ impl Feature {
             | Feature::MutedReplies
             | Feature::FollowerReads
             | Feature::SealedTokens => 3,
+            Feature::StoredScripts => 4,
         }
     }
 
@@ -80,6 +83,7 @@ impl Feature {
             Feature::TimedReceipts => "receipts with a time need",
             Feature::LargeEntries => "larger transactions need",
             Feature::SealedTokens => "encrypted tokens need",
+            Feature::StoredScripts => "stored scripts need",
         }
     }
 

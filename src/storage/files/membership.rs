@@ -31,7 +31,7 @@ pub const VOTERS_MAX: usize = 9;
 /// cluster's level.
 pub const LEVEL: u32 = 1;
 /// The highest feature level that this release supports. `feature.rs` lists what each level adds.
-pub(crate) const LEVEL_MAX: u32 = 3;
+pub(crate) const LEVEL_MAX: u32 = 4;
 /// Longest id or address in bytes.
 const TEXT_MAX: usize = 300;
 /// Longest record.

@@ -198,7 +198,7 @@ fn file_with_level(level: u32, is_first: bool) -> Vec<u8> {
 
 #[test]
 fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() {
-    for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1), (file_with_level(3, true), 3, 1)]
+    for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1), (file_with_level(4, true), 4, 1)]
     {
         let backup = open(&file).expect("intact");
         let device = SimulatedDisk::new(1);
@@ -215,7 +215,7 @@ fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() 
         assert_eq!(seen.expect("readable").membership.level, level);
     }
     let refused = |file: Vec<u8>| open(&file).expect_err("refused").to_string();
-    assert!(refused(file_with_level(4, true)).contains("newer apexkv: it has feature level 4"));
+    assert!(refused(file_with_level(5, true)).contains("newer apexkv: it has feature level 5"));
     assert!(refused(file_with_level(2, false)).contains("is not valid in a backup"));
 }
 

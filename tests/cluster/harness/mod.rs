@@ -167,7 +167,7 @@ impl Cluster {
             .all(|node| !node.data.join("cluster").exists() && node.binary == Path::new(env!("CARGO_BIN_EXE_apexkv")));
         self.nodes.iter_mut().for_each(Node::start);
         wait_for("the upgrade of a new cluster", TIMEOUT, || {
-            (self.wait_leader().1.0["feature_level"] == 3 || !is_new).then_some(())
+            (self.wait_leader().1.0["feature_level"] == 4 || !is_new).then_some(())
         });
     }
 
@@ -240,7 +240,7 @@ impl Cluster {
     /// writes before that, but a failover then leaves their outcome unknown.
     pub(crate) fn wait_all_upgraded(&self) {
         for node in &self.nodes {
-            node.wait_status("knows of the upgrade", |status| status.0["feature_level"] == 3);
+            node.wait_status("knows of the upgrade", |status| status.0["feature_level"] == 4);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The feature level of real clusters: new ones have level 3, restored ones that of their backup, and no way of losing
+//! The feature level of real clusters: new ones have level 4, restored ones that of their backup, and no way of losing
 //! data loses it.
 
 use crate::harness::files::flip_byte;
@@ -55,8 +55,8 @@ fn the_first_write_of_a_new_cluster_follows_its_upgrade() {
     let mut cluster = Cluster::new(3);
     cluster.nodes.iter_mut().for_each(Node::start);
     cluster.client(TIMEOUT).set(b"first", b"").expect("the cluster serves");
-    cluster.nodes.iter().for_each(|node| wait_level(node, 3));
-    let done = MemberProgress::Done("the cluster is at feature level 3".to_owned());
+    cluster.nodes.iter().for_each(|node| wait_level(node, 4));
+    let done = MemberProgress::Done("the cluster is at feature level 4".to_owned());
     assert_eq!(cluster.client(TIMEOUT).upgrade(), Ok(done));
 }
 
@@ -83,23 +83,23 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
     );
 
     let (leader, _) = cluster.wait_leader();
-    let offer = "all members support level 3. Run `apexkv-client upgrade`";
+    let offer = "all members support level 4. Run `apexkv-client upgrade`";
     cluster.nodes[leader].wait_status("offers the upgrade", |status| status.0["problems"].to_string().contains(offer));
     wait_for("the upgrade", TIMEOUT, || {
         matches!(client.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(())
     });
-    cluster.nodes.iter().for_each(|node| node.wait_logged("the cluster is at feature level 3"));
+    cluster.nodes.iter().for_each(|node| node.wait_logged("the cluster is at feature level 4"));
     back_up(&mut client, &online);
-    assert_format(&online, 3, 3);
+    assert_format(&online, 3, 4);
     cluster.stop_all();
     let made = run(Command::new(&cluster.nodes[0].binary).arg("backup").args([&cluster.nodes[0].data, &offline]));
     assert_eq!(made.code, Some(0), "{}", made.output());
-    assert_format(&offline, 3, 3);
+    assert_format(&offline, 3, 4);
 
     for node in &cluster.nodes {
         std::fs::remove_dir_all(&node.data).expect("it is ours");
         restore(&offline, node);
-        assert_eq!(checked_level(&node.data), 3);
+        assert_eq!(checked_level(&node.data), 4);
     }
     // The level has no log entry here. After its quarantine, this node can only get it back with a snapshot.
     let files =
@@ -109,6 +109,6 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
         .for_each(|path| flip_byte(&path, 20));
     cluster.start_all();
     assert_eq!(cluster.client(TIMEOUT).get(b"key"), Ok(Some(b"value".to_vec())));
-    cluster.nodes.iter().for_each(|node| wait_level(node, 3));
+    cluster.nodes.iter().for_each(|node| wait_level(node, 4));
     assert!(cluster.nodes[1].output().contains("quarantined"), "{}", cluster.nodes[1].output());
 }

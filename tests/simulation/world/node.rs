@@ -11,7 +11,9 @@ use apexkv::peers::members::identity::{IdentityError, ThisNode};
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
-use apexkv::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, bare_hello};
+use apexkv::peers::wire::handshake::{
+    Hello, LinkClass, SUPPORTS_LEVEL_2, SUPPORTS_LEVEL_3, SUPPORTS_LEVEL_4, bare_hello,
+};
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
@@ -486,7 +488,7 @@ impl NodeProcess {
             term: position.term,
             last: position.last_promised(),
             attempt: self.attempts,
-            features: if self.has_new_release { SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 } else { 0 },
+            features: if self.has_new_release { SUPPORTS_LEVEL_2 | SUPPORTS_LEVEL_3 | SUPPORTS_LEVEL_4 } else { 0 },
             ..bare_hello(&self.name, "", self.identity, Vec::new(), link)
         }
     }

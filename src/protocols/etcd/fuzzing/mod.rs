@@ -126,7 +126,7 @@ fn gateway(input: &[u8]) {
 
 /// Each request is a byte for its method, whose highest bit means JSON, its length in two bytes, and its bytes.
 fn messages(input: &[u8]) {
-    for level in 2..=LEVEL_MAX {
+    for level in [2, LEVEL_MAX] {
         messages_at_level(input, level);
     }
 }

@@ -12,7 +12,7 @@ use crate::runtime::mailbox::bounded;
 use crate::storage::files::membership::Membership;
 use std::sync::Arc;
 
-/// A leader whose log holds only its no-op. Node 2 supports level 3. Node 3 replies to heartbeats, but has sent no
+/// A leader whose log holds only its no-op. Node 2 supports level 4. Node 3 replies to heartbeats, but has sent no
 /// hello.
 fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     let mut leading = LeaderFixture::with(Settings::default());
@@ -20,7 +20,7 @@ fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     leading.hangs = true;
     leading.node.replica.enable_admission_control();
     leading.node.replica.enable_upgrades(Arc::clone(&levels));
-    levels.set(SECOND, 3);
+    levels.set(SECOND, 4);
     (leading, levels)
 }
 
@@ -43,10 +43,10 @@ fn a_new_cluster_upgrades_itself_before_its_first_write() {
     assert!(!writes(&mut leading), "the write waits for node 3");
     assert_eq!(leading.node.replica.level(), 1);
     assert_eq!(leading.node.replica.serving(), 0);
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!(replica.level(), 3);
+    assert_eq!(replica.level(), 4);
     assert_eq!(replica.serving(), replica.node().term());
     assert_eq!(replica.committed_membership().id.index, 2, "the upgrade, then the write");
     assert_eq!(replica.position().applied, 3, "the upgrade, then the write");
@@ -69,16 +69,16 @@ fn a_new_cluster_upgrades_itself_after_its_log_was_compacted() {
     leading.write(8 << 20);
     assert!(leading.node.replica.log.first() > 1);
     assert_eq!(leading.node.replica.level(), 1);
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     leading.pass(50);
-    assert_eq!(leading.node.replica.level(), 3);
+    assert_eq!(leading.node.replica.level(), 4);
 }
 
 #[test]
 fn a_cluster_of_an_older_release_never_upgrades_itself_even_if_it_is_empty() {
     let (mut leading, levels) = new_cluster();
     leading.node.replica.controller.origin = ClusterOrigin::Inherited;
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     leading.pass(1_000);
     assert!(writes(&mut leading));
     assert_eq!(leading.node.replica.membership().level, 1);
@@ -87,16 +87,16 @@ fn a_cluster_of_an_older_release_never_upgrades_itself_even_if_it_is_empty() {
 #[test]
 fn a_used_cluster_is_upgraded_only_on_command() {
     let (mut leading, levels) = used_cluster();
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     leading.pass(1_000);
     assert_eq!(leading.node.replica.membership().level, 1);
     for _ in 0..2 {
-        assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 3".to_owned()));
+        assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 4".to_owned()));
     }
-    assert_eq!(leading.node.replica.membership().level, 3, "features wait for the commit");
+    assert_eq!(leading.node.replica.membership().level, 4, "features wait for the commit");
     assert_eq!(leading.node.replica.level(), 1, "features wait for the commit");
     leading.pass(50);
-    assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 3".to_owned()));
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 4".to_owned()));
     assert_eq!(leading.node.replica.log.memberships().len(), 2, "one entry for all three commands");
     let lowered = Membership { level: 1, ..Membership::clone(leading.node.replica.membership()) };
     assert_eq!(leading.node.replica.change_members(&lowered), Err(ConfigChangeError::Malformed));
@@ -111,13 +111,13 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
     assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
     // Node 3 goes silent, and its link stays open.
     for peer in [SECOND, THIRD] {
-        levels.set(peer, 3);
+        levels.set(peer, 4);
     }
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 1);
     leading.hangs = false;
     leading.pass(1_000);
-    let text = "feature level 3 needs every member; down: n3:1 (start, replace or remove)";
+    let text = "feature level 4 needs every member; down: n3:1 (start, replace or remove)";
     assert_eq!(upgrade(&mut leading), CommandVerdict::Waits(text.to_owned()));
     assert_eq!(leading.node.replica.membership().level, 1);
 }
@@ -125,7 +125,7 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
 #[test]
 fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
     let (mut leading, levels) = used_cluster();
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     let last = leading.node.replica.node().last().index;
     follow(&mut leading, last, 500);
     let verdict = execute(&mut leading, MembershipCommand::Remove { member: THIRD, accepts_less: true });
@@ -135,7 +135,7 @@ fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
     upgrade(&mut leading);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!(replica.level(), 3);
+    assert_eq!(replica.level(), 4);
     assert_eq!(replica.membership().members.len(), 2);
     assert!(!replica.log.has_initial_members(replica.membership_entry()));
 }
@@ -148,11 +148,24 @@ fn a_cluster_founded_with_an_older_release_reaches_only_level_2_unasked() {
         levels.set(THIRD, supported);
         leading.pass(200);
         assert_eq!(leading.node.replica.level(), 2, "{origin:?}");
-        levels.set(THIRD, 3);
+        levels.set(THIRD, 4);
         leading.pass(1_000);
         assert!(writes(&mut leading));
         assert_eq!(leading.node.replica.membership().level, 2, "{origin:?}");
     }
+}
+
+#[test]
+fn a_cluster_founded_at_level_3_reaches_level_4_only_on_command() {
+    let (mut leading, levels) = new_cluster();
+    leading.node.replica.controller.origin = ClusterOrigin::New(3);
+    levels.set(THIRD, 4);
+    leading.pass(1_000);
+    assert!(writes(&mut leading));
+    assert_eq!(leading.node.replica.membership().level, 3);
+    upgrade(&mut leading);
+    leading.pass(50);
+    assert_eq!(leading.node.replica.level(), 4);
 }
 
 #[test]
@@ -164,11 +177,11 @@ fn an_upgrade_goes_as_far_as_all_members_allow() {
     let text = "the cluster is at feature level 2; feature level 3 needs every member; too old: n3:1 (restart with the \
                 new release)";
     assert_eq!(upgrade(&mut leading), CommandVerdict::Done(text.to_owned()));
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     upgrade(&mut leading);
     leading.pass(50);
     let replica = &leading.node.replica;
-    assert_eq!(replica.level(), 3);
+    assert_eq!(replica.level(), 4);
     assert!(replica.log.has_initial_members(replica.membership_entry()));
 }
 
@@ -181,13 +194,13 @@ fn a_leader_that_steps_down_remembers_that_its_cluster_is_new() {
     }
     assert!(!leading.node.replica.is_leader(), "no other node answers");
     leading.node.replica.run_controller();
-    assert_eq!(leading.node.replica.controller.origin, ClusterOrigin::New(3));
+    assert_eq!(leading.node.replica.controller.origin, ClusterOrigin::New(4));
 }
 
 #[test]
 fn client_threads_see_the_level_as_soon_as_the_upgrade_is_reported() {
     let (mut leading, levels) = used_cluster();
-    levels.set(THIRD, 3);
+    levels.set(THIRD, 4);
     upgrade(&mut leading);
     leading.pass(50);
     let queue = Arc::new(ReadIndexQueue::new());
@@ -195,5 +208,5 @@ fn client_threads_see_the_level_as_soon_as_the_upgrade_is_reported() {
     queue.request_upgrade(answer);
     leading.node.replica.handle(Event::Reads(Arc::clone(&queue)));
     assert!(matches!(verdict.try_recv(), Ok(Ok(CommandVerdict::Done(_)))));
-    assert_eq!(queue.level(), 3);
+    assert_eq!(queue.level(), 4);
 }

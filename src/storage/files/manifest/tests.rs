@@ -64,7 +64,7 @@ fn a_manifest_that_has_seen_a_higher_level_has_a_newer_version() {
     let bootstrap = BootstrapRecord { cluster: 1, members: vec![InitialMember { id: "a:1".to_owned(), uuid: 5 }] };
     let mut upgraded = MembershipEntry::founded(&bootstrap);
     assert_eq!(upgraded.membership.level, 1, "only an entry or a restore raises the level");
-    for (level, version) in [(2, 6), (3, 7)] {
+    for (level, version) in [(2, 6), (3, 7), (4, 8)] {
         std::sync::Arc::make_mut(&mut upgraded.membership).level = level;
         for (base_membership, seen) in [(Some(upgraded.clone()), None), (None, Some(upgraded.clone()))] {
             let manifest = Manifest { base_membership, seen, ..Manifest::default() };
