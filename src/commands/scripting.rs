@@ -5,6 +5,7 @@ use crate::commands::lua::{self, Invocation, ScriptHost, ScriptStop};
 use crate::commands::numbers::{database, integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, KeySpec, flags, has_arity, wrong_arity};
+use crate::keyspace::stored_scripts;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::SCRIPT_BYTES_MAX;
@@ -29,10 +30,10 @@ const NOT_IN_SCRIPTS: [(&str, isize); 28] = [
 const POLLS_PER_CHECK: u64 = 8;
 const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
-    "EXISTS <sha1> [<sha1> ...]: whether the leader has these scripts in its cache.",
-    "FLUSH [ASYNC|SYNC]: empties the cache.",
+    "EXISTS <sha1> [<sha1> ...]: whether these scripts are loaded.",
+    "FLUSH [ASYNC|SYNC]: removes the loaded scripts.",
     "KILL: stops the script that is running, which then has no effect.",
-    "LOAD <script>: puts a script into the cache without running it.",
+    "LOAD <script>: keeps a script for EVALSHA, without running it.",
 ];
 
 /// SCRIPT KILL has a row of its own, because it must wait neither for the executor nor for admission.
@@ -92,6 +93,15 @@ fn prepare(script: &Script, cache: &ScriptCache) -> Result<bool, Fault> {
     prepared.map_err(Fault::coded)
 }
 
+/// Brings a stored script into the leader's cache, so that later calls read no reserved key.
+fn cache_stored(txn: &mut Txn<'_>, sha: &[u8]) -> Result<Option<Arc<Script>>, Stop> {
+    let script = stored_scripts::get(txn, sha)?.map(Arc::new);
+    if let Some(script) = &script {
+        txn.shared.scripts.add(script);
+    }
+    Ok(script)
+}
+
 /// Returns the `numkeys` argument of an EVAL.
 pub(crate) fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
     let count = usize::try_from(integer(&args[2])?).map_err(|_| "Number of keys can't be negative")?;
@@ -106,7 +116,10 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let rest: Vec<&[u8]> = args.from(3).collect();
     let (keys, arguments) = rest.split_at(key_count(args)?);
     let missing = || Fault::coded("NOSCRIPT No matching script. Please use EVAL.");
-    let script = args.script.as_ref().ok_or_else(missing)?;
+    let script = match &args.script {
+        Some(script) => script,
+        None => &cache_stored(txn, &args[1])?.ok_or_else(missing)?,
+    };
     let read_only = match prepare(script, &txn.shared.scripts) {
         Ok(only_reads) => read_only || only_reads,
         // A script is cached before it is compiled. One that does not compile counts as never loaded.
@@ -239,21 +252,42 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     let cache = &txn.shared.scripts;
     if let Some(script) = &args.script {
         prepare(script, cache)?;
+        stored_scripts::add(txn, script)?;
         cache.add(script);
         return Ok(Reply::bytes(&script.sha));
     }
     match &*args.option(1) {
         "EXISTS" => {
-            let is_cached = (2..args.len()).map(|at| cache.get(&args.text(at)).is_some());
-            Ok(Reply::Array(is_cached.map(|is_cached| Reply::Int(is_cached.into())).collect()))
+            let mut replies = Vec::new();
+            for at in 2..args.len() {
+                let exists = keep_if_known(txn, &args.text(at))?;
+                replies.push(Reply::Int(exists.into()));
+            }
+            Ok(Reply::Array(replies))
         }
         "FLUSH" if is_flush(args) => {
+            stored_scripts::flush(txn)?;
             cache.clear();
             Ok(Reply::OK)
         }
         "FLUSH" => Err("SCRIPT FLUSH only support SYNC|ASYNC option".into()),
         _ => Ok(Reply::help(&HELP)),
     }
+}
+
+/// SCRIPT EXISTS for one script. Libraries skip SCRIPT LOAD if the script exists, so a script that is only cached is
+/// stored now.
+fn keep_if_known(txn: &mut Txn<'_>, sha: &str) -> Result<bool, Stop> {
+    if stored_scripts::contains(txn, sha.as_bytes())? {
+        return Ok(true);
+    }
+    let Some(script) = txn.shared.scripts.get(sha) else { return Ok(false) };
+    txn.meter()?.check_time()?;
+    let compiles = prepare(&script, &txn.shared.scripts).is_ok();
+    if compiles {
+        stored_scripts::add(txn, &script)?;
+    }
+    Ok(compiles)
 }
 
 /// Whether these are the arguments of a valid SCRIPT FLUSH.

@@ -21,7 +21,7 @@ use crate::storage::files::origin::{OriginReplies, RequestId};
 use crate::storage::files::record::{Op, Operation, RecordLimits, bind_index, bind_term, encode_ops_if_valid};
 use crate::storage::files::summary;
 use apexkv_client::protocol::Status;
-use apexkv_client::user::{Need, User};
+use apexkv_client::user::Need;
 use std::time::{Duration, Instant};
 
 const TIMEOUT: &str = "the request timed out; nothing was done; try again";
@@ -235,10 +235,7 @@ impl<'a> Blocking<'a> {
         maximum: usize,
         full: fn(String) -> Fault,
     ) -> Result<(), Fault> {
-        let writes = |user: &User| user.admin || user.grants.iter().any(|grant| grant.write);
-        if let Permissions::User(record) = permissions
-            && !record.user.as_ref().is_some_and(writes)
-        {
+        if !permissions.may_write_some_key() {
             return Err(self.principal.denial());
         }
         let store = &self.attached.values.store;

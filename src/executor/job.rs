@@ -128,6 +128,8 @@ pub(super) enum Retry {
     Together,
     /// In a batch of its own. Also for a transaction that lists keys.
     Alone,
+    /// The job was refused alone, so it leaves out the writes that it can do without.
+    WithoutOptionalWrites,
     /// Even the removal of expired keys was refused, so the job treats these keys as not yet expired.
     WithoutExpiry,
 }

@@ -1,6 +1,6 @@
 //! One run of a job: the result, the reply that the log records, and the outcome for the client.
 
-use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::{Overlay, RunEffects};
 use crate::keyspace::txn::{Stop, Txn};
@@ -16,7 +16,7 @@ pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
 /// Runs a job once. A numbered job that must not run, or must have no effect, goes back to the client's node.
 pub(super) fn run_job<J: Job>(
-    ScheduledJob { job, final_abort, .. }: &mut ScheduledJob<J>,
+    ScheduledJob { job, final_abort, retry, .. }: &mut ScheduledJob<J>,
     overlay: &mut Overlay<'_, '_>,
     permissions: &Permissions,
     shared: &SharedState,
@@ -36,6 +36,7 @@ pub(super) fn run_job<J: Job>(
     if is_space_short {
         overlay.open_balance();
     }
+    overlay.allows_optional_writes = *retry < Retry::WithoutOptionalWrites;
     let result = job.run(&mut Txn::new(overlay, permissions, shared), term);
     if let Err(Stop::Abort(fault)) = &result
         && job.may_be_killed()

@@ -623,6 +623,8 @@ impl<J: Job> Scheduler<J> {
                 // The retry runs in the same way.
             } else if is_full && task.retry == Retry::Together && !group.is_alone {
                 task.retry = Retry::Alone;
+            } else if is_full && command.effects.has_optional_write {
+                task.retry = Retry::WithoutOptionalWrites;
             } else if is_full && task.retry != Retry::WithoutExpiry && !command.effects.changes {
                 task.retry = Retry::WithoutExpiry;
             } else if has_succeeded && command.effects.runs_again {

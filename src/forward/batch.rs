@@ -485,9 +485,10 @@ impl Recipient for BatchReplies {
                 bytes = &bytes[taken..];
             }
             if let Some(envelope) = state.envelope {
-                // The log may show the outcome, unless a command of several entries has failed halfway.
+                // The log may show the outcome, unless a command of several entries has failed halfway. SCRIPT
+                // may propose an entry, but counts as no write because it is safe to resend.
                 if envelope.summary.status == Status::Unknown
-                    && state.inquiry.is_some()
+                    && (state.inquiry.is_some() || !self.requests[state.next].writes())
                     && !self.requests[state.next].has(LONG)
                 {
                     state.end = Some(BatchEnd::Broken);

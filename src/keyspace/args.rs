@@ -21,7 +21,7 @@ pub(crate) type Spans = SmallVec<[Range<u32>; 6]>;
 pub(crate) struct Args<'a> {
     wire: Cow<'a, [u8]>,
     spans: Spans,
-    /// The script that the request names, if this node has it. It is resolved when the request is decoded.
+    /// The script that the request names, if this node has cached it. It is resolved when the request is decoded.
     pub(crate) script: Option<Arc<Script>>,
     /// The Redis database that its client had selected.
     pub(crate) database: u8,

@@ -179,6 +179,7 @@ impl Command {
         let label = RequestLabel { permissions: txn.permissions, command: if is_script { "eval" } else { self.name } };
         let fingerprint = || match &args.script {
             Some(script) if is_script => label.fingerprint(args.database, args.from(2).chain([script.sha.as_bytes()])),
+            None if is_script => label.fingerprint(args.database, args.from(2).chain([&*args[1].to_ascii_lowercase()])),
             _ => label.fingerprint(args.database, args.from(1)),
         };
         txn.shared.bans.guard(label, &fingerprint, || work(txn)).map_err(Stop::Abort)?
@@ -253,7 +254,7 @@ impl Call<'_> {
         self.args.get(1).unwrap_or_default()
     }
 
-    /// Whether it names a script that this node lacks.
+    /// Whether it names a script that this node's cache lacks.
     pub(crate) fn lacks_script(&self) -> bool {
         self.command.has(flags::SCRIPT) && self.args.script.is_none()
     }

@@ -2,6 +2,7 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
+use crate::keyspace::stored_scripts;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::Fault;
@@ -57,9 +58,22 @@ impl Multi {
         self.commands.iter().any(|command| matches!(command, QueuedCommand::Call(call) if call.lacks_script()))
     }
 
+    /// Whether a command names a script that is neither cached nor stored.
+    fn names_unknown_script(&self, txn: &mut Txn<'_>) -> Result<bool, Stop> {
+        for command in &self.commands {
+            if let QueuedCommand::Call(call) = command
+                && call.lacks_script()
+                && !stored_scripts::contains(txn, &call.args[1])?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Runs all commands, or none. As in Redis, the error of one command does not stop the others.
     pub(crate) fn run(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
-        if self.lacks_script() {
+        if self.names_unknown_script(txn)? {
             let text = "EXECABORT Transaction discarded because of: NOSCRIPT No matching script. Please use EVAL.";
             return Err(Stop::Abort(Fault::coded(text)));
         }

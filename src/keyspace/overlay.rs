@@ -107,6 +107,8 @@ pub(crate) struct RunEffects {
     /// Whether its entry changes a key or holds a message.
     pub(crate) changes: bool,
     pub(crate) runs_again: bool,
+    /// See [`KeyspaceView::begin_optional_write`].
+    pub(crate) has_optional_write: bool,
     /// The messages for the feed, and those for its entry. One of the two is empty.
     pub(crate) messages: Vec<OwnedMessage>,
     pub(crate) logged_messages: Vec<OwnedMessage>,
@@ -143,6 +145,7 @@ pub(crate) struct Overlay<'a, 'b> {
     pub(crate) has_torn_reads: bool,
     /// Whether the run reads the applied state itself, where an overdue key still exists.
     is_solo: bool,
+    pub(crate) allows_optional_writes: bool,
     effects: RunEffects,
     /// Only while space is short.
     balance: Option<Balance>,
@@ -171,6 +174,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             has_listed: false,
             has_torn_reads: false,
             is_solo: false,
+            allows_optional_writes: true,
             effects: RunEffects::default(),
             balance: None,
         }
@@ -769,6 +773,11 @@ impl KeyspaceView for Overlay<'_, '_> {
         if let Some(balance) = &mut self.balance {
             balance.note_delivery();
         }
+    }
+
+    fn begin_optional_write(&mut self) -> bool {
+        self.effects.has_optional_write = self.allows_optional_writes;
+        self.allows_optional_writes
     }
 
     fn run_again(&mut self) -> Result<(), Stop> {

@@ -151,6 +151,11 @@ pub(crate) trait KeyspaceView {
         Ok(())
     }
     fn note_delivery(&mut self) {}
+    /// Announces a write that the command can do without, and returns whether to make the write. If the entry is
+    /// refused for lack of space, the command runs again and gets false.
+    fn begin_optional_write(&mut self) -> bool {
+        false
+    }
     fn run_again(&mut self) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }

@@ -47,6 +47,14 @@ impl Permissions {
         }
     }
 
+    pub(crate) fn may_write_some_key(&self) -> bool {
+        let writes = |user: &User| !user.disabled && (user.admin || user.grants.iter().any(|grant| grant.write));
+        match self {
+            Permissions::User(record) => record.user.as_ref().is_some_and(writes),
+            other => other.include(Need::Admin),
+        }
+    }
+
     pub(crate) fn may_back_up(&self) -> bool {
         match self {
             Permissions::User(record) => record.user.as_ref().is_some_and(User::may_back_up),

@@ -198,6 +198,9 @@ pub(crate) const SCRIPT_PATTERN_BYTES_MAX: usize = 32 << 10;
 /// after NOSCRIPT. Programs have fewer than a hundred, and recent versions of Redis keep 500 of EVAL.
 pub(crate) const CACHED_SCRIPTS_MAX: usize = 1_000;
 pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;
+/// Scripts that the cluster stores for SCRIPT LOAD, and their bytes. The oldest scripts are evicted.
+pub(crate) const STORED_SCRIPTS_MAX: u64 = 10_000;
+pub(crate) const STORED_SCRIPTS_BYTES_MAX: u64 = 16 << 20;
 
 // Subscriptions.
 

@@ -15,6 +15,7 @@
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `replies` | replies that are larger than the memory of their command |
 //! | `short_space` | which commands of job queues count as those of producers |
+//! | `stored_scripts` | what SCRIPT stores and removes, and the limits |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
 //! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
 
@@ -28,5 +29,6 @@ mod recorded;
 mod replay;
 mod replies;
 mod short_space;
+mod stored_scripts;
 mod streams;
 mod tools;

@@ -57,8 +57,8 @@ pub fn sha1hex(bytes: &[u8]) -> String {
     hex(&Sha1::digest(bytes))
 }
 
-/// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a
-/// leader change just as the connections do.
+/// An LRU cache of scripts. Each node caches the scripts of its own clients, so even scripts that the cluster has not
+/// stored survive a leader change, just as the connections do.
 #[derive(Debug, Default)]
 pub struct ScriptCache(Mutex<CachedScripts>);
 

@@ -3,7 +3,7 @@
 //!
 //! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the
 //! clock, 4 for users, 5 for the elements of collections, 6 for the keys of Redis databases other than 0, 7 for pop
-//! receipts and 9 for cluster settings.
+//! receipts, 8 for scripts and 9 for cluster settings.
 
 use std::borrow::Cow;
 
@@ -33,6 +33,10 @@ pub(crate) const DATABASES: &[u8] = b"\xffapexkv\0\x06";
 pub(crate) const DATABASE_COUNT: u8 = 16;
 /// The prefix of the keys of pop receipts. The number of the database follows as 1 byte, then a random id.
 pub(crate) const RECEIPTS: &[u8] = b"\xffapexkv\0\x07";
+/// The prefix of the keys of stored scripts. The SHA-1 follows, in lower-case hexadecimal digits.
+const SCRIPTS: &[u8] = b"\xffapexkv\0\x08s";
+/// The key of the header of the queue of stored scripts. In the key of an item, the position follows as 8 bytes.
+pub(crate) const SCRIPT_QUEUE: &[u8] = b"\xffapexkv\0\x08q";
 /// The prefix of the keys of cluster settings; the name follows.
 pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
 
@@ -90,6 +94,14 @@ pub(crate) fn split_database(key: &[u8]) -> Option<(u8, &[u8])> {
 
 pub(crate) fn setting_key(name: &str) -> Box<[u8]> {
     [SETTINGS, name.as_bytes()].concat().into()
+}
+
+pub(crate) fn script_key(sha: &[u8]) -> Vec<u8> {
+    [SCRIPTS, &sha.to_ascii_lowercase()].concat()
+}
+
+pub(crate) fn script_queue_key(position: u64) -> Vec<u8> {
+    [SCRIPT_QUEUE, &position.to_le_bytes()].concat()
 }
 
 fn id_key(prefix: &[u8], id: u64) -> IdKey {

@@ -13,6 +13,7 @@
 //! | `messages` | pub/sub through the log, and the switch to the feed |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
+//! | `stored_scripts` | SCRIPT LOAD across leader changes and restarts, and for users who only read |
 //! | `listings` | scripts and transactions that list keys, under steady writes |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
@@ -56,6 +57,7 @@ mod root_secret;
 mod script_memory;
 mod sessions;
 mod sizes;
+mod stored_scripts;
 mod tls;
 mod tools;
 mod transactions;

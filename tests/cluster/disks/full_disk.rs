@@ -3,7 +3,7 @@
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::{Node, TIMEOUT};
-use crate::harness::redis::Reply;
+use crate::harness::redis::{Reply, sha_of};
 use crate::harness::small_disk::SmallDisk;
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::protocol::{Command, Status};
@@ -271,6 +271,31 @@ fn a_queue_can_be_drained_on_a_full_disk() {
         Some(redis.run(&push)).filter(|reply| !reply.is_error("MISCONF"))
     });
     assert_eq!(len, Reply::Number(written - written / 2 + 1));
+}
+
+#[test]
+fn scripts_can_be_loaded_and_flushed_on_a_full_disk() {
+    let (cluster, disks) = start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
+    cluster.nodes[0].wait_ready();
+    let mut redis = cluster.nodes[0].redis();
+    let loads: Vec<_> = (0..200).map(|number| format!("SCRIPT LOAD return({number})")).collect();
+    redis.pipeline(&loads);
+    let mut written = 0;
+    while let Reply::Number(len) = redis.run(&format!("RPUSH queue {written:0VALUE$}")) {
+        written = len;
+        if written == 200 {
+            disks[0].fill_if_simulated();
+        }
+    }
+    // Together, these scripts exceed the headroom.
+    for number in 0..20 {
+        let script = format!("return({number})--{}", "x".repeat(200_000));
+        assert_eq!(redis.run(&format!("SCRIPT LOAD {script}")), Reply::Text(sha_of(&script)));
+        assert_eq!(redis.run(&format!("EVALSHA {} 0", sha_of(&script))), Reply::Number(number));
+    }
+    // A removal waits for space only while the node makes progress, which a busy host can interrupt.
+    wait_for("room for the flush", TIMEOUT, || (redis.run("SCRIPT FLUSH") == Reply::ok()).then_some(()));
+    assert!(redis.run(&format!("EVALSHA {} 0", sha_of("return(199)"))).is_error("NOSCRIPT"));
 }
 
 #[test]

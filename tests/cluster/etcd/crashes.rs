@@ -105,6 +105,15 @@ fn each_kind_of_crash_in_a_forwarded_script_costs_one_node() {
 }
 
 #[test]
+fn a_stored_script_is_banned_at_a_leader_that_has_not_cached_it() {
+    let etcd = &mut crashable_nodes();
+    let sha = sha_of(SCRIPT);
+    let loaded = redis(&["SCRIPT", "LOAD", SCRIPT])(etcd, etcd.roles()[LEADER]);
+    assert_eq!(loaded.expect("a reply"), Reply::text(&sha));
+    costs_one_node(etcd, FOLLOWER, libc::SIGABRT, redis(&["EVALSHA", &sha.to_uppercase(), "1", "crash-by-abort"]));
+}
+
+#[test]
 fn a_redis_command_that_crashes_the_thread_of_a_connection_or_link_costs_one_node() {
     let etcd = &mut crashable_nodes();
     costs_one_node(etcd, FOLLOWER, libc::SIGSEGV, redis(&["SET", "crash-by-segfault", "1"]));
