@@ -1,9 +1,10 @@
 //! PUBLISH, SPUBLISH and PUBSUB. Subscribing belongs to the connection: see `protocols/resp/subscribe.rs`.
 
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::{CommandResult, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::CHANNEL_BYTES_MAX;
+use crate::service::pubsub::keyspace::need_to_subscribe;
 use crate::service::pubsub::{SubscriptionKind, shard_channel};
 use crate::service::replies::reply::Reply;
 use apexkv_client::user::Need;
@@ -27,28 +28,38 @@ pub(super) fn spublish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     Ok(Reply::count(txn.publish(&shard_channel(&args[1]), &args[2])?))
 }
 
+/// A client sees only the channels and patterns to which it may subscribe.
 pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     for name in args.from(1) {
         check_name(name)?;
     }
-    txn.require(Need::ReadAll(&[]))?;
+    txn.require(Need::User)?;
+    let permissions = txn.permissions;
     let channels = &txn.shared.channels;
     let subcommand = args.option(1);
     let of_shard = subcommand.starts_with("SHARD");
     let kind = if of_shard { SubscriptionKind::ShardChannel } else { SubscriptionKind::Channel };
     match (&*subcommand, args.len()) {
         ("CHANNELS" | "SHARDCHANNELS", 2..=3) => {
-            let names = channels.names(args.get(2).unwrap_or(b"*"), of_shard, |bytes| txn.charge(1, bytes))?;
+            let pattern = args.get(2).unwrap_or(b"*");
+            let names = channels.names(pattern, of_shard, permissions, |bytes| txn.charge(1, bytes))?;
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }
         ("NUMSUB" | "SHARDNUMSUB", _) => {
             txn.charge(args.len(), 2 * args.len() * size_of::<Reply<'_>>())?;
+            if !args.from(2).all(|name| permissions.include(need_to_subscribe(&kind.topic_name(name), false))) {
+                return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
+            }
             let name_and_count = |name: &'a [u8]| {
                 [Reply::Bytes(name.into()), Reply::count(channels.subscribers(&kind.topic_name(name)))]
             };
             Ok(Reply::Array(args.from(2).flat_map(name_and_count).collect()))
         }
-        ("NUMPAT", 2) => Ok(Reply::count(channels.patterns())),
+        ("NUMPAT", 2) if permissions.include(Need::ReadAll(&[])) => Ok(Reply::count(channels.patterns())),
+        ("NUMPAT", 2) => {
+            txn.charge(channels.patterns(), 0)?;
+            Ok(Reply::count(channels.patterns_for(permissions)))
+        }
         _ => Err(format!("unknown subcommand '{}'. Try PUBSUB HELP.", args.text(1)).into()),
     }
 }

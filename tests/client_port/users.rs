@@ -156,11 +156,11 @@ const REDIS: &str = "
     rw: getdel a/k| expire a/k 9| pexpire a/k 9000| persist a/k| expireat a/k 99999999999| pexpireat a/k 99999999999999| msetnx a/k 1
     rw: getex a/k ex 9| set a/k 1 get| rename a/k a/k1| renamenx a/k a/k1| copy a/k a/k1
     l: keys a/*| scan 0 match a/*| psubscribe a/*| eval \"return redis.call('keys', 'a/*')\" 0
-    a: keys *| scan 0| randomkey| pubsub channels| flushdb| flushall
+    a: keys *| scan 0| randomkey| flushdb| flushall
     u: dbsize| unsubscribe| punsubscribe| evalsha 0 0| eval_ro \"return 1\" 0| evalsha_ro 0 0| script flush| multi| exec| discard| unwatch
     u: ping| echo x| client id| select 0| info| command count| config get x| role| time| wait 0 0| cluster info| asking| readonly
-    u: readwrite| function list| sunsubscribe| waitaof 0 0 0
-    r: ssubscribe a/k| digest a/k| keyversion a/k
+    u: readwrite| function list| sunsubscribe| waitaof 0 0 0| pubsub channels| pubsub shardchannels| pubsub numpat
+    r: ssubscribe a/k| digest a/k| keyversion a/k| pubsub numsub a/k| pubsub shardnumsub a/k
     w: spublish a/k m| msetex 1 a/k v
     rw: delex a/k ifeq 1| delifeq a/k 1| set a/k v ifeq 1| msetex 1 a/k v xx
     r: object encoding a/k| memory usage a/k

@@ -1,9 +1,10 @@
 //! The subscribers of each channel, on this node and on others.
 
 use crate::raft::NodeId;
+use crate::replica::permissions::Permissions;
 use crate::service::pubsub::delivery::{Carrier, ChannelMessage, Delivery, LocalSubscription};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
-use crate::service::pubsub::keyspace::are_events_enabled;
+use crate::service::pubsub::keyspace::{are_events_enabled, need_to_subscribe};
 use crate::service::pubsub::path::{MessagePath, StreamPosition};
 use crate::service::pubsub::patterns::{PatternTail, visit_candidates};
 use crate::service::pubsub::shard::shard_name;
@@ -216,12 +217,13 @@ impl Channels {
         self.feed.interrupt(node);
     }
 
-    /// Returns the channels, or the shard channels, that have subscribers and match `pattern`. `charge` gets the bytes
-    /// that each adds to the list, and may stop it.
+    /// Returns the channels, or the shard channels, that have subscribers, match `pattern`, and to which a client with
+    /// `permissions` may subscribe. `charge` gets the bytes that each adds to the list, and may stop the listing.
     pub(crate) fn names<E>(
         &self,
         pattern: &[u8],
         of_shard: bool,
+        permissions: &Permissions,
         mut charge: impl FnMut(usize) -> Result<(), E>,
     ) -> Result<Vec<Box<[u8]>>, E> {
         let channels = Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]);
@@ -229,7 +231,9 @@ impl Channels {
         let mut names = Vec::new();
         for channel in channels.keys() {
             let name = shard_name(channel).unwrap_or(channel);
-            let is_listed = shard_name(channel).is_some() == of_shard && pattern.matches(name);
+            let is_listed = shard_name(channel).is_some() == of_shard
+                && permissions.include(need_to_subscribe(channel, false))
+                && pattern.matches(name);
             charge(if is_listed { LISTED_NAME_OVERHEAD + name.len() } else { 0 })?;
             if is_listed {
                 names.push(name.into());
@@ -250,6 +254,12 @@ impl Channels {
 
     pub(crate) fn patterns(&self) -> usize {
         self.tables.lock().topics[TopicKind::Pattern as usize].len()
+    }
+
+    /// Counts the patterns that have subscribers, and to which a client with `permissions` may subscribe.
+    pub(crate) fn patterns_for(&self, permissions: &Permissions) -> usize {
+        let patterns = Arc::clone(&self.tables.lock().topics[TopicKind::Pattern as usize]);
+        patterns.keys().filter(|pattern| permissions.include(need_to_subscribe(pattern, true))).count()
     }
 
     pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscription: LocalSubscription) {

@@ -45,6 +45,37 @@ fn is_denied(error: &Error) -> bool {
 }
 
 #[test]
+fn a_user_counts_and_lists_only_the_channels_to_which_it_may_subscribe() {
+    let cluster = protected();
+    let grants = Grant::named("read", b"own/").into_iter().collect();
+    let user = User { secrets: vec![Hash::of(SECRET)], grants, ..User::default() };
+    cluster.client(TIMEOUT).put_user("worker", 0, &user).expect("root may");
+    let follower = &cluster.nodes[(cluster.wait_leader().0 + 1) % 3];
+    let logins = [("root", ROOT), ("root", ROOT), ("worker", SECRET)];
+    let [mut subscriber, mut root, mut worker] = logins.map(|(name, secret)| {
+        let mut redis = follower.redis();
+        assert_eq!(redis.call(&["AUTH", name, &String::from_utf8_lossy(secret)]).expect("a reply"), Reply::ok());
+        redis
+    });
+    for prefix in ["own", "other"] {
+        subscriber.run(&format!("SUBSCRIBE {prefix}/plain"));
+        subscriber.run(&format!("SSUBSCRIBE {prefix}/shard"));
+        subscriber.run(&format!("PSUBSCRIBE {prefix}/*"));
+    }
+    wait_for("the last subscription", TIMEOUT, || (root.run("PUBSUB NUMPAT") == Reply::Number(2)).then_some(()));
+    assert_eq!(worker.run("PUBSUB NUMPAT"), Reply::Number(1));
+    for (kind, name) in [("", "own/plain"), ("SHARD", "own/shard")] {
+        assert_eq!(worker.run(&format!("PUBSUB {kind}CHANNELS")), Reply::texts(&[name]));
+        let counted = Reply::List(vec![Reply::text(name), Reply::Number(1)]);
+        assert_eq!(worker.run(&format!("PUBSUB {kind}NUMSUB {name}")), counted);
+        for foreign in ["other/plain", "__keyspace@0__:other/key"] {
+            assert!(worker.run(&format!("PUBSUB {kind}NUMSUB {name} {foreign}")).is_error("NOPERM"));
+        }
+    }
+    assert_eq!(worker.run("EVAL return(redis.call('PUBSUB','CHANNELS')) 0"), Reply::texts(&["own/plain"]));
+}
+
+#[test]
 fn permissions_cover_collections_by_name_in_every_database() {
     let cluster = protected();
     let grants = [Grant::named("read-write", b"w/"), Grant::named("read", b"r/")].into_iter().flatten().collect();
