@@ -10,6 +10,7 @@ use crate::keyspace::meter::Meter;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::{KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
+use crate::service::reads::cursors::ScanPosition;
 use crate::service::reads::glob::{Glob, literal_prefix};
 use crate::service::replies::reply::{Reply, WriteResult};
 use crate::storage::files::feature::Feature;
@@ -31,6 +32,10 @@ const SCAN_MEMORY_PART: usize = 4;
 /// early once it has found this many names, so that a script can still unpack the page.
 const NESTED_SCAN_KEYS: usize = 1_000_000;
 const NESTED_SCAN_NAMES: usize = 3_500;
+/// In a script, a page of SCAN gains at most this many keys, and never grows beyond this length. Otherwise `unpack`
+/// could fail at each retry of the script.
+const SCRIPT_SCAN_GAIN_MAX: usize = 1_000;
+const SCRIPT_SCAN_NAMES_MAX: usize = 7_000;
 /// RANDOMKEY chooses among this many consecutive keys.
 const RANDOM_AMONG: usize = 1_000;
 
@@ -213,8 +218,14 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
         None => (10, 10),
     };
     // An unknown cursor restarts the scan, which may repeat keys. An error would jam a client that stores its cursor.
-    let mut listing = Listing::new(pattern, txn.shared.cursors.key(cursor).unwrap_or_default());
-    listing.advance(txn, enough_names)?;
+    let position = txn.shared.cursors.position(cursor).unwrap_or_else(ScanPosition::start);
+    let mut listing = Listing::new(pattern, position.after);
+    let left = txn.count_after(listing.prefix, &listing.last)?;
+    let mut gain = left.saturating_sub(position.fewest_left) as usize;
+    if txn.is_in_script {
+        gain = gain.min(SCRIPT_SCAN_GAIN_MAX).min(SCRIPT_SCAN_NAMES_MAX.saturating_sub(enough_names));
+    }
+    listing.advance(txn, enough_names.saturating_add(gain))?;
     // A client's thread has no memory for more than that.
     let memory_max = txn.meter().map_or(0, |meter| meter.memory_left() / SCAN_MEMORY_PART);
     while listing.has_more
@@ -224,7 +235,9 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     {
         listing.advance(txn, enough_names.min(count - listing.visited))?;
     }
-    let next = if listing.has_more { txn.shared.cursors.add(&listing.last) } else { 0 };
+    let fewest_left = position.fewest_left.min(left.saturating_sub(listing.visited as u64));
+    let reached = ScanPosition { after: listing.last, fewest_left };
+    let next = if listing.has_more { txn.shared.cursors.add(reached) } else { 0 };
     scan_reply(txn, next, listing.names, wanted_type)
 }
 

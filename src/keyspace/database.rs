@@ -4,7 +4,7 @@
 use crate::keyspace::entry::Names;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{database_key, is_reserved};
-use crate::storage::index::store::Store;
+use crate::storage::index::store::{Store, prefix_end};
 
 /// Returns the operation with another key.
 pub(super) fn with_key<'a>(mut operation: Operation<'a>, stored_key: &'a [u8]) -> Operation<'a> {
@@ -40,6 +40,19 @@ pub(crate) fn stored_keys(store: &Store, prefix: &[u8], after: &[u8], limit: usi
         keys.push(entry.key().into());
     }
     (keys, false)
+}
+
+/// Returns the number of keys that [`stored_keys`] would find without limits.
+pub(super) fn count_after(store: &Store, prefix: &[u8], after: &[u8]) -> u64 {
+    let successor = [after, &[0]].concat();
+    let start = prefix.max(&successor);
+    let end = prefix_end(prefix);
+    if !is_reserved(prefix) {
+        let (_, count) = store.count_between(start, end.as_deref());
+        return count;
+    }
+    let index = store.index();
+    index.rank_in(None, end.as_deref()).saturating_sub(index.rank(start))
 }
 
 /// Returns the number of keys in a database.

@@ -5,7 +5,7 @@
 use crate::keyspace::balance::{Balance, UsedKey};
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::cells::{Cell, CellState, Cells, Key, OpenCollection};
-use crate::keyspace::database::key_count;
+use crate::keyspace::database::{count_after, key_count};
 use crate::keyspace::element_changes::ElementChanges;
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin, stored_len};
@@ -725,6 +725,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.note_read_without_cell();
         self.meter.charge(names.len(), 0)?;
         Ok((names, more))
+    }
+
+    fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {
+        Ok(self.base.source.store().map_or(0, |store| count_after(store, prefix, after)))
     }
 
     fn count(&mut self, database: u8) -> Result<u64, Stop> {

@@ -2,7 +2,7 @@
 //! the encoder copies the values later.
 
 use crate::keyspace::cells::Key;
-use crate::keyspace::database::{key_count, stored_keys};
+use crate::keyspace::database::{count_after, key_count, stored_keys};
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::elements::{Elements, Origin};
 use crate::keyspace::meter::DirectMeter;
@@ -158,6 +158,10 @@ impl KeyspaceView for SnapshotView<'_> {
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         Ok(stored_keys(&self.values.store, prefix, after, limit, NAMES_BYTES_MAX))
+    }
+
+    fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {
+        Ok(count_after(&self.values.store, prefix, after))
     }
 
     fn count(&mut self, database: u8) -> Result<u64, Stop> {

@@ -134,6 +134,9 @@ pub(crate) trait KeyspaceView {
     fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    fn count_after(&self, _prefix: &[u8], _after: &[u8]) -> Result<u64, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
     fn count(&mut self, _database: u8) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -618,6 +621,13 @@ impl<'t> Txn<'t> {
         let (keys, more) = self.view.names(&stored_prefix, &stored_after, limit)?;
         let name_start = stored_prefix.len() - prefix.len();
         Ok((keys.iter().map(|key| key[name_start..].into()).collect(), more))
+    }
+
+    /// Estimates how many keys [`Txn::names`] would find without a limit. The number is not validated, and ignores the
+    /// transaction's own changes.
+    pub(crate) fn count_after(&self, prefix: &[u8], after: &[u8]) -> Result<u64, Stop> {
+        self.require(Need::ReadAll(prefix))?;
+        self.view.count_after(&self.stored_key(prefix)?, &self.stored_key(after)?)
     }
 
     /// Makes a MULTI or a script depend on what it is about to list. Of the system's keys it lists only receipts, in a

@@ -14,6 +14,7 @@
 //! | `fencing` | KEYVERSION |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `replies` | replies that are larger than the memory of their command |
+//! | `scans` | scans end while names rise |
 //! | `short_space` | which commands of job queues count as those of producers |
 //! | `stored_scripts` | what SCRIPT stores and removes, and the limits |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
@@ -28,6 +29,7 @@ mod node;
 mod recorded;
 mod replay;
 mod replies;
+mod scans;
 mod short_space;
 mod stored_scripts;
 mod streams;
