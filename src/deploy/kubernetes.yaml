@@ -77,6 +77,7 @@ spec:
       automountServiceAccountToken: false
       # The variables of the Service apexkv-clients would look like settings.
       enableServiceLinks: false
+      # A stop takes at most the drain delay, plus 4 s, plus the request timeout.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
       affinity:
@@ -99,6 +100,10 @@ spec:
             #- {name: APEXKV_LISTEN_ETCD, value: "[::]:2379"}
             # The Service leads to any node, and some libraries do not write to a replica. Remove this if you add a Sentinel port.
             - {name: APEXKV_REDIS_ROLE, value: master}
+            # After SIGTERM, the node serves until the Service has stopped sending it new connections.
+            - {name: APEXKV_DRAIN_DELAY, value: 5s}
+            # Before a stop, asks Redis clients to reconnect there. Enable it only if ALL of them connect to this address.
+            #- {name: APEXKV_ADVERTISE_BALANCER, value: "apexkv-clients:6379"}
             - {name: APEXKV_TLS_DIR, value: "/tls/$(POD)"}
           ports:
             - {name: peers, containerPort: 8001}

@@ -164,6 +164,10 @@ def check_templates() -> None:
     expect("the image is of this release", f'"apexkv:{output(["apexkv", "--version"]).split()[1]}"' in default, True)
     expect("standalone mode sets nothing", "REDIS_MODE" in default, False)
     expect("cluster mode is set", "APEXKV_REDIS_MODE, value: cluster" in output([*template, "--set=redis.mode=cluster"]), True)
+    expect("a pod drains", "APEXKV_DRAIN_DELAY, value: 5s" in default, True)
+    expect("no balancer is advertised by default", "BALANCER" in default, False)
+    advertising = output([*template, "--set=redis.advertiseBalancer=apexkv:6379"])
+    expect("a balancer is advertised on request", 'APEXKV_ADVERTISE_BALANCER, value: "apexkv:6379"' in advertising, True)
     expect("a large number stays whole", "-bytes=67108864\n" in output([*template, "--set-json=settings.history-bytes=67108864"]), True)
     for values, reason in {
         "image.repository=": "set image.repository",
@@ -172,6 +176,8 @@ def check_templates() -> None:
         "tls.source=vault": "cert-manager",
         "persistence.size=20GB": "size",
         "settings.listen-etcd=x": "use etcd.enabled",
+        "redis.advertiseBalancer=apexkv": "advertiseBalancer",
+        "redis.advertiseBalancer=apexkv:6379,redis.mode=cluster": "remove redis.advertiseBalancer",
         "settings.id=x": "remove it",
         "fullnameOverride=a.b": "DNS label",
     }.items():

@@ -4,6 +4,5 @@ description: Replicated key-value store that speaks the Redis and etcd protocols
 type: application
 version: 0.4.0
 appVersion: 0.4.0
-# For the sleep action of preStop.
 kubeVersion: ">=1.30.0-0"
 keywords: [database, etcd, raft, redis]

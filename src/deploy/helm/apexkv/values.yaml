@@ -44,6 +44,9 @@ redis:
   # standalone, or cluster for Redis Cluster clients. Those go on to the pods' own names, which resolve
   # only inside Kubernetes.
   mode: standalone
+  # HOST:PORT, such as NAME.NAMESPACE.svc:6379. Before a pod stops, it asks Redis clients to reconnect there.
+  # Set it only if ALL of them connect to this address, and only in standalone mode.
+  advertiseBalancer: ""
 
 etcd:
   # Serve the etcd API on port 2379.
@@ -51,6 +54,9 @@ etcd:
 
 # Further flags of `apexkv --help`, such as {log-format: json, browse: true}. $(POD) is the pod's name.
 settings: {}
+
+# A stop takes at most settings.drain-delay (5s in this chart), plus 4 s, plus settings.request-timeout (5s).
+terminationGracePeriodSeconds: 30
 
 # Each node's volume. It outlives the release.
 persistence:

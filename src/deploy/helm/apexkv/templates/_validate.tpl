@@ -7,13 +7,17 @@
 
 {{- $fixed := list "id" "data-dir" "listen" "listen-peer" "listen-client" "listen-admin" -}}
 {{- $valueFor := dict "peers" "replicas" "listen-etcd" "etcd.enabled" "redis-mode" "redis.mode"
-    "tls-dir" "tls.source" "root-secret-file" "existingSecret" -}}
+    "tls-dir" "tls.source" "root-secret-file" "existingSecret" "advertise-balancer" "redis.advertiseBalancer" -}}
 {{- range $flag, $_ := .Values.settings -}}
   {{- if has $flag $fixed -}}
     {{- fail (printf "settings.%s is set by the chart: remove it" $flag) -}}
   {{- else if hasKey $valueFor $flag -}}
     {{- fail (printf "settings.%s is set by the chart: use %s" $flag (get $valueFor $flag)) -}}
   {{- end -}}
+{{- end -}}
+
+{{- if and .Values.redis.advertiseBalancer (or (eq .Values.redis.mode "cluster") (get (default dict .Values.settings) "listen-sentinel")) -}}
+  {{- fail "clients of cluster mode and of Sentinel connect to the pods: remove redis.advertiseBalancer" -}}
 {{- end -}}
 
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}

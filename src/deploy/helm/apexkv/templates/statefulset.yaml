@@ -25,6 +25,7 @@ spec:
     spec:
       {{- include "apexkv.podSpec" . | nindent 6 }}
       automountServiceAccountToken: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 30 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
@@ -60,6 +61,12 @@ spec:
             - {name: APEXKV_LISTEN, value: "::"}
             # The Service leads to any node, and some libraries do not write to a replica.
             - {name: APEXKV_REDIS_ROLE, value: master}
+            # After SIGTERM, the node serves until the Service has stopped sending it new connections.
+            # Release 0.3.0 ignores these variables, but would refuse the flags.
+            - {name: APEXKV_DRAIN_DELAY, value: 5s}
+            {{- with .Values.redis.advertiseBalancer }}
+            - {name: APEXKV_ADVERTISE_BALANCER, value: {{ quote . }}}
+            {{- end }}
             {{- if eq .Values.redis.mode "cluster" }}
             - {name: APEXKV_REDIS_MODE, value: cluster}
             {{- end }}
@@ -98,9 +105,6 @@ spec:
             httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }}}
             periodSeconds: 2
             timeoutSeconds: 2
-          # The node serves until the Service has stopped sending it new connections.
-          lifecycle:
-            preStop: {sleep: {seconds: 5}}
           resources: {{ toJson .Values.resources }}
           securityContext: {{ toJson .Values.securityContext }}
           volumeMounts:
