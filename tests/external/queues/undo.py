@@ -14,7 +14,7 @@ BACKLOG = 3000
 
 
 def commands_of_manual() -> list[str]:
-    section = (HERE.parents[1] / "docs" / "backup.md").read_text().split("\n## Undo an accident\n")[1].split("\n## ")[0]
+    section = (HERE.parents[2] / "docs" / "backup.md").read_text().split("\n## Undo an accident\n")[1].split("\n## ")[0]
     return re.findall(r"^ *\$ (.*)", section, re.M)
 
 
