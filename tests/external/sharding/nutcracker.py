@@ -164,9 +164,10 @@ def check_commands(port: int, a: Shard, b: Shard) -> None:
 def check_node_failures(port: int, shard: Shard) -> None:
     """Increments a counter in the cluster while its nodes fail. No confirmed increment may be lost, and none may count twice."""
     counter, value = f"{{{shard.own_keys()[0]}}}counter", 0
+    attempts = 0
 
     def increment_after(what: str) -> None:
-        nonlocal value
+        nonlocal value, attempts
         started, errors = time.monotonic(), list[object]()
 
         def attempt() -> int:
@@ -177,7 +178,9 @@ def check_node_failures(port: int, shard: Shard) -> None:
             return 0
 
         found = shard.scratch.wait_for(f"a write after {what}", attempt)
-        expect(value < found <= value + 1 + len(errors), True, f"the counter went from {value} to {found} with {len(errors)} errors")
+        # An increment that has failed at a paused node may take effect after the next one.
+        attempts += 1 + len(errors)
+        expect(value < found <= attempts, True, f"the counter went from {value} to {found}, after {attempts} attempts in all")
         print(f"{what}: the next write succeeded after {time.monotonic() - started:.2f} s and {len(errors)} errors", *set(errors))
         value = found
 
