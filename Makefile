@@ -20,7 +20,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: help cargo python build test lint check root-test proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
-.PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
+.PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
 
 help:
@@ -83,6 +83,8 @@ help-all:
 	@echo '  redis-tests        run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                     downloads them with npm and pip, and from conda-forge'
+	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: six minutes;'
+	@echo '                     needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
@@ -362,6 +364,10 @@ etcd-differential: differential-build
 queue-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER); tests/external/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
+
+restart-test: $(if $(NEW),,build)
+	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \
+	--server $(or $(NEW),$(BIN))/apexkv --scratch-in $(SCRATCH) --part restarts $(ARGS)
 
 # Only the part `backup` needs the last release, or the programs in OLD=DIR.
 SCALE_BACKS_UP = $(if $(filter --part% --help,$(ARGS)),$(findstring backup,$(ARGS)),yes)

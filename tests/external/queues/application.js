@@ -16,7 +16,10 @@ function recordErrors(emitter) {
 }
 
 function address() {
-  if (!process.env.QUEUE_SENTINELS) return { host: HOST, port: Number(process.env.QUEUE_PORT) };
+  if (!process.env.QUEUE_SENTINELS) {
+    const { protocol, username, password, port } = new URL(process.env.QUEUE_URL);
+    return { host: HOST, port: Number(port), ...(password ? { username, password } : {}), ...(protocol === "rediss:" ? { tls: {} } : {}) };
+  }
   const sentinels = process.env.QUEUE_SENTINELS.split(",").map((port) => ({ host: HOST, port: Number(port) }));
   return { sentinels, name: "apexkv" };
 }

@@ -7,12 +7,15 @@ import select
 import sys
 from collections.abc import Callable, Iterator
 from typing import Any
+from urllib.parse import urlsplit
 
 HOST = "127.0.0.1"
 MASTER_NAME = "apexkv"
 PADDING = os.environ.get("QUEUE_PADDING", "x" * 200)
 SENTINELS = [(HOST, int(port)) for port in os.environ["QUEUE_SENTINELS"].split(",") if port]
-URL = f"redis://{HOST}:{os.environ['QUEUE_PORT']}"
+URL = os.environ["QUEUE_URL"]
+ADDRESS = urlsplit(URL)
+USES_TLS = ADDRESS.scheme == "rediss"
 
 
 def record(event: str, detail: object = "") -> None:
@@ -26,13 +29,15 @@ def run_job(number: int, padding: str) -> None:
     record("done", number)
 
 
-def connect() -> Any:
-    """A client of redis-py with default options."""
+def connect(by_url: bool = True) -> Any:
+    """A client of redis-py with default options. A client that is made from a URL does not retry; the other kind does."""
     import redis  # type: ignore[import-not-found]
 
     if SENTINELS:
         return redis.Sentinel(SENTINELS).master_for(MASTER_NAME)
-    return redis.from_url(URL)
+    if by_url:
+        return redis.from_url(URL)
+    return redis.Redis(HOST, ADDRESS.port, username=ADDRESS.username, password=ADDRESS.password, ssl=USES_TLS)
 
 
 def paced() -> Iterator[int]:

@@ -1,14 +1,17 @@
 """A Celery application for workload.py, which describes its roles, its environment and its journal."""
 
 import os
+import ssl
 import sys
 from typing import Any
 
-from application import MASTER_NAME, PADDING, SENTINELS, URL, produce, record, record_warnings, run_job
+from application import MASTER_NAME, PADDING, SENTINELS, URL, USES_TLS, produce, record, record_warnings, run_job
 from celery import Celery, signals  # type: ignore[import-not-found]
 from kombu.transport.redis import QoS  # type: ignore[import-not-found]
 
 app = Celery("celery_app", broker=URL)
+if USES_TLS:
+    app.conf.broker_use_ssl = {"ssl_cert_reqs": ssl.CERT_REQUIRED}
 if SENTINELS:
     app.conf.broker_url = ";".join(f"sentinel://{host}:{port}" for host, port in SENTINELS)
     app.conf.broker_transport_options = {"master_name": MASTER_NAME}

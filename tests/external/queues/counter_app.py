@@ -69,6 +69,19 @@ def count_in_redis() -> None:
     count([command, script, transaction, pipeline], lambda: int(client.get(KEY)))
 
 
+def count_in_long_pipelines() -> None:
+    """Each pipeline takes several writes to the socket. If it is cut, redis-py sends all of it again."""
+    client = connect(by_url=False)
+
+    def long_pipeline() -> int:
+        commands = client.pipeline(transaction=False).incr("pipelines")
+        for row in range(20):
+            commands.set(f"row:{row}", "r" * 1000)
+        return int(commands.execute()[0])
+
+    count([long_pipeline], lambda: int(client.get("pipelines")))
+
+
 def request(connection: http.client.HTTPConnection, method: str, path: str, body: Object, token: str = "") -> Object:
     headers = {"Content-Type": "application/json"}
     if token:
@@ -151,4 +164,5 @@ def count_in_kubernetes() -> None:
 
 
 if __name__ == "__main__":
-    {"redis": count_in_redis, "etcd": count_in_etcd, "kubernetes": count_in_kubernetes}[sys.argv[1]]()
+    kinds = {"redis": count_in_redis, "pipelines": count_in_long_pipelines, "etcd": count_in_etcd, "kubernetes": count_in_kubernetes}
+    kinds[sys.argv[1]]()

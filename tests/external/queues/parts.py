@@ -14,7 +14,7 @@ from apiserver import ApiServer
 from measuring import progress
 from processes import TIMEOUT_SECONDS, Scratch, output
 from rounds import in_rounds, table
-from servers import VOTERS, Cluster, RedisWithSentinel
+from servers import VOTERS, Cluster
 from stores import ApexKV, Redis, Store, call
 from workload import PROGRAMS, Workload, at_port, through_sentinels
 
@@ -26,6 +26,10 @@ def report(title: str, workload: Workload) -> None:
     rows = [[app.name, *(f"{figure:,}" for figure in astuple(app.tally()))] for app in workload.applications]
     print(f"\n{title}\n")
     print(table(["", "confirmed", "errors", "lost", "repeated", "worker exits"], rows), end="")
+    print_errors(workload)
+
+
+def print_errors(workload: Workload) -> None:
     for app in workload.applications:
         for error, times in Counter(app.journal.errors).most_common(ERRORS_SHOWN):
             print(f"{app.name}, {times} times: {error[:200]}")
@@ -84,18 +88,6 @@ def at_voter(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool
 
 def at_learner(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:
     return change_leaders(Cluster(scratch, options.server, learners=1), names, options)
-
-
-def on_redis(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:
-    redis = RedisWithSentinel(scratch)
-    workload = Workload(scratch, names, options.rate, through_sentinels(redis.sentinel_ports))
-    for change in range(options.changes):
-        progress(f"kill {change + 1} of {options.changes}")
-        workload.flow(options.interval)
-        redis.kill_leader()
-    workload.finish(options.patience)
-    report(f"Redis through Sentinel, {options.changes} primaries killed", workload)
-    return True
 
 
 def with_redelivery(scratch: Scratch, names: Sequence[str], options: Namespace) -> bool:

@@ -10,7 +10,7 @@ function record(string $event, string $detail): void
 function connect(): Redis
 {
     $client = new Redis();
-    $client->connect("127.0.0.1", (int) getenv("QUEUE_PORT"));
+    $client->connect("127.0.0.1", parse_url(getenv("QUEUE_URL"), PHP_URL_PORT));
     return $client;
 }
 

@@ -1,14 +1,18 @@
-"""A publisher, and a plain subscriber without a loop that reconnects. For workload.py, each message is a job."""
+"""A publisher, and a plain subscriber without a loop that reconnects. For workload.py, each message is a job.
+
+pubsub_app.py url|host ROLE, where the first word says how the clients of redis-py are made.
+"""
 
 import sys
 
 from application import connect, produce, record
 
-CHANNEL = "numbers"
+KIND, ROLE = sys.argv[1:]
+CHANNEL = f"numbers-{KIND}"
 
 
 def listen() -> None:
-    client = connect()
+    client = connect(by_url=KIND == "url")
     subscription = client.pubsub()
     subscription.subscribe(CHANNEL)
     previous = -1
@@ -24,8 +28,8 @@ def listen() -> None:
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == "produce":
-        publisher = connect()
+    if ROLE == "produce":
+        publisher = connect(by_url=KIND == "url")
         produce(lambda number: publisher.publish(CHANNEL, number))
     else:
         listen()

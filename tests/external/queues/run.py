@@ -1,18 +1,26 @@
 """Runs unmodified job queues, counters, a subscriber and kube-apiserver on scratch servers that fail.
 
 Start it with `make queue-tests`, which puts tests/bench into PYTHONPATH. It exits with 1 if a part's demand is not met.
-The first five parts are the default:
+The first seven parts are the default, and `make restart-test` runs the part restarts:
 
-  failover    at a surviving voter, while leaders are killed, frozen and cut off. Demands no error, nothing lost or
-              repeated, and no exit of a worker
-  redelivery  through Sentinel, so that the clients' own node is killed. Demands that each job reaches a worker
-  full        at a follower, once a backlog has filled the disks or the index. Demands that the workers drain it
-              without an error, and that deletes free the space. It needs root or user namespaces
-  undo        the manual's drill: FLUSHALL under BullMQ. Demands that every job from before it runs
-  speed       BullMQ's speed, beside that on Redis
-  learner     like failover, but at a learner, so that any voter is killed
-  redis       on Redis with Sentinel, while primaries are killed. Only counts
-  stalls      on Redis and ApexKV, while disks stall. Only counts
+  failover        at a surviving voter, while leaders are killed, frozen and cut off. Demands no error, nothing lost or
+                  repeated, and no exit of a worker
+  redelivery      through Sentinel, so that the clients' own node is killed. Demands that each job reaches a worker
+  outage          at a node that has no leader for 30 s, restarts, and restarts with all others. Demands that idle
+                  workers survive, and run their next job
+  outage-login    like outage, with a login
+  full            at a follower, once a backlog has filled the disks or the index. Demands that the workers drain it
+                  without an error, and that deletes free the space. It needs root or user namespaces
+  undo            the manual's drill: FLUSHALL under BullMQ. Demands that every job from before it runs
+  speed           BullMQ's speed, beside that on Redis
+  learner         like failover, but at a learner, so that any voter is killed
+  stalls          on Redis and ApexKV, while disks stall. Only counts
+  restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
+                  of libraries that docs/deploying.md lists
+  restarts-tls    like restarts, with TLS and a login
+  kills           like restarts, with SIGKILL. Only counts
+  redis-restarts  like restarts, on Redis with Sentinel. Only counts
+  redis-kills     like kills, on Redis with Sentinel. Only counts
 """
 
 import argparse
@@ -24,11 +32,15 @@ import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
+from deployment import Access
 from full import DELETIONS, QUEUES, when_full
-from parts import at_learner, at_voter, compare_speed, on_redis, with_redelivery
+from outage import through_outages
+from parts import at_learner, at_voter, compare_speed, with_redelivery
 from processes import Failure, Scratch, output
+from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, on_redis
 from rounds import count, folder, positive
 from servers import FAULTS
 from stalls import compare_stalls
@@ -42,21 +54,33 @@ class Part:
     programs: Sequence[str]
 
 
-COMMON = ["bullmq", "celery", "rq", "sidekiq", "subscriber", "redis-py", "ioredis"]
+COMMON = [*JOB_QUEUES, "subscriber", "redis-py", "ioredis"]
+REDIS_CLIENTS = [*JOB_QUEUES, *COUNTERS, *SUBSCRIBERS]
 PARTS = {
     "failover": Part(at_voter, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "redelivery": Part(with_redelivery, ["bullmq", "celery"]),
+    "outage": Part(through_outages, JOB_QUEUES),
+    "outage-login": Part(partial(through_outages, access=Access.LOGIN), JOB_QUEUES),
     "full": Part(when_full, [*QUEUES, *DELETIONS]),
     "undo": Part(undo_flush, ["bullmq"]),
     "speed": Part(compare_speed, ["bullmq"]),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
-    "redis": Part(on_redis, COMMON),
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
+    "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
+    "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
+    "kills": Part(partial(behind_haproxy, kills=True), [*REDIS_CLIENTS, "grpc"]),
+    "redis-restarts": Part(on_redis, REDIS_CLIENTS),
+    "redis-kills": Part(partial(on_redis, kills=True), REDIS_CLIENTS),
 }
 
 
 class HelpFormatter(argparse.RawDescriptionHelpFormatter, argparse.ArgumentDefaultsHelpFormatter):
     pass
+
+
+def current_name(part: str) -> str:
+    """The manual of release 0.3.0 names the part `redis`."""
+    return "redis-kills" if part == "redis" else part
 
 
 def parse_flags() -> argparse.Namespace:
@@ -66,10 +90,11 @@ def parse_flags() -> argparse.Namespace:
     add("--kube-apiserver", default="kube-apiserver", metavar="PROGRAM", help="the API server of Kubernetes")
     add("--scratch-in", type=Path, default="target", help="directory for the data and the logs, on a real disk")
     add("--keep", action="store_true", help="keep them after a success too")
-    add("--part", nargs="+", choices=PARTS, default=list(PARTS)[:5], help="the parts to run")
+    add("--part", nargs="+", type=current_name, choices=PARTS, default=list(PARTS)[:7], help="the parts to run")
     add("--only", nargs="+", choices=[*PROGRAMS, *DELETIONS, "speed"], help="what to run in them, instead of all")
-    add("--changes", type=count, default=100, help="changes of leader in the parts failover, learner and redis")
+    add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
+    add("--restarts", type=count, default=30, help="restarts or kills in the last five parts")
     add("--seed", type=int, default=random.randrange(10**6), help="for the timing of the faults")
     add("--kills", type=count, default=5, help="leaders to kill in the part redelivery")
     add("--stalls", type=count, default=4, help="stalls for each row of the part stalls")
@@ -77,7 +102,7 @@ def parse_flags() -> argparse.Namespace:
     add("--timeouts", nargs="+", default=["900ms", "default"], help="the values of --redis-timeout that it compares")
     add("--interval", type=positive, default=0.3, help="seconds for which jobs flow before each fault")
     add("--rate", type=count, default=20, help="the most jobs that a program sends per second")
-    add("--patience", type=count, default=120, help="seconds after which a job that has not run counts as lost")
+    add("--patience", type=count, default=120, help="seconds without progress after which the remaining jobs count as lost")
     add("--jobs", type=count, default=10_000, help="jobs in each run of the speed comparison")
     add("--rounds", type=count, default=5, help="rounds of such runs")
     add("--old", type=folder, metavar="DIR", help="folder of another apexkv for the speed comparison")

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Installs BullMQ, Celery and RQ into DIR, and runs run.py with them: run.sh DIR [FLAGS...]
+# Installs the libraries into DIR, and runs run.py with them: run.sh DIR [FLAGS...]
 # To use existing installations, set QUEUE_NODE_MODULES to a node_modules directory, and QUEUE_PYTHON to a Python that
-# has Celery and RQ.
+# has the packages of requirements.txt.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 mkdir -p "${1:?name a directory for the installations}"

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from network import Network
-from processes import HOST, Scratch, output
+from processes import HOST, Failure, Scratch, output
 from stores import ApexKV, Redis, call, info, slow_syncs
 
 FAULTS = ("kill", "freeze", "partition")
@@ -134,10 +134,32 @@ class RedisWithSentinel(Redis):
         self.scratch.wait_for("the replicas", lambda: int(call(self.ports[self.leader()], commands)) == 2)
         self.scratch.wait_for("the Sentinels", self.sentinels_agree)
 
-    def kill_leader(self) -> None:
-        """Kills the primary, and restarts it as a replica of its successor."""
-        process = self.nodes[self.leader()]
-        process.kill()
+    def hand_over(self, primary: int) -> None:
+        """Pauses writes first. Otherwise the old primary would acknowledge writes that its successor never gets."""
+
+        def begin_failover() -> str:
+            call(self.ports[primary], [["CLIENT", "PAUSE", "60000", "WRITE"]])
+            try:
+                return call(self.sentinel_ports[0], [["SENTINEL", "FAILOVER", "apexkv"]])
+            except Failure:
+                call(self.ports[primary], [["CLIENT", "UNPAUSE"]])
+                raise
+
+        def all_name_successor() -> bool:
+            return all(self.address(primary) not in info(port)["master0"] for port in self.sentinel_ports)
+
+        self.scratch.wait_for("a failover", begin_failover)
+        self.scratch.wait_for("the Sentinels to name the successor", all_name_successor)
+
+    def restart(self, node: int, kills: bool) -> None:
+        """The node returns as a replica. The Sentinels keep running."""
+        process = self.nodes[node]
+        if kills:
+            process.kill()
+        else:
+            if self.leads(node):
+                self.hand_over(node)
+            process.stop()
         self.scratch.wait_for("the end of the failover", self.sentinels_agree)
         if "--replicaof" in process.command:
             del process.command[process.command.index("--replicaof") :]

@@ -34,7 +34,7 @@ end
 
 def redis_options
   sentinels = ENV["QUEUE_SENTINELS"].split(",").map { |port| { host: HOST, port: port.to_i } }
-  options = { url: "redis://#{HOST}:#{ENV["QUEUE_PORT"]}" }
+  options = { url: ENV["QUEUE_URL"] }
   options = { url: "redis://apexkv", role: :master, sentinels: sentinels } unless sentinels.empty?
   options[:network_timeout] = TIMEOUT.to_f unless TIMEOUT == "default"
   options

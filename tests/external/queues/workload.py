@@ -2,7 +2,7 @@
 
 An application has two roles. `produce` sends up to QUEUE_RATE numbered jobs a second until its input closes, and `work`
 runs them. A counter has no workers: it sends increments. All connect through the ports in QUEUE_SENTINELS, or else to
-QUEUE_PORT, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
+QUEUE_URL, and append to the file QUEUE_JOURNAL as journal.py describes. The libraries have their default options,
 unless QUEUE_RECOVERS asks them to recover interrupted jobs quickly, or QUEUE_FORGETS to keep no finished ones.
 QUEUE_PADDING replaces the payload of the jobs. With QUEUE_DEFERS, jobs are delayed, prioritized or retried.
 """
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from journal import Journal, Tally
-from processes import TIMEOUT_SECONDS, Command, Process, Scratch, Timeout
+from processes import HOST, TIMEOUT_SECONDS, Command, Process, Scratch, Timeout
 
 HERE = Path(__file__).resolve().parent
 PYTHON = [sys.executable, "-B"]
@@ -30,8 +30,10 @@ REPEAT_SECONDS = 1
 class Program:
     command: Command
     workers: int = 0
-    # Lower for those that take much CPU time, or send on several threads.
+    # Lower for those that take much CPU time, or send on several threads. Higher for a connection that is never quiet.
     share_of_rate: float = 1
+    # A message that a subscriber has missed never arrives, so nobody waits for it.
+    subscribes: bool = False
 
 
 PROGRAMS = {
@@ -44,9 +46,15 @@ PROGRAMS = {
     "stream": Program([*PYTHON, HERE / "stream_app.py"], workers=2),
     "sidekiq-1s": Program(["ruby", HERE / "sidekiq_app.rb", 1], workers=1),
     "sidekiq-3s": Program(["ruby", HERE / "sidekiq_app.rb", 3], workers=1),
-    "subscriber": Program([*PYTHON, HERE / "pubsub_app.py"], workers=1),
+    "subscriber": Program([*PYTHON, HERE / "pubsub_app.py", "url"], workers=1, subscribes=True),
+    "redis-py-subscriber": Program([*PYTHON, HERE / "pubsub_app.py", "host"], workers=1, subscribes=True),
+    "ioredis-subscriber": Program(["node", HERE / "node_app.js", "ioredis", "subscriber"], workers=1, subscribes=True),
+    "node-redis-subscriber": Program(["node", HERE / "node_app.js", "node-redis", "subscriber"], workers=1, subscribes=True),
     "redis-py": Program([*PYTHON, HERE / "counter_app.py", "redis"], share_of_rate=0.5),
-    "ioredis": Program(["node", HERE / "ioredis_app.js"]),
+    "redis-py-pipelines": Program([*PYTHON, HERE / "counter_app.py", "pipelines"]),
+    "ioredis": Program(["node", HERE / "node_app.js", "ioredis", "counter"], share_of_rate=5),
+    "node-redis": Program(["node", HERE / "node_app.js", "node-redis", "counter"], share_of_rate=5),
+    "grpc": Program([*PYTHON, HERE / "grpc_app.py"], workers=1, share_of_rate=2),
     "phpredis": Program(["php", HERE / "phpredis_app.php"], share_of_rate=0.5),
     "etcd": Program([*PYTHON, HERE / "counter_app.py", "etcd"], share_of_rate=0.5),
     "kubernetes": Program([*PYTHON, HERE / "counter_app.py", "kubernetes"], share_of_rate=0.5),
@@ -54,11 +62,11 @@ PROGRAMS = {
 
 
 def at_port(port: int) -> dict[str, str]:
-    return {"QUEUE_PORT": str(port), "QUEUE_SENTINELS": ""}
+    return {"QUEUE_URL": f"redis://{HOST}:{port}", "QUEUE_SENTINELS": ""}
 
 
 def through_sentinels(ports: Sequence[int]) -> dict[str, str]:
-    return {"QUEUE_PORT": "", "QUEUE_SENTINELS": ",".join(map(str, ports))}
+    return {"QUEUE_URL": "", "QUEUE_SENTINELS": ",".join(map(str, ports))}
 
 
 class Worker(Process):
@@ -80,10 +88,10 @@ class Application:
         }
         self.workers: list[Worker] = []
 
-    def start_workers(self, scratch: Scratch) -> None:
+    def start_workers(self, scratch: Scratch, count: int | None = None) -> None:
         command = [*self.program.command, "work"]
         log = scratch.folder / f"{self.name}-workers.log"
-        self.workers = [Worker(command, log, self.environment, subprocess.DEVNULL) for _ in range(self.program.workers)]
+        self.workers = [Worker(command, log, self.environment, subprocess.DEVNULL) for _ in range(count or self.program.workers)]
         scratch.processes += self.workers
 
     def supervise(self) -> None:
@@ -126,22 +134,36 @@ class Workload:
 
         self.scratch.wait_for(what, holds_for_all, seconds)
 
-    def flow(self, seconds: float) -> None:
-        """Lets each application get on, so that the next fault finds it at work."""
+    def wait_for_progress(self, seconds: float) -> list[Application]:
+        """Returns the applications that have made no progress in this time."""
         self.supervise()
         before = {app: app.progress() for app in self.applications}
         with contextlib.suppress(Timeout):
-            self.wait_for("progress", lambda app: app.progress() > before[app], RECOVERY_SECONDS)
+            self.wait_for("progress", lambda app: app.progress() > before[app], seconds)
+        return [app for app in self.applications if app.progress() == before[app]]
+
+    def flow(self, seconds: float) -> None:
+        """Lets each application get on, so that the next fault finds it at work."""
+        self.wait_for_progress(RECOVERY_SECONDS)
         time.sleep(seconds)
 
+    def backlog(self) -> int:
+        self.supervise()
+        return sum(len(app.journal.missing_jobs()) for app in self.applications if app.workers and not app.program.subscribes)
+
+    def wait_for_shorter_backlog(self, seconds: float) -> None:
+        before = self.backlog()
+        self.scratch.wait_for("the next job", lambda: before == 0 or self.backlog() < before, seconds)
+
     def finish(self, patience: float) -> None:
-        """Ends the producers, and gives the remaining jobs `patience` seconds to run."""
+        """Ends the producers, and waits for the remaining jobs until none has run for `patience` seconds."""
         self.flow(0)
         for producer in self.producers:
             assert producer.child.stdin
             producer.child.stdin.close()
         self.scratch.wait_for("the producers to end", lambda: all(each.has_finished() for each in self.producers))
         with contextlib.suppress(Timeout):
-            self.wait_for("all jobs", lambda app: not app.workers or not app.journal.missing_jobs(), patience)
+            while self.backlog():
+                self.wait_for_shorter_backlog(patience)
         time.sleep(REPEAT_SECONDS)
         self.supervise()

@@ -1,0 +1,128 @@
+"""Three nodes and HAProxy, set up as docs/deploying.md and the systemd unit describe."""
+
+import contextlib
+import http.client
+import json
+import os
+import re
+import secrets
+import shutil
+import socket
+import ssl
+import time
+from enum import Enum, auto
+from pathlib import Path
+
+from processes import HOST, TIMEOUT_SECONDS, Failure, Scratch, output
+from servers import VOTERS, Disks
+from stores import ApexKV
+
+ROOT = Path(__file__).resolve().parents[3]
+UNIT = "src/deploy/apexkv.service"
+USER = "jobs"
+# About as long as a killed primary of Redis stays down: until its Sentinels have replaced it.
+DEAD_SECONDS = 3
+
+
+class Access(Enum):
+    OPEN = auto()
+    LOGIN = auto()
+    TLS_AND_LOGIN = auto()
+
+
+def quote(file: str, pattern: str) -> str:
+    """The group of `pattern` in a file of the project."""
+    found = re.search(pattern, (ROOT / file).read_text(), re.DOTALL | re.MULTILINE)
+    if not found:
+        raise Failure(f"nothing in {file} matches {pattern}")
+    return found[1]
+
+
+class Deployment(ApexKV):
+    """The settings of the drain are variables, so that release 0.3.0 can serve as a control."""
+
+    def __init__(self, scratch: Scratch, server: Path, access: Access, balancer_port: int | None = None) -> None:
+        self.server = server
+        self.uses_tls = access is Access.TLS_AND_LOGIN
+        self.certs = scratch.new_folder("certs")
+        self.ca = self.certs / "ca.pem"
+        root_secret = self.certs / "root.secret"
+        environment = Disks(scratch).environment(0)
+        environment["APEXKV_DRAIN_DELAY"] = quote(UNIT, r"^Environment=APEXKV_DRAIN_DELAY=(\w+)")
+        if balancer_port:
+            environment["APEXKV_ADVERTISE_BALANCER"] = f"{HOST}:{balancer_port}"
+        if access is Access.LOGIN:
+            root_secret.touch(0o600)
+            root_secret.write_text(secrets.token_hex(32))
+            environment["APEXKV_ROOT_SECRET_FILE"] = str(root_secret)
+        super().__init__(scratch, server.parent, server=server, etcd_api=True, environment=environment)
+        self.wait_ready()
+        self.login = ""
+        if self.uses_tls:
+            self.client += ["--tls-dir", str(self.certs)]
+        if access is not Access.OPEN:
+            self.client += ["--user", "root", "--secret-file", str(root_secret)]
+            secret = self.certs / f"{USER}.secret"
+            output([*self.client, "user", "add", USER, "--grant", "read-write:", "--secret-to", secret])
+            self.login = f"{USER}:{secret.read_text().strip()}@"
+
+    def node_environment(self, node: int) -> dict[str, str]:
+        if not self.uses_tls:
+            return {}
+        if not self.ca.exists():
+            output([self.server, "certs", "--dir", self.certs, "nodes", *self.peers])
+        return {"APEXKV_TLS_DIR": str(self.certs / self.peers[node].replace(":", "-"))}
+
+    def client_environment(self, port: int) -> dict[str, str]:
+        """For applications that connect to `port`."""
+        scheme = "rediss" if self.uses_tls else "redis"
+        environment = {"QUEUE_URL": f"{scheme}://{self.login}{HOST}:{port}", "QUEUE_SENTINELS": ""}
+        if self.uses_tls:
+            environment |= dict.fromkeys(["SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"], str(self.ca))
+        return environment
+
+    def start_haproxy(self, port: int, node_ports: list[int]) -> None:
+        """Changes only the addresses and the CA of the manual's recipe."""
+        haproxy = shutil.which("haproxy", path=f"{os.environ['PATH']}:/usr/sbin")
+        if not haproxy:
+            raise Failure("haproxy is missing: apt-get install haproxy")
+        recipe = quote("docs/deploying.md", r"^```haproxy\n(.*?)^  server ")
+        recipe = recipe.replace("127.0.0.1:6379", f"{HOST}:{port}").replace("/etc/haproxy/ca.pem", str(self.ca))
+        lines = [line for line in recipe.splitlines() if self.uses_tls or "only with TLS" not in line]
+        lines += [f"  server node-{node} {HOST}:{node_ports[node]} port {self.admin_ports[node]}" for node in range(VOTERS)]
+        config = self.scratch.new_folder("haproxy") / "haproxy.cfg"
+        config.write_text("\n".join(lines) + "\n")
+        self.scratch.start([haproxy, "-db", "-n", 400, "-f", config])
+        self.scratch.wait_for("HAProxy", lambda: socket.create_connection((HOST, port))).close()
+
+    def leader(self) -> int:
+        reply = json.loads(output([*self.client, "set", "probe", ""]))
+        return self.ports.index(int(reply["endpoint"].split(":")[1]))
+
+    def tolerates_failure(self, node: int) -> bool:
+        port = self.admin_ports[node]
+        connection = http.client.HTTPConnection(HOST, port, TIMEOUT_SECONDS)
+        if self.uses_tls:
+            tls = ssl.create_default_context(cafile=self.ca)
+            connection = http.client.HTTPSConnection(HOST, port, timeout=TIMEOUT_SECONDS, context=tls)
+        with contextlib.closing(connection):
+            connection.request("GET", "/readyz?failure-tolerance=1")
+            return connection.getresponse().status == 200
+
+    def wait_ready(self) -> None:
+        self.scratch.wait_for("all nodes to be ready", lambda: all(map(self.tolerates_failure, range(VOTERS))))
+
+    def stop(self, node: int) -> None:
+        """The node must exit with code 0 before systemd would kill it."""
+        process = self.nodes[node]
+        process.child.terminate()
+        self.scratch.wait_for(f"node {node} to stop", process.has_finished, int(quote(UNIT, r"^TimeoutStopSec=(\d+)")))
+
+    def restart(self, node: int, kills: bool) -> None:
+        if kills:
+            self.nodes[node].kill()
+            time.sleep(DEAD_SECONDS)
+        else:
+            self.stop(node)
+        self.nodes[node].start()
+        self.wait_ready()
