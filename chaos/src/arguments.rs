@@ -242,7 +242,7 @@ pub(crate) struct RunArguments {
     pub(crate) seed: Option<u64>,
     /// Faults to inject: kill (SIGKILL and restart), pause (SIGSTOP and SIGCONT), partition, one-way (a node only sends
     /// or only receives), bridge (two groups are connected through one node), slow (links), break (connections), or all
-    /// of these. In addition, members replaces, removes and adds nodes
+    /// of these. In addition, members replaces, removes and adds nodes, and stop restarts them with SIGTERM
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', default_value = "kill", value_parser = fault)]
     pub(crate) faults: Vec<FaultChoice>,
     /// Keep a continuous backup, and kill its archiver too. Afterwards compare it with the cluster, undo a FLUSHALL, and
@@ -284,8 +284,10 @@ impl RunArguments {
         let nodes = usize::from(self.scratch.nodes);
         if self.faults.contains(&FaultChoice::All) {
             let mut kinds = FaultType::ALL.to_vec();
-            if self.faults.contains(&FaultChoice::One(FaultType::Members)) {
-                kinds.push(FaultType::Members);
+            for kind in FaultType::EXTRA {
+                if self.faults.contains(&FaultChoice::One(kind)) {
+                    kinds.push(kind);
+                }
             }
             kinds.retain(|kind| kind.nodes_min() <= nodes);
             return Ok(kinds);
@@ -432,12 +434,12 @@ fn fault(text: &str) -> Result<FaultChoice, String> {
     if text == "all" {
         return Ok(FaultChoice::All);
     }
-    let mut kinds = FaultType::ALL.into_iter().chain([FaultType::Members]);
+    let mut kinds = FaultType::ALL.into_iter().chain(FaultType::EXTRA);
     if let Some(kind) = kinds.find(|kind| kind.name() == text) {
         return Ok(FaultChoice::One(kind));
     }
     let names = FaultType::ALL.map(FaultType::name).join(", ");
-    Err(format!("the kinds are {names}, all, and members; separate several with a comma"))
+    Err(format!("the kinds are {names}, all, members, and stop; separate several with a comma"))
 }
 
 #[cfg(test)]

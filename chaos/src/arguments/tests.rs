@@ -25,6 +25,7 @@ fn faults_are_the_named_ones_that_the_cluster_allows() {
     assert_eq!(kinds(&["--faults", "one-way,kill"]).expect("good kinds"), [FaultType::OneWay, FaultType::Kill]);
     assert_eq!(kinds(&["--faults", "all"]).expect("good kinds"), FaultType::ALL);
     assert_eq!(kinds(&["--faults", "all,members"]).expect("good kinds").len(), FaultType::ALL.len() + 1);
+    assert_eq!(kinds(&["--faults", "stop,all"]).expect("good kinds").last(), Some(&FaultType::Stop));
     assert_eq!(kinds(&["--faults", "all", "--nodes", "1"]).expect("good kinds"), [FaultType::Kill, FaultType::Pause]);
     assert!(!kinds(&["--faults", "kill,all", "--nodes", "2"]).expect("good kinds").contains(&FaultType::Bridge));
     for (fault, nodes, minimum) in [("bridge", "2", "at least 3"), ("slow", "1", "at least 2")] {

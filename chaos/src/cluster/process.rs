@@ -17,8 +17,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Timeout for a graceful shutdown, after which the remaining nodes are killed.
-pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
+/// Timeout for a graceful shutdown, after which the remaining nodes are killed. A drain can take about 6 s.
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Environment variables that configure a single node, so the nodes must not inherit them.
 const PER_NODE_VARIABLES: [&str; 9] = [
     "APEXKV_PEERS",

@@ -13,6 +13,7 @@ use crate::stop::Stop;
 use crate::tls;
 use apexkv_client::user::read_secret;
 use rustix::process::Signal;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,13 @@ const LAST_LINES: usize = 8;
 /// The critical problems that injected faults, the shutdown or a busy machine cause. A pause looks like a disk stall.
 const PASSING_PROBLEMS: [&str; 5] = ["majority", "leader", "forwarding", "overload", "disk_stall"];
 
+/// The state of a wait for all nodes to catch up.
+#[derive(Default)]
+pub(crate) struct CatchUp {
+    /// The leader's applied index when the nodes first agreed on the leader. Later writes do not move the target.
+    target: Option<u64>,
+}
+
 /// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
 pub(crate) struct ScratchCluster {
     cluster: LocalCluster,
@@ -32,8 +40,8 @@ pub(crate) struct ScratchCluster {
     network: Option<Network>,
     folder: PathBuf,
     keep: bool,
-    /// The node that is allowed to exit because it is being removed from the cluster.
-    leaving: Option<usize>,
+    /// The nodes that are allowed to exit because they are being stopped, or removed from the cluster.
+    leaving: BTreeSet<usize>,
     /// Whether read leases are still to be turned on.
     needs_read_leases: bool,
 }
@@ -72,7 +80,7 @@ impl ScratchCluster {
             network,
             folder,
             keep,
-            leaving: None,
+            leaving: BTreeSet::new(),
             needs_read_leases: arguments.read_leases,
         };
         let running = scratch.cluster.running();
@@ -150,6 +158,7 @@ impl ScratchCluster {
 
     /// Starts a stopped node on its existing data.
     pub(crate) fn restart(&mut self, node: usize) -> Result<(), Error> {
+        self.leaving.remove(&node);
         let file = self.log_file(node);
         self.cluster.start_with_file(node, &file)
     }
@@ -160,9 +169,9 @@ impl ScratchCluster {
         std::fs::remove_dir_all(dir).map_err(|error| Error::local(format!("remove {}", dir.display()), error))
     }
 
-    /// Sets the only node that may exit on its own without failing the run.
-    pub(crate) fn allow_exit(&mut self, node: Option<usize>) {
-        self.leaving = node;
+    /// Lets a node's current process exit with code 0 without failing the run.
+    pub(crate) fn allow_exit(&mut self, node: usize) {
+        self.leaving.insert(node);
     }
 
     /// Kills nodes simultaneously with SIGKILL.
@@ -216,7 +225,7 @@ impl ScratchCluster {
     /// Fails, quoting the end of its output, if a node has exited unexpectedly since the last call.
     pub(crate) fn check_alive(&mut self) -> Result<(), Error> {
         for exit in self.cluster.reap_exited() {
-            let is_expected = self.leaving == Some(exit.node) && exit.status.success();
+            let is_expected = self.leaving.contains(&exit.node) && exit.status.success();
             if !is_expected {
                 return Err(self.exit_error(&exit));
             }
@@ -242,8 +251,8 @@ impl ScratchCluster {
     /// leases on if they were requested. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
         let deadline = Instant::now() + READY_TIMEOUT;
-        let mut applied = None;
-        while !self.is_ready(&mut applied) {
+        let mut catch_up = CatchUp::default();
+        while !self.is_ready(&mut catch_up) {
             self.check_alive()?;
             if Instant::now() > deadline {
                 let folder = self.folder.display();
@@ -263,9 +272,8 @@ impl ScratchCluster {
         Ok(true)
     }
 
-    /// `applied` records the leader's applied index when the nodes first agreed on it, so that later writes do not move
-    /// the target.
-    fn is_ready(&self, applied: &mut Option<u64>) -> bool {
+    /// Returns whether all nodes respond, agree on a leader and have caught up with it.
+    pub(crate) fn is_ready(&self, catch_up: &mut CatchUp) -> bool {
         let statuses: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::query(endpoint).ok()).collect();
         let leader = statuses.first().and_then(|status| status.leader.as_ref());
         let leading: Vec<_> = statuses.iter().filter(|status| status.is_leader()).collect();
@@ -274,7 +282,7 @@ impl ScratchCluster {
         if statuses.len() != self.len() || !all_agree {
             return false;
         }
-        let target = *applied.get_or_insert(leads.applied_index);
+        let target = *catch_up.target.get_or_insert(leads.applied_index);
         statuses.iter().all(|status| status.applied_index >= target)
     }
 

@@ -8,6 +8,9 @@ use std::time::Duration;
 /// Timeout of one STATUS request.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// How the versions begin whose nodes do not drain.
+const VERSIONS_WITHOUT_DRAIN: [&str; 3] = ["0.1.", "0.2.", "0.3."];
+
 /// The fields of STATUS that the chaos tool uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeStatus {
@@ -19,6 +22,8 @@ pub(crate) struct NodeStatus {
     pub(crate) applied_index: u64,
     pub(crate) uptime: Duration,
     pub(crate) feature_level: u64,
+    /// Whether the node's release drains before a stop or a removal.
+    pub(crate) can_drain: bool,
     /// Whether its forwarding link to the leader is up.
     pub(crate) is_forwarding: bool,
     /// Process id on the node's machine, if the server reports it.
@@ -62,6 +67,7 @@ impl NodeStatus {
     fn parse(text: &str) -> Option<NodeStatus> {
         let value: Value = serde_json::from_str(text).ok()?;
         let members = value["members"].as_array().into_iter().flatten();
+        let version = value["version"].as_str().unwrap_or("0.1.0");
         Some(NodeStatus {
             id: value.get("id")?.as_str()?.to_owned(),
             role: value.get("role")?.as_str()?.to_owned(),
@@ -70,6 +76,7 @@ impl NodeStatus {
             applied_index: value.get("applied_index").and_then(Value::as_u64).unwrap_or(0),
             uptime: Duration::from_millis(value["uptime_ms"].as_u64().unwrap_or(0)),
             feature_level: value["feature_level"].as_u64().unwrap_or(1),
+            can_drain: !VERSIONS_WITHOUT_DRAIN.iter().any(|old| version.starts_with(old)),
             is_forwarding: value["forward"]["state"] == "up",
             pid: value.get("pid").and_then(Value::as_u64).and_then(|pid| u32::try_from(pid).ok()),
             lease_reads: value["read_leases"]["reads"].as_u64().unwrap_or(0),

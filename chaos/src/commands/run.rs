@@ -9,6 +9,7 @@ use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArg
 use crate::cluster::read_leases;
 use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
+use crate::faults::injected::planned_stops;
 use crate::faults::nemesis::Nemesis;
 use crate::faults::schedule::{Fault, FaultType, schedule};
 use crate::load::session::LoadSettings;
@@ -92,11 +93,13 @@ impl RunPlan<'_> {
     }
 }
 
-/// Whether there are Redis or etcd clients, and the nodes inherit no other timeouts than the check assumes.
-fn can_judge_survivors(settings: &LoadSettings) -> bool {
+/// Whether there are Redis or etcd clients or planned stops, and the nodes inherit no other timeouts than the check
+/// assumes.
+fn can_judge_survivors(settings: &LoadSettings, kinds: &[FaultType]) -> bool {
     let has_clients = settings.redis || settings.queues || !settings.etcd_endpoints.is_empty();
+    let has_stops = kinds.contains(&FaultType::Stop) || kinds.contains(&FaultType::Members);
     let timeouts = ["APEXKV_REQUEST_TIMEOUT", "APEXKV_REDIS_TIMEOUT"];
-    has_clients && timeouts.iter().all(|name| std::env::var_os(name).is_none())
+    (has_clients || has_stops) && timeouts.iter().all(|name| std::env::var_os(name).is_none())
 }
 
 fn inject_and_verify(
@@ -121,14 +124,15 @@ fn inject_and_verify(
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
     let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };
-    let is_judged = can_judge_survivors(&settings);
+    let is_judged = can_judge_survivors(&settings, &plan.kinds);
     let sampled = if is_judged { scratch.endpoints() } else { Vec::new() };
     let started = load.session().started;
     let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
     let (executed, samples) = sampling::during(&sampled, started, || read_leases::count_during(&counted, inject));
     let ((injected, outcome), lease_reads) = executed;
     let mut evidence = load.finish();
-    evidence.survivors = is_judged.then(|| survivors::check(&evidence.disruptions, &samples));
+    let stops = planned_stops(&injected);
+    evidence.survivors = is_judged.then(|| survivors::check(&evidence.disruptions, &samples, &stops));
     evidence.faults = Some(injected.len());
     evidence.lease_reads = has_read_leases.then_some(lease_reads);
     let heading = plan.heading(injected.len());

@@ -30,6 +30,7 @@ fn sample(endpoint: &str, started: Instant, is_done: &AtomicBool) -> Vec<NodeSam
                 at: started.elapsed(),
                 uptime: status.uptime,
                 level: status.feature_level,
+                can_drain: status.can_drain,
                 term: status.term,
                 applied: status.applied_index,
                 reaches_leader: status.is_leader() || status.is_forwarding,

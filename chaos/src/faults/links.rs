@@ -9,7 +9,7 @@ use crate::cluster::network::{Direction, LinkFault};
 pub(crate) fn link_faults(action: FaultAction, victim: Option<usize>, nodes: usize) -> Vec<(Direction, LinkFault)> {
     let touches = |(from, to): Direction| victim.is_none_or(|victim| from == victim || to == victim);
     let fault_of = |direction: Direction| match action {
-        FaultAction::Kill | FaultAction::Pause | FaultAction::Members { .. } => None,
+        FaultAction::Kill | FaultAction::Pause | FaultAction::Members { .. } | FaultAction::Stop => None,
         FaultAction::Partition { size, .. } => {
             crosses_partition(group(victim, size, nodes), direction).then_some(LinkFault::Held)
         }

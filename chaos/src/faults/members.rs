@@ -46,7 +46,7 @@ impl MembershipChange {
         };
         let stage = if leaves { ChangeStage::Leaving } else { ChangeStage::Down };
         if leaves {
-            scratch.allow_exit(Some(node));
+            scratch.allow_exit(node);
         } else {
             scratch.kill(&[node]);
             scratch.wipe(node)?;
@@ -63,12 +63,16 @@ impl MembershipChange {
         Ok(())
     }
 
+    /// Returns whether the node has exited after its removal, and has not been started again yet.
+    pub(crate) fn has_left(&self, scratch: &ScratchCluster) -> bool {
+        self.stage == ChangeStage::Leaving && !scratch.is_running(self.node)
+    }
+
     /// Advances the change. Returns true when it is complete: the node is a voter again, with its new disk.
     pub(crate) fn advance(&mut self, scratch: &mut ScratchCluster) -> Result<bool, Error> {
         match self.stage {
             ChangeStage::Leaving => {
                 if !scratch.is_running(self.node) {
-                    scratch.allow_exit(None);
                     scratch.wipe(self.node)?;
                     scratch.restart(self.node)?;
                     self.stage = ChangeStage::Rejoining { added: true };

@@ -3,8 +3,9 @@
 use super::injected::{InjectedFault, Span};
 use super::links;
 use super::members::MembershipChange;
+use super::restart::PlannedRestart;
 use super::schedule::{Fault, FaultAction, FaultType, Victim};
-use crate::cluster::scratch::ScratchCluster;
+use crate::cluster::scratch::{CatchUp, ScratchCluster};
 use crate::error::Error;
 use crate::load::threads::Load;
 use crate::screen::{Colour, Screen, short_endpoint};
@@ -28,6 +29,10 @@ pub(crate) struct Nemesis<'a> {
     active: Vec<ActiveFault>,
     /// The membership change in progress, and its index in `injected`.
     change: Option<(MembershipChange, usize)>,
+    /// The planned restart in progress, and its index in `injected`.
+    restart: Option<(PlannedRestart, usize)>,
+    /// Present from a planned restart until all nodes have caught up.
+    catch_up: Option<CatchUp>,
 }
 
 /// A fault that has been injected and not healed yet.
@@ -53,16 +58,28 @@ impl Nemesis<'_> {
         screen: &'a Screen,
     ) -> Nemesis<'a> {
         let started = load.session().started;
-        Nemesis { scratch, load, stop, screen, started, injected: Vec::new(), active: Vec::new(), change: None }
+        Nemesis {
+            scratch,
+            load,
+            stop,
+            screen,
+            started,
+            injected: Vec::new(),
+            active: Vec::new(),
+            change: None,
+            restart: None,
+            catch_up: None,
+        }
     }
 
     /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that
-    /// were injected, even on failure. Fails if a node exits unexpectedly or a membership change times out.
+    /// were injected, even on failure. Fails if a node exits unexpectedly or a stop or membership change times out.
     pub(crate) fn execute(mut self, faults: &[Fault], duration: Duration) -> (Vec<InjectedFault>, Result<(), Error>) {
         let mut outcome = self.run_schedule(faults, duration);
         while let Some(index) = self.active.first().map(|active| active.schedule_index) {
             outcome = outcome.and(self.heal(&faults[index], index));
         }
+        outcome = outcome.and_then(|()| self.complete_restart());
         outcome = outcome.and_then(|()| self.complete_change());
         (self.injected, outcome)
     }
@@ -90,6 +107,7 @@ impl Nemesis<'_> {
         loop {
             self.scratch.check_alive()?;
             self.load.show_progress();
+            self.advance_restart()?;
             self.advance_change()?;
             let now = Instant::now();
             if self.stop.is_requested() || now >= instant {
@@ -110,19 +128,22 @@ impl Nemesis<'_> {
         };
         let mut victims = affected_nodes(fault.action, aimed_at, nodes);
         if !fault.action.kind().targets_links() {
-            // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is
-            // already down, and one that is down cannot be removed.
+            // Skip nodes that are down, paused, stopping or in a membership change: a node whose disk is being
+            // replaced is already down, and one that is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
             victims.retain(|node| changing != Some(*node) && self.scratch.is_running(*node) && !self.is_paused(*node));
+            let stopping = self.restart.as_ref().map(|(restart, _)| restart.node);
+            victims.retain(|node| stopping != Some(*node));
         }
         if victims.is_empty() {
             return Ok(());
         }
+        // One at a time: two lost disks may hold the only copies of a write, and two stops may leave no majority.
+        let is_in_maintenance = self.change.is_some() || self.restart.is_some() || self.catch_up.is_some();
+        if fault.action.kind().is_maintenance() && is_in_maintenance {
+            return Ok(());
+        }
         if let FaultAction::Members { leaves } = fault.action {
-            // One at a time: two lost disks may hold the only copies of a write.
-            if self.change.is_some() {
-                return Ok(());
-            }
             let Some(change) = MembershipChange::begin(self.scratch, victims[0], leaves)? else { return Ok(()) };
             self.change = Some((change, self.injected.len()));
         }
@@ -133,6 +154,10 @@ impl Nemesis<'_> {
             FaultAction::Kill => self.scratch.kill(&victims),
             FaultAction::Pause => self.scratch.pause(&victims),
             FaultAction::Members { .. } => {}
+            FaultAction::Stop => {
+                let restart = PlannedRestart::begin(self.scratch, victims[0], fault.length);
+                self.restart = Some((restart, self.injected.len()));
+            }
             action => {
                 let link_faults = links::link_faults(action, aimed_at, nodes);
                 self.scratch.set_links(&link_faults);
@@ -147,6 +172,7 @@ impl Nemesis<'_> {
             kind: fault.action.kind(),
             victims,
             description,
+            exited_at: None,
         });
         Ok(())
     }
@@ -166,7 +192,7 @@ impl Nemesis<'_> {
         let done = match fault.action {
             FaultAction::Kill => "restart",
             FaultAction::Pause => "resume",
-            FaultAction::Members { leaves: true } => return Ok(()),
+            FaultAction::Members { leaves: true } | FaultAction::Stop => return Ok(()),
             FaultAction::Members { leaves: false } => "start with an empty disk",
             _ => "heal the links of",
         };
@@ -191,8 +217,44 @@ impl Nemesis<'_> {
         Ok(())
     }
 
+    fn advance_restart(&mut self) -> Result<(), Error> {
+        if let Some(catch_up) = &mut self.catch_up
+            && self.scratch.is_ready(catch_up)
+        {
+            self.catch_up = None;
+        }
+        let Some((restart, injected_index)) = &self.restart else { return Ok(()) };
+        let node = restart.node;
+        let now = self.started.elapsed();
+        let fault = &mut self.injected[*injected_index];
+        fault.span.to = now;
+        if !self.scratch.is_running(node) {
+            fault.exited_at.get_or_insert(now);
+        }
+        if !restart.is_due(self.scratch)? {
+            return Ok(());
+        }
+        self.restart = None;
+        self.catch_up = Some(CatchUp::default());
+        self.screen.line(format_args!("{:>5.1} s  restart {}", now.as_secs_f64(), self.names(&[node], None)));
+        self.scratch.restart(node)
+    }
+
+    /// Waits until a stopping node has been started again, even after Ctrl-C: reading back may need the node.
+    fn complete_restart(&mut self) -> Result<(), Error> {
+        while self.restart.is_some() {
+            std::thread::sleep(TICK);
+            self.scratch.check_alive()?;
+            self.advance_restart()?;
+        }
+        Ok(())
+    }
+
     fn advance_change(&mut self) -> Result<(), Error> {
         let Some((change, injected_index)) = &mut self.change else { return Ok(()) };
+        if change.has_left(self.scratch) {
+            self.injected[*injected_index].exited_at = Some(self.started.elapsed());
+        }
         if !change.advance(self.scratch)? {
             return Ok(());
         }
@@ -252,6 +314,7 @@ fn describe(action: FaultAction, names: &str, hits_all: bool) -> String {
     match action {
         FaultAction::Kill => format!("kill -9 {names}"),
         FaultAction::Pause => format!("pause {names}"),
+        FaultAction::Stop => format!("stop {names}"),
         FaultAction::Partition { abrupt, .. } => {
             let between = if hits_all { "any two nodes".to_owned() } else { format!("{names} and others") };
             if abrupt {

@@ -46,10 +46,12 @@ pub(crate) enum FaultType {
     Break,
     /// A node loses its disk and is replaced, or is removed and added again.
     Members,
+    /// `SIGTERM`, and a restart on the same data after the node has exited.
+    Stop,
 }
 
 impl FaultType {
-    /// Every kind except `Members`. These leave the membership unchanged.
+    /// The kinds of `--faults all`. Another kind here would change the schedules of known seeds.
     pub(crate) const ALL: [FaultType; 7] = [
         FaultType::Kill,
         FaultType::Pause,
@@ -59,6 +61,9 @@ impl FaultType {
         FaultType::Slow,
         FaultType::Break,
     ];
+
+    /// The kinds that `--faults all` leaves out.
+    pub(crate) const EXTRA: [FaultType; 2] = [FaultType::Members, FaultType::Stop];
 
     /// Returns the name used in `--faults`.
     pub(crate) fn name(self) -> &'static str {
@@ -71,18 +76,24 @@ impl FaultType {
             FaultType::Slow => "slow",
             FaultType::Break => "break",
             FaultType::Members => "members",
+            FaultType::Stop => "stop",
         }
     }
 
     /// Returns whether this kind targets links rather than processes.
     pub(crate) fn targets_links(self) -> bool {
-        !matches!(self, FaultType::Kill | FaultType::Pause | FaultType::Members)
+        !matches!(self, FaultType::Kill | FaultType::Pause | FaultType::Members | FaultType::Stop)
+    }
+
+    /// Returns whether a fault of this kind is skipped until the cluster has recovered from the previous such fault.
+    pub(crate) fn is_maintenance(self) -> bool {
+        matches!(self, FaultType::Members | FaultType::Stop)
     }
 
     /// Returns the minimum cluster size for this kind.
     pub(crate) fn nodes_min(self) -> usize {
         match self {
-            FaultType::Kill | FaultType::Pause => 1,
+            FaultType::Kill | FaultType::Pause | FaultType::Stop => 1,
             FaultType::Partition | FaultType::OneWay | FaultType::Slow | FaultType::Break => 2,
             FaultType::Bridge | FaultType::Members => 3,
         }
@@ -115,6 +126,8 @@ pub(crate) enum FaultAction {
     Break { max_age: Duration },
     /// If `leaves`, the victim is removed and then added again with an empty disk. Otherwise it loses its disk.
     Members { leaves: bool },
+    /// See [`FaultType::Stop`].
+    Stop,
 }
 
 impl FaultAction {
@@ -129,6 +142,7 @@ impl FaultAction {
             FaultAction::Slow { .. } => FaultType::Slow,
             FaultAction::Break { .. } => FaultType::Break,
             FaultAction::Members { .. } => FaultType::Members,
+            FaultAction::Stop => FaultType::Stop,
         }
     }
 }
@@ -196,7 +210,9 @@ fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Faul
             0..6 => Victim::Leader,
             6..9 => Victim::Node(rng.random_range(0..nodes as u64) as usize),
             // These need a single victim.
-            _ if matches!(kind, FaultType::OneWay | FaultType::Bridge | FaultType::Members) => Victim::Leader,
+            _ if matches!(kind, FaultType::OneWay | FaultType::Bridge | FaultType::Members | FaultType::Stop) => {
+                Victim::Leader
+            }
             _ => Victim::All,
         };
         let length = milliseconds(&mut rng, LENGTH_MS);
@@ -212,6 +228,7 @@ fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Faul
             FaultType::Slow => FaultAction::Slow { delay: milliseconds(&mut rng, DELAY_MS) },
             FaultType::Break => FaultAction::Break { max_age: milliseconds(&mut rng, BREAK_AGE_MS) },
             FaultType::Members => FaultAction::Members { leaves: rng.random_bool(0.5) },
+            FaultType::Stop => FaultAction::Stop,
         };
         if at + length > duration {
             return faults;

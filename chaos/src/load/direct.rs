@@ -6,6 +6,7 @@ use crate::tls;
 use apexkv_chaos::linearizability::{Answer, Call};
 use apexkv_client::Connection;
 use apexkv_client::protocol::{Command, Status};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// Response timeout. It is short because a deposed leader soon steps down.
@@ -19,13 +20,15 @@ pub(super) struct DirectClient {
     connections: Vec<Option<Connection>>,
     /// When each node last failed to respond.
     silent: Vec<Option<Instant>>,
+    /// From the sending to the response, if a write got UNKNOWN and the session has not been told of it.
+    pub(super) unknown: Option<Range<Instant>>,
 }
 
 impl DirectClient {
     /// Creates a client for the nodes with these client addresses.
     pub(super) fn new(endpoints: &[String]) -> DirectClient {
         let connections = endpoints.iter().map(|_| None).collect();
-        DirectClient { endpoints: endpoints.to_vec(), connections, silent: vec![None; endpoints.len()] }
+        DirectClient { endpoints: endpoints.to_vec(), connections, silent: vec![None; endpoints.len()], unknown: None }
     }
 
     /// Returns whether the node is likely to respond to a write.
@@ -35,7 +38,8 @@ impl DirectClient {
 
     /// Performs one operation at one node. Returns `None` if the outcome is unknown.
     pub(super) fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
-        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let began = Instant::now();
+        let deadline = began + RESPONSE_TIMEOUT;
         let connection = match self.connections[node].take() {
             Some(connection) => Ok(connection),
             None => tls::open(&self.endpoints[node], RESPONSE_TIMEOUT, deadline),
@@ -46,6 +50,9 @@ impl DirectClient {
         match send_request(&mut connection, key, call, deadline) {
             Ok((status, payload)) => {
                 self.connections[node] = Some(connection);
+                if status == Status::Unknown && *call != Call::Get {
+                    self.unknown = Some(began..Instant::now());
+                }
                 decode(call, status, &payload).unwrap_or(without_response)
             }
             Err(NoResponse::Unsent) => Some(Answer::Refused),

@@ -11,6 +11,7 @@
 use super::direct::DirectClient;
 use super::record::KEYS;
 use super::session::{LoadSession, LoadSettings, microseconds};
+use super::survivors::DisruptionKind;
 use crate::error::Error as ProgramError;
 use apexkv_chaos::linearizability::{self, Answer, Call, History, Operation, Returned, Verdict};
 use apexkv_client::{Client, Error};
@@ -128,7 +129,11 @@ impl MixedClient<'_> {
     /// unknown.
     fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
         if let Some(direct) = &mut self.direct {
-            return direct.perform(node, key, call);
+            let answer = direct.perform(node, key, call);
+            if let Some(during) = direct.unknown.take() {
+                self.session.note_disruption(DisruptionKind::NativeUnknown, node, during);
+            }
+            return answer;
         }
         let result = match call {
             Call::Put { value } => self.client.set(key, value).map(|version| Answer::Written { version }),

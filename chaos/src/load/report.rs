@@ -231,7 +231,9 @@ fn headline(verdict: RunVerdict) -> String {
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
         RunVerdict::QueuesViolated => "VIOLATED: a job or a collection went wrong: see Queues".to_owned(),
         RunVerdict::EtcdViolated => "VIOLATED: an etcd client got a wrong result: see etcd".to_owned(),
-        RunVerdict::SurvivorViolated => "VIOLATED: a surviving node failed a client: see Survivors".to_owned(),
+        RunVerdict::SurvivorViolated => {
+            "VIOLATED: a surviving or draining node failed a client: see Survivors".to_owned()
+        }
         RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),

@@ -1,4 +1,5 @@
-//! Checks that faults stay invisible to the Redis and etcd clients of a node that survives them. No I/O.
+//! Checks that faults stay invisible to the Redis and etcd clients of a node that survives them, and that a
+//! planned stop leaves no outcome unknown. No I/O.
 //!
 //! The clients record their *disruptions*, and the nodes' STATUS is sampled meanwhile. A disruption is a violation only
 //! if the samples rule out every exception. On a busy machine samples go missing, which can only excuse.
@@ -21,10 +22,16 @@ const GAP_MAX: Duration = Duration::from_secs(1);
 const LAG_MAX: Duration = Duration::from_millis(500);
 /// A node that stops, as for a snapshot, may answer STATUS for this long after it has failed its clients.
 const STOP_TIME: Duration = Duration::from_secs(1);
+/// A node that has followed the log for this long before a planned stop was in no outage.
+const STEADY_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DisruptionKind {
     RedisUnknown,
+    /// Judged only at a planned stop: after a failover, native clients resolve outcomes themselves.
+    NativeUnknown,
+    /// A write took effect, but its connection ended without a reply. Judged only at a planned stop.
+    RedisUnanswered,
     EtcdTimeout,
     SubscriberClosed,
 }
@@ -38,12 +45,32 @@ pub(crate) struct Disruption {
     pub(crate) during: Range<Duration>,
 }
 
+/// A stop with SIGTERM, or the removal of a running node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PlannedStop {
+    pub(crate) node: usize,
+    /// From the signal, or the first request for the removal, to the node's exit.
+    pub(crate) during: Range<Duration>,
+    /// Whether a node of a release without the drain may fail its clients.
+    pub(crate) excuses_old_release: bool,
+    /// Whether another fault affected the cluster meanwhile.
+    pub(crate) overlaps_fault: bool,
+}
+
+impl PlannedStop {
+    fn covers(&self, disruption: &Disruption) -> bool {
+        let Range { start, end } = disruption.during;
+        self.node == disruption.node && start < self.during.end && self.during.start < end
+    }
+}
+
 /// One STATUS of a node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeSample {
     pub(crate) at: Duration,
     pub(crate) uptime: Duration,
     pub(crate) level: u64,
+    pub(crate) can_drain: bool,
     pub(crate) term: u64,
     pub(crate) applied: u64,
     /// Whether it leads, or has a forwarding link to the leader.
@@ -55,6 +82,9 @@ pub(crate) enum Excuse {
     Stopped,
     LowLevel,
     Behind,
+    Drained,
+    OtherFault,
+    OldRelease,
 }
 
 impl Excuse {
@@ -63,6 +93,9 @@ impl Excuse {
             Excuse::Stopped => "the node was not seen to survive",
             Excuse::LowLevel => "the feature level was below 3",
             Excuse::Behind => "the node could not follow a leader in time",
+            Excuse::Drained => "the node was stopped or removed as planned",
+            Excuse::OtherFault => "another fault overlapped the planned stop",
+            Excuse::OldRelease => "the removed node was older than 0.4.0",
         }
     }
 }
@@ -76,26 +109,62 @@ pub(crate) struct SurvivorFindings {
 }
 
 /// `samples` holds those of each node, in order.
-pub(crate) fn check(disruptions: &[Disruption], samples: &[Vec<NodeSample>]) -> SurvivorFindings {
+pub(crate) fn check(
+    disruptions: &[Disruption],
+    samples: &[Vec<NodeSample>],
+    stops: &[PlannedStop],
+) -> SurvivorFindings {
     let mut findings = SurvivorFindings::default();
     for disruption in disruptions {
+        let stop = stops.iter().find(|stop| stop.covers(disruption));
+        let (excuse, occasion) = match stop {
+            Some(stop) => (excuse_at_stop(disruption.kind, stop, samples), ", at its planned stop"),
+            None if matches!(disruption.kind, DisruptionKind::NativeUnknown | DisruptionKind::RedisUnanswered) => {
+                continue;
+            }
+            None => (excuse(disruption, samples), ""),
+        };
         let (excused, what) = match disruption.kind {
             DisruptionKind::RedisUnknown => (&mut findings.unknown, "answered a Redis command with UNKNOWN"),
+            DisruptionKind::NativeUnknown => (&mut findings.unknown, "answered a native write with UNKNOWN"),
+            DisruptionKind::RedisUnanswered => (&mut findings.unknown, "left an applied Redis write unanswered"),
             DisruptionKind::EtcdTimeout => (&mut findings.unknown, "let an etcd write time out"),
             DisruptionKind::SubscriberClosed => (&mut findings.closed, "closed a subscriber"),
         };
-        if let Some(excuse) = excuse(disruption, samples) {
+        if let Some(excuse) = excuse {
             *excused.entry(excuse).or_default() += 1;
         } else {
             let Range { start, end } = disruption.during;
             findings.violations.push(format!(
-                "at {end:.1?}, node {} {what} after {:.1?}",
+                "at {end:.1?}, node {} {what} after {:.1?}{occasion}",
                 disruption.node + 1,
                 end - start
             ));
         }
     }
     findings
+}
+
+/// A draining node answers no STATUS, so the samples before the stop decide. An outage that the stop itself causes is
+/// no excuse.
+fn excuse_at_stop(kind: DisruptionKind, stop: &PlannedStop, samples: &[Vec<NodeSample>]) -> Option<Excuse> {
+    if kind == DisruptionKind::SubscriberClosed {
+        return Some(Excuse::Drained);
+    }
+    let own = &samples[stop.node];
+    let began = stop.during.start;
+    let before = last_before(own, began);
+    if before.is_none_or(|sample| sample.level < LEVEL) {
+        return Some(Excuse::LowLevel);
+    }
+    if stop.excuses_old_release && before.is_some_and(|sample| !sample.can_drain) {
+        return Some(Excuse::OldRelease);
+    }
+    if stop.overlaps_fault {
+        return Some(Excuse::OtherFault);
+    }
+    let was_behind = !follows_log(own, samples, began.saturating_sub(STEADY_TIME)..began);
+    was_behind.then_some(Excuse::Behind)
 }
 
 fn excuse(disruption: &Disruption, samples: &[Vec<NodeSample>]) -> Option<Excuse> {

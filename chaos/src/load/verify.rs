@@ -105,6 +105,7 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
             redis::registers::keys(settings, findings.rounds)
                 .chain(redis::accounts::keys(settings))
                 .chain(redis::token::keys(settings))
+                .chain(redis::unanswered::keys(settings))
                 .map(String::into_bytes),
         );
     }

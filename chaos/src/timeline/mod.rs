@@ -116,7 +116,7 @@ impl Timeline {
     pub(crate) fn kinds(&self) -> Vec<FaultType> {
         FaultType::ALL
             .into_iter()
-            .chain([FaultType::Members])
+            .chain(FaultType::EXTRA)
             .filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind))
             .collect()
     }

@@ -13,12 +13,14 @@ pub(crate) fn example() -> Timeline {
         kind: FaultType::Kill,
         victims: vec![0],
         description: "kill -9 :9001 (leader)".to_owned(),
+        exited_at: None,
     };
     let slow = InjectedFault {
         span: seconds(6.0, 8.0),
         kind: FaultType::Slow,
         victims: vec![0, 1, 2],
         description: "slow <everything> & \"all\"".to_owned(),
+        exited_at: None,
     };
     Timeline {
         length: Duration::from_secs(10),

@@ -25,7 +25,10 @@ fn values_out_of_range_are_refused() {
 
 #[test]
 fn unknown_or_impossible_faults_are_refused() {
-    refused(&["run", "--faults", "explode"], "kill, pause, partition, one-way, bridge, slow, break, all, and members");
+    refused(
+        &["run", "--faults", "explode"],
+        "kill, pause, partition, one-way, bridge, slow, break, all, members, and stop",
+    );
     refused(&["run", "--faults", "kill,"], "kill, pause, partition");
     refused(&["run", "--faults", "bridge", "--nodes", "2"], "--faults bridge needs at least 3 nodes");
     refused(&["run", "--faults", "kill,partition", "--nodes", "1"], "--faults partition needs at least 2 nodes");

@@ -35,3 +35,11 @@ fn of_two_leaders_the_one_with_the_higher_term_is_chosen() {
     assert_eq!((node, found.term), (2, 4));
     assert_eq!(newest_leader([status("follower", 9)].into_iter().enumerate()), None);
 }
+
+#[test]
+fn releases_drain_from_0_4_0_on() {
+    for (version, can_drain) in [("0.3.0", false), ("0.4.0", true), ("0.10.0", true)] {
+        let text = format!(r#"{{"id":"a","role":"leader","term":1,"version":"{version}"}}"#);
+        assert_eq!(NodeStatus::parse(&text).expect("a good STATUS").can_drain, can_drain, "{version}");
+    }
+}

@@ -6,6 +6,7 @@ fn faults_are_described_within_the_width_of_a_terminal() {
     let actions = [
         FaultAction::Kill,
         FaultAction::Pause,
+        FaultAction::Stop,
         FaultAction::Partition { size: 2, abrupt: false },
         FaultAction::Partition { size: 2, abrupt: true },
         FaultAction::OneWay { deaf: true },

@@ -100,3 +100,10 @@ fn a_known_seed_gives_a_known_schedule() {
     ];
     assert_eq!(of_links[..3], expected);
 }
+
+#[test]
+fn a_planned_stop_hits_one_node() {
+    let faults = schedule(1, 3, 10 * MINUTE, &[FaultType::Stop]);
+    assert!(!faults.is_empty());
+    assert!(faults.iter().all(|fault| fault.action == FaultAction::Stop && fault.victim != Victim::All));
+}

@@ -7,6 +7,7 @@ use super::findings::RedisFindings;
 use super::pubsub::Channel;
 use super::registers::Registers;
 use super::token;
+use super::unanswered;
 use crate::error::Error;
 use crate::load::bank::BankLedger;
 use crate::load::session::LoadSession;
@@ -26,7 +27,7 @@ struct SharedState {
 
 type Workload = fn(&SharedState, &mut RedisClient<'_>);
 
-const WORKLOADS: [Workload; 8] = [
+const WORKLOADS: [Workload; 9] = [
     |shared, client| {
         let ledger = counter::count(client);
         shared.ledger.lock().add(ledger);
@@ -42,6 +43,7 @@ const WORKLOADS: [Workload; 8] = [
     |shared, client| shared.channel.publish(client),
     |shared, client| shared.channel.subscribe(client, false),
     |shared, client| shared.channel.subscribe(client, true),
+    |_, client| unanswered::run(client),
 ];
 
 /// The running clients.

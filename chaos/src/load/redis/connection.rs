@@ -30,6 +30,8 @@ pub(super) struct RedisConnection {
     stream: BufReader<Transport>,
     /// Identifies the process of the node.
     run_id: Option<String>,
+    /// Whether the node's port was closed at an earlier attempt to open this connection.
+    follows_closed_port: bool,
     /// Set during [`RedisConnection::call_for_long_reply`].
     awaits_long_reply: bool,
     /// Whether the last command that was sent is a blocking one.
@@ -48,6 +50,7 @@ impl RedisConnection {
         let mut connection = RedisConnection {
             stream: BufReader::new(stream),
             run_id: None,
+            follows_closed_port: false,
             awaits_long_reply: false,
             may_be_blocked: false,
             refused_at: None,
@@ -181,11 +184,13 @@ impl<'a, F: Findings> RedisClient<'a, F> {
 
     /// Waits until the node accepts a connection. Returns `None` when the session has ended.
     pub(super) fn connect(&self) -> Option<RedisConnection> {
+        let mut follows_closed_port = false;
         while self.session.is_writing() {
             match RedisConnection::open(self.endpoint()) {
-                Ok(connection) => return Some(connection),
-                Err(_) => std::thread::sleep(CONNECT_PAUSE),
+                Ok(connection) => return Some(RedisConnection { follows_closed_port, ..connection }),
+                Err(error) => follows_closed_port |= error.kind() == ErrorKind::ConnectionRefused,
             }
+            std::thread::sleep(CONNECT_PAUSE);
         }
         None
     }
@@ -201,7 +206,8 @@ impl<'a, F: Findings> RedisClient<'a, F> {
     pub(super) fn repeat(&mut self, mut step: impl FnMut(&mut Self, &mut RedisConnection) -> Result<()>) {
         let mut closed_by = None;
         while let Some(mut connection) = self.connect() {
-            if closed_by.is_some() && closed_by == connection.run_id {
+            // A drain closes the port first. If a removal is then abandoned, the same process opens the port again.
+            if closed_by.is_some() && closed_by == connection.run_id && !connection.follows_closed_port {
                 self.violation("the node closed the connection of a Redis client, although it kept running");
             }
             while self.session.is_writing() {

@@ -10,6 +10,7 @@
 //! | `registers` | sends plain and pipelined commands on three shared keys; `order` checks their history |
 //! | `accounts` | moves money with WATCH, MULTI and EVALSHA; the sum must not change |
 //! | `token` | removes and creates a key that scripts find with KEYS or SCAN; there must never be two |
+//! | `unanswered` | detects writes that took effect without a reply |
 //! | `pubsub` | publishes and receives numbered messages; `delivery` checks what arrived |
 //! | `clients` | starts and stops the threads |
 //! | `queues` | job queues and other collections, with threads and findings of their own |
@@ -26,5 +27,6 @@ pub(crate) mod queues;
 pub(crate) mod registers;
 mod reply;
 pub(crate) mod token;
+pub(crate) mod unanswered;
 
 pub(crate) use connection::insist;
