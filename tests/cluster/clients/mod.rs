@@ -9,6 +9,7 @@
 //! | `outsiders` | a client in another language; processes that impersonate a member |
 //! | `tls` | certificates, and moving a running cluster to TLS |
 //! | `users` | revoking permissions during failovers |
+//! | `pools` | long-lived Redis connections: revoked logins, outages and pauses |
 //! | `root_secret` | a follower that lacks the root secret |
 //! | `messages` | pub/sub through the log, and the switch to the feed |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
@@ -49,6 +50,7 @@ mod listings;
 mod messages;
 mod notifications;
 mod outsiders;
+mod pools;
 mod redelivery;
 mod replies;
 mod restarts;

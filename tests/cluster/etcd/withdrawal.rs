@@ -2,18 +2,12 @@
 
 use super::{Etcd, attempt, call, named, pair, refusal, value, with};
 use crate::harness::proxy;
-use crate::harness::redis::{Redis, Reply, is_closed};
+use crate::harness::redis::{Redis, Reply, assert_closed};
 use apexkv_kit::wait_until;
 use rustix::process::Signal;
 use serde_json::json;
 
 pub(super) const WITHDRAWN: &str = "clients are sent to other nodes";
-
-#[track_caller]
-fn assert_closed(mut redis: Redis) {
-    let received = redis.receive();
-    assert!(received.as_ref().is_err_and(is_closed), "{received:?}");
-}
 
 fn assert_turns_away(etcd: &Etcd, node: usize) {
     etcd.cluster.nodes[node].wait_logged(WITHDRAWN);

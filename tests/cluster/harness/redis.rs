@@ -27,3 +27,10 @@ pub(crate) fn open_tls(address: &str, folder: &Path) -> io::Result<StreamOwned<C
 pub(crate) fn sha_of(script: &str) -> String {
     <sha1::Sha1 as sha1::Digest>::digest(script).iter().map(|byte| format!("{byte:02x}")).collect()
 }
+
+/// Asserts that the node closes the connection without a further reply.
+#[track_caller]
+pub(crate) fn assert_closed(mut redis: Redis) {
+    let received = redis.receive_value();
+    assert!(received.as_ref().is_err_and(is_closed), "{received:?}");
+}

@@ -5,6 +5,7 @@
 //! | `settings` | flags, environment and config file; SIGHUP |
 //! | `startup` | invalid flags, unusable directories, ports in use, corruption |
 //! | `stopping` | signals |
+//! | `draining` | clients during a planned stop or a removal; readiness |
 //! | `admin` | health and metrics over HTTP, during failures |
 //! | `browse` | the routes of the data browser, at a follower |
 //! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
@@ -18,6 +19,7 @@
 mod admin;
 mod browse;
 mod doctor;
+mod draining;
 mod forwarding;
 mod health;
 mod memory;

@@ -30,11 +30,16 @@ fn stats() -> NodeStats {
 #[test]
 fn the_extras_are_further_tags() {
     let critical = |causes: Vec<String>| StatsExtras { critical: Some(causes), ..StatsExtras::default() };
-    let cases: [(StatsExtras, &[u8]); 6] = [
+    let cases: [(StatsExtras, &[u8]); 8] = [
         (StatsExtras::default(), b""),
         (StatsExtras { admin_url: Some("https://a:1".into()), ..StatsExtras::default() }, b"\x03\0\x0b\0https://a:1"),
         (StatsExtras { memory_bytes: Some(9), ..StatsExtras::default() }, b"\x06\0\x08\0\x09\0\0\0\0\0\0\0"),
         (StatsExtras { index_capacity: Some(7), ..StatsExtras::default() }, b"\x05\0\x08\0\x07\0\0\0\0\0\0\0"),
+        (
+            StatsExtras { departing: vec![NodeId(2), NodeId(5)], ..StatsExtras::default() },
+            b"\x07\0\x08\0\x02\0\0\0\x05\0\0\0",
+        ),
+        (StatsExtras { needs_drain: true, ..StatsExtras::default() }, b"\x08\0\0\0"),
         (critical(Vec::new()), b"\x04\0\0\0"),
         (critical(vec!["disk".to_owned(), "index".to_owned()]), b"\x04\0\x0a\0disk,index"),
     ];

@@ -300,6 +300,11 @@ impl MemoryConnection {
         self.server.stop();
         self.advance(false);
     }
+
+    pub(crate) fn drain(&mut self) {
+        self.server.drain();
+        self.advance(false);
+    }
 }
 
 /// Whether no bytes of the input, session and output shares are in use.

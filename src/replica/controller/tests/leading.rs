@@ -106,3 +106,42 @@ fn a_reelected_leader_does_not_rely_on_what_it_knew_about_the_members() {
     let verdict = execute(&mut leading, MembershipCommand::Remove { member: SECOND, accepts_less: true });
     assert_eq!(verdict, CommandVerdict::Busy("the leader was elected only a moment ago".to_owned()));
 }
+
+/// Lets node 3 keep up with the log for `ms` milliseconds. Returns the number of voters then.
+fn voters_after(leading: &mut LeaderFixture, ms: u64) -> usize {
+    for _ in 0..ms {
+        follow(leading, leading.node.replica.node().last().index, 1);
+    }
+    leading.node.replica.membership().config().voters.len()
+}
+
+#[test]
+fn a_live_member_is_removed_once_it_has_drained_or_has_had_its_time() {
+    for has_drained in [true, false] {
+        let mut leading = LeaderFixture::with(Settings::default());
+        let asked = leading.node.replica.drain_before_removals();
+        voters_after(&mut leading, 500);
+        let verdict = execute(&mut leading, MembershipCommand::Remove { member: THIRD, accepts_less: true });
+        assert!(matches!(verdict, CommandVerdict::Waits(_)), "{verdict:?}");
+        assert_eq!(voters_after(&mut leading, 5_000), 3);
+        assert_eq!(*asked.lock(), [THIRD]);
+        leading.node.replica.note_drained(|_| has_drained);
+        assert_eq!(voters_after(&mut leading, 500), if has_drained { 2 } else { 3 });
+        assert_eq!(voters_after(&mut leading, 18_000), 2);
+        assert!(asked.lock().is_empty());
+    }
+}
+
+#[test]
+fn a_drained_member_stays_if_the_majority_has_come_to_need_it() {
+    let mut leading = LeaderFixture::with(Settings::default());
+    let asked = leading.node.replica.drain_before_removals();
+    voters_after(&mut leading, 500);
+    execute(&mut leading, MembershipCommand::Remove { member: SECOND, accepts_less: true });
+    assert_eq!(*asked.lock(), [SECOND]);
+    leading.pass(1_000);
+    leading.node.replica.note_drained(|_| true);
+    leading.pass(3_000);
+    assert!(asked.lock().is_empty());
+    assert_eq!(voters_after(&mut leading, 1_000), 3);
+}

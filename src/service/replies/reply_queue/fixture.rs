@@ -42,6 +42,10 @@ impl ReplySink for Collected {
         Ok((accepted, accepted > 0))
     }
 
+    fn may_pause(&self) -> bool {
+        true
+    }
+
     fn close(&self) {}
 }
 

@@ -227,3 +227,25 @@ fn messages_behind_a_large_reply_are_bounded_by_the_output_share() {
     assert!(publish(&subscribers, 5, memory.output.limit() / 10));
     assert!(!publish(&subscribers, 7, memory.output.limit() / 10));
 }
+
+#[test]
+fn a_stalled_client_stays_until_its_pause_ends_or_it_holds_something_scarce() {
+    let is_evicted = |pause_seconds, prepare: fn(&Arc<ReplyQueue>, &ClientMemory)| {
+        let memory = ClientMemory::new(8 << 20);
+        let (queue, sink) = queue_in(1, &memory);
+        sink.accept_only(0);
+        queue.push_reply(FORMAT, &Reply::Nil);
+        prepare(&queue, &memory);
+        Arc::clone(&queue)
+            .flush(StallLimits { pause_time: Duration::from_secs(pause_seconds), ..StallLimits::default() });
+        queue.with(|slots| slots.is_closed())
+    };
+    assert!(!is_evicted(600, |_, _| {}));
+    assert!(is_evicted(0, |_, _| {}));
+    assert!(is_evicted(600, |_, memory| memory.output.replace(0, 2 << 20)));
+    assert!(!is_evicted(600, |_, memory| memory.in_flight.extend(1 << 20)), "it has nothing in flight");
+    assert!(is_evicted(600, |queue, memory| {
+        queue.push([write(queue)], |_| ());
+        memory.in_flight.extend(1 << 20);
+    }));
+}

@@ -276,6 +276,19 @@ fn a_stop_answers_the_submitted_calls_and_ends_all_others() {
     }
 }
 
+#[test]
+fn a_drain_ends_watches_and_serves_the_calls_that_cross_its_goaway() {
+    let mut client = Http2Client::new();
+    let watch = client.open(WATCH, &[]);
+    client.drain();
+    assert_eq!(client.code(watch), Some(14));
+    assert_eq!(client.goaway, Some((0x7fff_ffff, 0)));
+    let crossing = client.unary(PUT, b"put");
+    client.call(1).reply("done");
+    client.wake();
+    assert_eq!((client.code(crossing), client.is_closed()), (Some(0), false));
+}
+
 /// The GOAWAY waits behind the unread output, so the library still accepts the late stream.
 #[test]
 fn during_a_stop_a_reply_gets_its_window_and_no_further_call_is_served() {
