@@ -1,7 +1,6 @@
-//! Operators' membership commands. A command is evaluated once, when it arrives, and leaves no state except in the
-//! membership. So it is idempotent: the client repeats it, at whichever node is the leader by then, until the reply is
-//! [`CommandVerdict::Done`]. Commands identify members by number, because the name may belong to another machine by the
-//! time a command is repeated.
+//! Operators' membership commands. A command leaves no lasting state except in the membership. So it is idempotent: the
+//! client repeats it, at whichever node is the leader by then, until the reply is [`CommandVerdict::Done`]. Commands
+//! identify members by number, because the name may belong to another machine by the time a command is repeated.
 
 use crate::raft::NodeId;
 use crate::replica::controller::rules::{with_learner, with_replacement, without};

@@ -12,14 +12,16 @@ use std::sync::Arc;
 
 /// After this time a member is removed although it has not drained. Released clients wait 30 s for a removal.
 const DRAIN_MS_MAX: u64 = 20_000;
+/// The leader repeats a command for this long after the operator's client last did.
+const COMMAND_TTL_MS: u64 = 30_000;
 
 /// The members that this node asks to drain.
 pub(crate) type PublishedDepartures = Arc<Mutex<Vec<NodeId>>>;
 
 #[derive(Debug)]
 struct Departure {
-    /// The operator's command, which the leader repeats. `None` if a rule removes the member.
-    command: Option<MembershipCommand>,
+    /// The operator's command, and until when the leader repeats it. `None` if a rule removes the member.
+    command: Option<(MembershipCommand, u64)>,
     /// When the member may be removed.
     due: u64,
     /// When the removal was last found to be safe.
@@ -46,8 +48,8 @@ impl Departures {
         let new = Departure { command: None, due: now + DRAIN_MS_MAX, wanted_at: now };
         let departure = self.members.entry(member).or_insert(new);
         departure.wanted_at = now;
-        if command.is_some() {
-            departure.command = command.cloned();
+        if let Some(command) = command {
+            departure.command = Some((command.clone(), now + COMMAND_TTL_MS));
         }
         let is_due = now >= departure.due;
         self.publish();
@@ -62,8 +64,16 @@ impl Departures {
         }
     }
 
-    pub(crate) fn commands(&self) -> Vec<MembershipCommand> {
-        self.members.values().filter_map(|departure| departure.command.clone()).collect()
+    pub(crate) fn commands(&self, now: u64) -> Vec<MembershipCommand> {
+        let stored = self.members.values().filter_map(|departure| departure.command.clone());
+        stored.filter(|(_, until)| now < *until).map(|(command, _)| command).collect()
+    }
+
+    /// Stops repeating a command, because its operator is told that it is not carried out.
+    pub(crate) fn forget(&mut self, refused: &MembershipCommand) {
+        for departure in self.members.values_mut() {
+            departure.command.take_if(|(command, _)| command == refused);
+        }
     }
 
     /// Ends the departures that were last requested before `time`.

@@ -59,8 +59,8 @@ impl<C: Clone> Replica<C> {
                     repairing_until,
                     eligible,
                     levels,
-                    origin,
                     departures,
+                    origin,
                     ..MembershipController::default()
                 };
             }
@@ -86,12 +86,12 @@ impl<C: Clone> Replica<C> {
         if self.check_may_propose().is_err() {
             return;
         }
-        for command in self.controller.departures.commands() {
+        for command in self.controller.departures.commands(self.now) {
             if let CommandVerdict::Change(next, _) = judge(&self.view(), &command)
-                && self.drain_for(&next, Some(&command))
-            {
+                && self.drain_for(&next, None)
                 // If there is no space for the entry now, the next observation proposes it again.
-                let _ = self.propose(&next);
+                && self.propose(&next).is_ok()
+            {
                 return;
             }
         }
@@ -254,6 +254,7 @@ impl<C: Clone> Replica<C> {
                 }
             }
             CommandVerdict::HandOver(to, _) => self.hand_over(*to),
+            CommandVerdict::Refused(_) | CommandVerdict::Asks(_) => self.controller.departures.forget(command),
             _ => {}
         }
         verdict

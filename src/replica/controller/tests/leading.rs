@@ -145,3 +145,16 @@ fn a_drained_member_stays_if_the_majority_has_come_to_need_it() {
     assert!(asked.lock().is_empty());
     assert_eq!(voters_after(&mut leading, 1_000), 3);
 }
+
+#[test]
+fn a_removal_that_was_refused_during_its_drain_is_not_carried_out_later() {
+    let mut leading = LeaderFixture::with(Settings::default());
+    leading.node.replica.drain_before_removals();
+    voters_after(&mut leading, 500);
+    let command = MembershipCommand::Remove { member: SECOND, accepts_less: true };
+    execute(&mut leading, command.clone());
+    leading.pass(1_000);
+    assert!(matches!(execute(&mut leading, command), CommandVerdict::Refused(_)));
+    leading.node.replica.note_drained(|_| true);
+    assert_eq!(voters_after(&mut leading, 1_000), 3);
+}
