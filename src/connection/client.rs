@@ -156,6 +156,8 @@ pub(crate) struct ConnectedClient {
     pub(crate) is_turned_away: bool,
     /// The client has its last reply. No further request runs, and the connection is closed.
     pub(crate) has_ended: bool,
+    /// The current local request has arrived together with writes before it.
+    pub(crate) follows_writes: bool,
     /// The writes since the last quiet point that may have taken effect, or still may. They are counted only for a client
     /// with [retryable refusals](Forwarding::as_retryable).
     recent_writes: usize,
@@ -178,6 +180,7 @@ impl ConnectedClient {
             batches_to_forward: 0,
             is_turned_away: false,
             has_ended: false,
+            follows_writes: false,
             recent_writes: 0,
             bell: BellListener::default(),
         }

@@ -253,6 +253,7 @@ impl ReceiveLoop<'_> {
                 request.timeout_ms = request.timeout_ms.max(bulk_ms);
             }
         }
+        client.follows_writes = matches!(pause, Pause::Local) && requests.iter().any(Request::writes);
         self.protocol.before_requests(client);
         let protocol = self.protocol.forwarding();
         let principal = client.session.caller.principal();
@@ -519,9 +520,7 @@ impl ReceiveLoop<'_> {
         let deadline = Instant::now() + self.client.node().shared.limits.linger_time;
         let mut discarded = Vec::with_capacity(8 << 10);
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            // An idle pool does not close its side, and must not hold up a drain.
-            let is_draining = self.client.node().shared.drain.dismisses_clients();
-            self.set_timeout(if is_draining { left.min(QUIET_TIME) } else { left })?;
+            self.set_timeout(left)?;
             discarded.clear();
             if !matches!(self.connection.socket().receive(&mut discarded), Ok(1..)) {
                 break;

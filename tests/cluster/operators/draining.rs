@@ -97,7 +97,9 @@ fn only_clients_without_state_are_asked_to_move() {
         ["SELECT 1", "SUBSCRIBE news", "CLIENT TRACKING ON", "HELLO 2", "CLIENT MAINT_NOTIFICATIONS OFF"].map(connect);
     let mut blocked = node.redis();
     blocked.send(&["BLPOP queue 0"]).expect("the connection is open");
-    wait_until("the client waits", || node.metric("blocked_clients") == 1);
+    let mut caller = node.redis();
+    caller.send(&["RPUSH calls 1", "BLPOP result 600"]).expect("the connection is open");
+    wait_until("the clients wait", || node.metric("blocked_clients") == 2);
 
     node.signal(Signal::TERM);
     let push = plain.next_wire();
@@ -109,6 +111,7 @@ fn only_clients_without_state_are_asked_to_move() {
     assert_eq!(transaction.wire("INCR count"), "+QUEUED");
     assert_eq!(transaction.wire("EXEC"), "*1 :1");
     assert_eq!(transaction.next_wire(), push);
+    assert_eq!([caller.next_wire(), caller.next_wire()], [":1", "*-1"]);
 }
 
 /// Asks for the removal of a node until it drains, and then kills the leader. Returns the request.

@@ -34,6 +34,7 @@ use crate::forward::forwarder::Route;
 use crate::keyspace::command::Call;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
 use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper};
+use crate::service::cluster::drain::DrainPhase;
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::replies::reply::Reply;
@@ -189,7 +190,13 @@ fn wait(
     loop {
         attempts.client.listen_to_bell();
         let latest_users = host.node.users.last_change();
-        if host.node.shared.drain.dismisses_clients() || attempts.is_revoked()? {
+        // After a close, redis-py would repeat the writes of this pipeline. An early timeout does less harm.
+        let must_answer = attempts.client.follows_writes && deadline.is_some();
+        if must_answer && host.node.shared.drain.phase() >= DrainPhase::Closing {
+            input.socket().hold_output();
+            return Ok(Some(Reply::NilArray));
+        }
+        if (host.node.shared.drain.dismisses_clients() && !must_answer) || attempts.is_revoked()? {
             return Ok(None);
         }
         must_probe |= latest_users != users;
