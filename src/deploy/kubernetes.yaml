@@ -77,7 +77,7 @@ spec:
       automountServiceAccountToken: false
       # The variables of the Service apexkv-clients would look like settings.
       enableServiceLinks: false
-      # A stop takes at most the drain delay, plus 4 s, plus the request timeout.
+      # A stop takes at most the drain delay, plus 5 s, plus the request timeout.
       terminationGracePeriodSeconds: 30
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
       affinity:

@@ -55,7 +55,7 @@ etcd:
 # Further flags of `apexkv --help`, such as {log-format: json, browse: true}. $(POD) is the pod's name.
 settings: {}
 
-# A stop takes at most settings.drain-delay (5s in this chart), plus 4 s, plus settings.request-timeout (5s).
+# A stop takes at most settings.drain-delay (5s in this chart), plus 5 s, plus settings.request-timeout (5s).
 terminationGracePeriodSeconds: 30
 
 # Each node's volume. It outlives the release.
