@@ -172,14 +172,14 @@ fn a_message_may_be_larger_than_the_share() {
 
 #[test]
 fn only_a_subscriber_without_a_large_reply_may_pause() {
-    assert!(!queue(1).0.may_pause());
+    assert!(!queue(1).0.is_plain_subscriber());
     let (queue, _) = paused_subscriber(&ClientMemory::new(1 << 30));
     queue.push_reply(FORMAT, &Reply::OK);
     queue.push_messages([queue.new_message(vec![0; 1 << 20])]);
-    assert!(queue.may_pause());
+    assert!(queue.is_plain_subscriber());
     queue.push_reply(FORMAT, &Reply::bytes(vec![0; PAUSED_REPLY_BYTES]));
     queue.push_messages([queue.new_message(vec![0])]);
-    assert!(!queue.may_pause());
+    assert!(!queue.is_plain_subscriber());
 }
 
 fn push_large(queue: &Arc<ReplyQueue>, chunks: &[&'static str]) {
@@ -223,7 +223,7 @@ fn messages_behind_a_large_reply_are_bounded_by_the_output_share() {
     let memory = ClientMemory::new(16 << 20);
     let subscribers = [paused_subscriber(&memory).0];
     push_large(&subscribers[0], &["large"]);
-    assert!(!subscribers[0].may_pause());
+    assert!(!subscribers[0].is_plain_subscriber());
     assert!(publish(&subscribers, 5, memory.output.limit() / 10));
     assert!(!publish(&subscribers, 7, memory.output.limit() / 10));
 }
