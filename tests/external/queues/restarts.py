@@ -40,7 +40,8 @@ class Limit:
 
 # docs/deploying.md lists each of these. Subscribers and blocked workers get no MOVING, so they notice the close.
 KNOWN_LIMITS = {
-    "celery": Limit({"logged errors"}, "Connection to broker lost|worker_cancel_long_running_tasks_on_connection_loss"),
+    # When it reconnects, a worker requeues the jobs that it has started but not yet acknowledged.
+    "celery": Limit({"logged errors", "repeated"}, "Connection to broker lost|worker_cancel_long_running_tasks_on_connection_loss"),
     # After MOVING, redis-py restores its own socket timeout, which is shorter than RQ's blocking pops.
     "rq": Limit({"logged errors"}, "(Connection closed by server|Timeout reading from).* retrying in"),
     "subscriber": Limit({"lost", "worker exits"}),
@@ -68,6 +69,8 @@ def harms_of(app: Application, is_stuck: bool) -> Counter[str]:
 def verdict_of(app: Application, harms: Counter[str]) -> str:
     if not harms:
         return "flawless"
+    if harms["repeated"] > harms["logged errors"]:
+        return "HARMED"
     limit = KNOWN_LIMITS.get(app.name)
     if limit and harms.keys() <= limit.harms and all(re.search(limit.message, error) for error in app.journal.errors):
         return "known limit"
