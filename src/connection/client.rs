@@ -1,6 +1,5 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
-use crate::connection::dismissal::QUIET_TIME;
 use crate::connection::dispatched::DispatchedRequests;
 use crate::dispatch::follower_read;
 use crate::dispatch::node::NodeContext;
@@ -33,6 +32,11 @@ const BACKOFF_MAX: Duration = Duration::from_millis(8);
 /// The bounds of [`ConnectedClient::settle_after`].
 const SETTLE_MIN_MS: u64 = 4;
 const SETTLE_MAX_MS: u64 = 32;
+/// The silence that makes a quiet point; see `dismissal.rs`.
+///
+/// Longer than the pauses within a pipeline, and shorter than the 200 ms for which Linux holds replies back. A round
+/// number would meet the next request of a client that polls.
+pub(crate) const QUIET_TIME: Duration = Duration::from_millis(120);
 /// The backoff after congestion. A batch that the leader had no memory for is large, so it is resent less often.
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.

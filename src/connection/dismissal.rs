@@ -2,16 +2,11 @@
 //!
 //! A request that crosses the close fails, and some libraries then repeat its whole pipeline. A server cannot see where
 //! a pipeline ends, so it waits for a *quiet point*: no request or transaction is open, and nothing has arrived for
-//! [`QUIET_TIME`]. A busy client reaches one when its replies are held back. It then gets them together with the end of
+//! `QUIET_TIME`. A busy client reaches one when its replies are held back. It then gets them together with the end of
 //! the stream, and so reconnects before its next request.
 
 use crate::connection::protocol::Activity;
 use crate::service::cluster::drain::DrainPhase;
-use std::time::Duration;
-
-/// Longer than the pauses within a pipeline, and shorter than the 200 ms for which Linux holds replies back. A round
-/// number would meet the next request of a client that polls.
-pub(crate) const QUIET_TIME: Duration = Duration::from_millis(120);
 
 /// A connection before its next receive.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,7 +17,7 @@ pub(super) struct ConnectionState {
     pub(super) is_moving: bool,
     /// The client has sent all requests that belong together.
     pub(super) has_paused: bool,
-    /// It has also had its replies for [`QUIET_TIME`], so no request that follows them is on its way.
+    /// It has also had its replies for `QUIET_TIME`, so no request that follows them is on its way.
     pub(super) is_at_rest: bool,
 }
 

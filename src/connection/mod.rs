@@ -13,7 +13,7 @@
 //! | `receive` | the thread's loop |
 
 pub(crate) mod client;
-pub(crate) mod dismissal;
+mod dismissal;
 mod dispatched;
 mod frame_clock;
 pub(crate) mod handle;

@@ -4,8 +4,8 @@
 //! An active connection sleeps in a plain receive, which costs one system call. After [`QUIET_TIME`] without input it
 //! sleeps in poll(2), where the bell reaches it.
 
-use crate::connection::client::{ConnectedClient, Host};
-use crate::connection::dismissal::{ConnectionState, QUIET_TIME};
+use crate::connection::client::{ConnectedClient, Host, QUIET_TIME};
+use crate::connection::dismissal::ConnectionState;
 use crate::connection::frame_clock::FrameClock;
 use crate::connection::handle::Connection;
 use crate::connection::input::ReceiveBuffer;

@@ -70,9 +70,15 @@ fn impersonate(
     let bare = bare_hello(id, "", Identity { uuid, boot: 1 << 20, nonce: 7 }, members, link);
     let cluster_id = u128::from_str_radix(status.text("cluster_id"), 16).expect("32 digits");
     let last = EntryId { term: status.number("term"), index: 1 << 40 };
-    // Feature bits 4 and 8: it supports the cluster's level.
-    let member =
-        Hello { cluster: cluster_id, features: 4 | 8, number: NodeId(number), term: last.term, last, ..bare.clone() };
+    // Feature bits 4, 8 and 64: it supports the cluster's level.
+    let member = Hello {
+        cluster: cluster_id,
+        features: 4 | 8 | 64,
+        number: NodeId(number),
+        term: last.term,
+        last,
+        ..bare.clone()
+    };
     let proof = Some(prove(ProofPurpose::Introduction, known, &member));
     let hello = if link == LinkClass::Founding { bare } else { Hello { proof, ..member } };
     greet(&TcpStream::connect(&node.id).expect("the node listens").into(), hello, &node.id, TIMEOUT)

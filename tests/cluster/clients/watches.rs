@@ -225,7 +225,7 @@ fn wrong_requests_and_too_many_watches_get_errors_and_leave_the_connection_open(
     assert!(ids.into_iter().eq(1..1_000));
     let names =
         ["watches", "watch_events_total", "watch_resyncs_total", "history_oldest_revision", "feature_level", "leases"];
-    assert_eq!(names.map(|name| node.metric(name)), [999, 999, 0, 1, 3, 0]);
+    assert_eq!(names.map(|name| node.metric(name)), [999, 999, 0, 1, 4, 0]);
     drop(watcher);
     wait_for("the watches end with their connection", TIMEOUT, || (node.metric("watches") == 0).then_some(()));
 }

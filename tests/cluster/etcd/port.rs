@@ -84,6 +84,7 @@ fn grpc_and_json_share_the_port_and_a_stopping_node_tells_its_clients() {
     stream.write_all(format!("{head}8\r\n{{\"ID\":1}}\r\n").as_bytes()).expect("the connection is open");
     stream.read_exact(&mut [0]).expect("the first reply");
     etcd.cluster.nodes[0].stop();
+    assert_eq!(next_frame(&mut socket, GOAWAY), [127, 255, 255, 255, 0, 0, 0, 0]);
     assert_eq!(next_frame(&mut socket, GOAWAY), [0, 0, 0, 1, 0, 0, 0, 0]);
     let mut rest = String::new();
     stream.read_to_string(&mut rest).expect("the connection is closed, not reset");

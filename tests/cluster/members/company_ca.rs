@@ -285,7 +285,7 @@ fn another_service_that_knows_a_uuid_cannot_pose_as_a_newer_member() {
     assert!(refused.contains("lacks the URI"), "an invitation has all uuids: {refused}");
     let bare = bare_hello("127.0.0.1:1", "", Identity { uuid: 7, boot: 1, nonce: 1 }, Vec::new(), LinkClass::Repair);
     // Feature bits 4 and 8: it supports the cluster's level.
-    let hello = Hello { cluster: heard.cluster, features: 4 | 8, number: NodeId(9), ..bare };
+    let hello = Hello { cluster: heard.cluster, features: 4 | 8 | 64, number: NodeId(9), ..bare };
     let hello = Hello { proof: Some(prove(ProofPurpose::Introduction, heard.uuid, &hello)), ..hello };
     let refused = refusal(greet_with(&web, &cluster.nodes[0], hello.clone()));
     assert!(refused.contains("lacks the URI apexkv://node/127.0.0.1:1"), "{refused}");

@@ -27,7 +27,7 @@ pub(super) mod removals;
 pub(super) mod sleep;
 pub(super) mod sweeper;
 
-use crate::connection::dismissal::QUIET_TIME;
+use crate::connection::client::QUIET_TIME;
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
 use crate::forward::forwarder::Route;
