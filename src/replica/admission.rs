@@ -10,6 +10,12 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicU8, AtomicUsize};
 use std::time::Instant;
 
+/// A request counts as small up to this part of the limit.
+const SMALL_PART: usize = 4096;
+/// Small requests may exceed the limit by this part of it. Otherwise the long pipelines of a few clients that read no
+/// replies would keep all others out.
+const SMALL_ROOM_PART: usize = 4;
+
 /// Which requests may enter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum AdmissionState {
@@ -59,7 +65,8 @@ impl AdmissionControl {
     /// Reserves `bytes`, at least 1, until [`AdmissionControl::release`].
     pub(crate) fn try_enter(&self, bytes: usize, writes: bool) -> Result<(), Blocked> {
         let before = self.in_flight.fetch_add(bytes, SeqCst);
-        let checked = self.check(before, writes);
+        let extra_room = if bytes <= self.limit / SMALL_PART { self.limit / SMALL_ROOM_PART } else { 0 };
+        let checked = self.check(before.saturating_sub(extra_room), writes);
         if checked.is_err() {
             self.release(bytes);
         }

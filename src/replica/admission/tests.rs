@@ -76,3 +76,13 @@ fn nothing_is_oversized_until_the_threshold_is_known() {
     assert!(!admission.is_oversized(1_000));
     assert!(admission.is_oversized(1_001));
 }
+
+#[test]
+fn small_requests_have_some_room_that_large_ones_cannot_take() {
+    let admission = AdmissionControl::new(8 << 20);
+    admission.extend(9 << 20);
+    assert_eq!(admission.try_enter(16 << 10, true), Err(Blocked::Backpressure));
+    assert_eq!(admission.try_enter(300, true), Ok(()));
+    admission.extend(1 << 20);
+    assert_eq!(admission.try_enter(300, true), Err(Blocked::Backpressure));
+}
