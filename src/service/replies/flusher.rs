@@ -13,6 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
+/// So often in a round, the flusher looks whether a stalled client keeps the output share exhausted.
+const CHECKS_PER_ROUND: u32 = 8;
+
 /// How long clients may leave their replies unread.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StallLimits {
@@ -83,8 +86,10 @@ impl Flusher {
         let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
         let mut last_round = Instant::now();
         let mut was_exhausted = false;
+        let check_interval = round / CHECKS_PER_ROUND;
+        let mut last_relief = Instant::now();
         while !self.stopping.load(SeqCst) {
-            let ready = self.poll(&watched, round);
+            let ready = self.poll(&watched, check_interval);
             let try_all = last_round.elapsed() >= round;
             if try_all {
                 last_round = Instant::now();
@@ -106,6 +111,12 @@ impl Flusher {
                 }
                 was_exhausted = is_exhausted_now;
             }
+            if !is_exhausted() {
+                last_relief = Instant::now();
+            } else if last_relief.elapsed() >= check_interval {
+                evict_largest_if_stalled(&watched, round);
+                last_relief = Instant::now();
+            }
             while let Ok(connection) = self.arrivals.try_recv() {
                 watched.push(connection);
             }
@@ -114,15 +125,15 @@ impl Flusher {
         while self.arrivals.try_recv().is_ok() {}
     }
 
-    /// Sleeps until a socket is ready, the thread is woken, or the round ends. Returns, for each socket, whether it is
+    /// Sleeps until a socket is ready, the thread is woken, or `timeout` ends. Returns, for each socket, whether it is
     /// writable or has failed.
-    fn poll(&self, watched: &[Arc<dyn BlockedClient>], round: Duration) -> Vec<bool> {
+    fn poll(&self, watched: &[Arc<dyn BlockedClient>], timeout: Duration) -> Vec<bool> {
         let bell = self.wake.descriptor();
         let mut descriptors = vec![PollFd::new(&bell, PollFlags::IN)];
         let sockets = watched.iter().filter_map(|connection| connection.descriptor());
         descriptors.extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::OUT)));
         memory::set_full_sockets(descriptors.len() - 1);
-        let limit = (!watched.is_empty()).then(|| timespec(round));
+        let limit = (!watched.is_empty()).then(|| timespec(timeout));
         if poll(&mut descriptors, limit.as_ref()).is_err() {
             // Interrupted by a signal, or out of memory. The next round tries all sockets.
             return vec![false; watched.len()];
@@ -152,6 +163,16 @@ fn evict_for_memory(watched: &[Arc<dyn BlockedClient>], round: Duration, is_exha
         if is_exhausted() && (rank == 0 || Arc::clone(client).has_stalled(round)) {
             Arc::clone(client).evict_for_memory();
         }
+    }
+}
+
+/// The commands of stalled clients refill the share after each eviction, so others cannot wait a round for each.
+fn evict_largest_if_stalled(watched: &[Arc<dyn BlockedClient>], round: Duration) {
+    let holders = watched.iter().map(|client| (Arc::clone(client).unsent(), client));
+    if let Some((1.., largest)) = holders.max_by_key(|(unsent, _)| *unsent)
+        && Arc::clone(largest).has_stalled(round)
+    {
+        Arc::clone(largest).evict_for_memory();
     }
 }
 

@@ -70,3 +70,14 @@ fn no_user_is_evicted_for_the_memory_of_anonymous_clients() {
 fn a_client_without_bytes_in_the_output_share_is_not_evicted_for_it() {
     assert_eq!(evicted([(Stalled, 0), (Stalled, 1), (Stalled, 0)], 0), [false, true, false]);
 }
+
+#[test]
+fn between_rounds_only_the_largest_client_is_evicted_and_only_if_it_has_stalled() {
+    for kind in [Reading, Stalled] {
+        let clients = [(Stalled, 10), (kind, 30)];
+        let clients =
+            clients.map(|(kind, unsent)| Arc::new(Stuck { kind, unsent, is_evicted: AtomicBool::new(false) }));
+        evict_largest_if_stalled(&clients.clone().map(|client| client as Arc<dyn BlockedClient>), Duration::ZERO);
+        assert_eq!(clients.map(|client| client.is_evicted.load(SeqCst)), [false, kind == Stalled]);
+    }
+}
