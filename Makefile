@@ -83,7 +83,7 @@ help-all:
 	@echo '  redis-tests        run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo '  queue-tests        run job queues, counters and kube-apiserver through 100 changes of leader; ARGS=--help lists more parts;'
 	@echo '                     downloads them with npm and pip, and from conda-forge'
-	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: six minutes;'
+	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: ten minutes;'
 	@echo '                     needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
