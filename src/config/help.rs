@@ -45,7 +45,7 @@ const GROUPS: [(&str, &str); 10] = [
          dial",
     ),
     ("Behind a load balancer", "drain-delay advertise-balancer"),
-    ("Membership", "join replace-after"),
+    ("Membership", "join replace-after founded-file"),
     ("Log messages", "log-level log-format slow"),
     ("Timeouts", "request-timeout election-timeout heartbeat-interval disk-stall-handover"),
     (

@@ -367,7 +367,9 @@ pub(super) fn assert_closed(stream: &mut TcpStream) {
 pub(super) fn join(site: &TestHost, members: &[String], stop: &AtomicBool) -> Result<Invitation> {
     let endpoint = site.endpoint(1);
     let listeners = site.listeners();
-    bootstrap_or_join(&JoinConfig { endpoint: &endpoint, members, wish: JoinMode::Wait, listeners: &listeners }, stop)
+    let config =
+        JoinConfig { endpoint: &endpoint, members, wish: JoinMode::Wait, listeners: &listeners, founded_file: None };
+    bootstrap_or_join(&config, stop)
 }
 
 /// Enables TLS. Each host gets the certificate of the host whose index is in `owners`.

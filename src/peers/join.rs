@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -18,6 +19,7 @@ use crate::net::sockets::{Timing, describe_error};
 use crate::net::stream::Stream;
 use crate::peers::endpoint::LocalEndpoint;
 use crate::peers::exchange::{self, HandshakeError, greet};
+use crate::peers::founded_file;
 use crate::peers::members::bootstrap::{BootstrapReply, BootstrapStep, EmptyNode};
 use crate::peers::port::{PeerPort, PendingSlot};
 use crate::peers::wire::handshake::{Hello, Invitation, LinkClass, Rejection, RejectionCause};
@@ -52,6 +54,8 @@ pub(crate) struct JoinConfig<'a> {
     pub(crate) wish: JoinMode,
     /// The listeners of the peer port. `Peers::start` gets them afterwards.
     pub(crate) listeners: &'a [TcpListener],
+    /// While this file exists, the node takes no part in a bootstrap.
+    pub(crate) founded_file: Option<&'a Path>,
 }
 
 /// Waits until this node may bootstrap a cluster, or until a peer shows that it is a member of one. Returns the
@@ -67,6 +71,7 @@ pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> R
     let responder = Arc::new(JoinResponder {
         hello: empty_hello(config),
         timing: endpoint.timing,
+        founded_file: config.founded_file.map(Path::to_owned),
         wake_poller: sender,
         known: Mutex::default(),
         certificates: Mutex::default(),
@@ -120,7 +125,7 @@ impl JoinPoller<'_> {
     fn run(mut self, wakeups: &Receiver<()>, stop: &AtomicBool) -> Result<Invitation> {
         let peers: Vec<String> = self.empty.peers().cloned().collect();
         let mut unchanged = 0;
-        loop {
+        while !stop.load(Ordering::SeqCst) {
             let mut asked: Vec<(String, String)> = peers.iter().map(|peer| (peer.clone(), peer.clone())).collect();
             if let Some((id, address)) = self.leader.take()
                 && !peers.contains(&id)
@@ -149,12 +154,18 @@ impl JoinPoller<'_> {
             // cluster.
             let _ = wakeups.recv_timeout(if unchanged < FAST_ROUNDS { POLL_INTERVAL } else { idle });
         }
+        Err(Error::Closed)
     }
 
     /// Acts on a step, and logs it if it is new.
     fn handle_step(&mut self, step: BootstrapStep) -> PollOutcome {
         let all_empty_since = self.all_empty_since.take();
+        let objection = self.config.founded_file.and_then(founded_file::objection);
         let (level, text) = match step {
+            BootstrapStep::Found(_) if let Some(objection) = &objection => (log::Level::Warn, held_back(objection)),
+            BootstrapStep::Wait(peers) if let Some(objection) = &objection => {
+                (log::Level::Warn, format!("{}. Waiting to join a member among {peers}", held_back(objection)))
+            }
             BootstrapStep::Found(mut record) => {
                 let since = all_empty_since.unwrap_or_else(Instant::now);
                 self.all_empty_since = Some(since);
@@ -230,6 +241,14 @@ impl JoinPoller<'_> {
             Err(HandshakeError::Silent(reason)) => BootstrapReply::Silent(reason),
         }
     }
+}
+
+/// Says why the founded file keeps this node from bootstrapping, with the remedies.
+fn held_back(objection: &str) -> String {
+    format!(
+        "this node has no data and bootstraps no cluster, because {objection}. If no node has its data any more, \
+         restore a backup, or delete that file on all nodes to begin with an empty store"
+    )
 }
 
 /// Asks a peer whether this node is a member of its cluster, using the hello of an empty node.
@@ -332,6 +351,7 @@ struct KnownBy {
 struct JoinResponder {
     hello: Hello,
     timing: Timing,
+    founded_file: Option<PathBuf>,
     wake_poller: Sender<()>,
     /// The running cluster whose nodes dial this one.
     known: Mutex<Option<KnownBy>>,
@@ -420,6 +440,12 @@ impl JoinResponder {
                 text: format!("{} has not seen this certificate at {} yet", own.id, hello.id),
                 grounds: presence,
             });
+        }
+        // A bootstrap record needs this node's uuid, so withholding the uuid also stops peers that lack the file. If a
+        // record has the uuid already, this node still gets its invitation by polling.
+        if self.founded_file.as_deref().and_then(founded_file::objection).is_some() {
+            let text = "it has no data, but its --founded-file exists: restore a backup, or delete that file";
+            return Err(Rejection { text: text.to_owned(), grounds: presence });
         }
         Ok(own.clone())
     }

@@ -77,6 +77,7 @@ const ADDED: &[(&str, &str)] = &[
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),
     ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis or etcd clients"),
     ("forward_restored", "the forwarding link is open again"),
+    ("founded_file", "this member could not create the file of --founded-file"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),
     ("notifications_lost", "the leader could not publish keyspace notifications as fast as keys changed"),

@@ -2,6 +2,7 @@
 //! programs. The structs have no doc comments, because clap would make these the description of the program.
 
 mod access;
+mod containers;
 mod drain;
 pub(crate) mod etcd;
 mod limits;
@@ -24,6 +25,8 @@ pub(crate) struct FlagGroups {
     pub(crate) limits: limits::LimitFlags,
     #[command(flatten)]
     pub(crate) drain: drain::DrainFlags,
+    #[command(flatten)]
+    pub(crate) containers: containers::ContainerFlags,
 }
 
 impl FlagGroups {
