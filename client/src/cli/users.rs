@@ -1,5 +1,7 @@
 //! The `user` command: manages users and their permissions.
 
+mod apply;
+
 use super::exit::{CliError, Exit};
 use super::output::{Output, warn, warn_of_star};
 use super::{json, secret_file};
@@ -42,6 +44,18 @@ enum UserCommand {
         /// Write the new secret to this file, which must not exist; only you can read it
         #[arg(long, value_name = "FILE", conflicts_with_all = ["no_secret", "secret_from"])]
         secret_to: Option<PathBuf>,
+    },
+    /// Create or update the users that a directory describes; safe to repeat
+    ///
+    /// DIR/NAME/password holds the secret of the user NAME. DIR/NAME/grants has one permission per line: read:PREFIX,
+    /// write:PREFIX, read-write:PREFIX, backup or admin. The user loses all other permissions.
+    ///
+    /// After a secret has changed, the previous secret stays valid until `user secret NAME --only`. Disabled users stay
+    /// disabled, and users that DIR lacks are left alone.
+    Apply {
+        /// The directory, with one subdirectory per user
+        #[arg(value_hint = ValueHint::DirPath)]
+        dir: PathBuf,
     },
     /// Grant permissions to a user
     Grant {
@@ -154,9 +168,14 @@ fn keep_secrets(user: &mut User, count: usize) {
 }
 
 fn existing_secret(path: &str) -> Result<Hash, String> {
-    let secret = read_secret(&input::path(path.as_ref())?)?;
+    hash_secret_file(&input::path(path.as_ref())?, &format!("--secret-from {path}"))
+}
+
+/// Reads a secret and returns its hash. `label` names the file in a warning.
+fn hash_secret_file(path: &Path, label: &str) -> Result<Hash, String> {
+    let secret = read_secret(path)?;
     if let Some(added) = input::secret_warning(&secret) {
-        warn(&format!("--secret-from {path}: {added}, which is part of the secret: applications must send it, too"));
+        warn(&format!("{label}: {added}, which is part of the secret: applications must send it, too"));
     }
     Ok(Hash::of(&secret))
 }
@@ -189,6 +208,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
             store(client, output, name, former.map_or(0, |entry| entry.version), &user, secret)
         }
+        UserCommand::Apply { dir } => apply::run(client, output, dir),
         UserCommand::Grant { name, grants } => change(client, output, name, |user| {
             for new in grants {
                 add_grant(user, new);

@@ -1,0 +1,136 @@
+//! `user apply`: makes the cluster's users match a directory, such as a projected volume of Kubernetes.
+
+use super::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
+use crate::cli::exit::{CliError, Exit};
+use crate::cli::json;
+use crate::cli::output::Output;
+use apexkv_client::user::{ROOT, SECRETS_MAX, User, UserEntry, check_name};
+use apexkv_client::{Client, Error, input};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+/// How often a user is read and written again after a concurrent change or a lost response.
+const RETRIES_MAX: u32 = 5;
+
+pub(super) fn run(client: &mut Client, output: &mut Output, dir: &Path) -> Result<Exit, CliError> {
+    let listed_users = read_users(dir).map_err(Error::Usage)?;
+    let mut entries = client.users()?;
+    for name in listed_users.keys() {
+        stored_user(&entries, name)?;
+    }
+    for (name, listed) in &listed_users {
+        let mut retries = 0;
+        let result = loop {
+            match apply(client, &entries, name, listed) {
+                Err(Error::Conflict { .. } | Error::Unknown { .. }) if retries < RETRIES_MAX => retries += 1,
+                result => break result?,
+            }
+            entries = client.users()?;
+        };
+        print(output, name, result)?;
+    }
+    Ok(Exit::Success)
+}
+
+/// Reads and validates all users of `dir`.
+fn read_users(dir: &Path) -> Result<BTreeMap<String, User>, String> {
+    let unreadable = |error| format!("{}: {error}", dir.display());
+    let mut users = BTreeMap::new();
+    for entry in fs::read_dir(dir).map_err(unreadable)? {
+        let file_name = entry.map_err(unreadable)?.file_name();
+        // Kubernetes keeps the versions of a volume under such names.
+        if file_name.as_encoded_bytes().starts_with(b"..") {
+            continue;
+        }
+        let folder = dir.join(&file_name);
+        let invalid = |reason: &str| format!("{}: {reason}", folder.display());
+        let name = check_name(file_name.as_encoded_bytes()).map_err(|reason| invalid(&reason))?;
+        if name == ROOT {
+            return Err(invalid("root has no record: its secret is the file root.secret of each node"));
+        }
+        if !folder.is_dir() {
+            return Err(invalid("expected a user's directory, with the files password and grants"));
+        }
+        users.insert(name.to_owned(), read_user(&folder)?);
+    }
+    Ok(users)
+}
+
+fn read_user(folder: &Path) -> Result<User, String> {
+    let password = folder.join("password");
+    let secret = hash_secret_file(&password, &password.display().to_string())?;
+    let grants = folder.join("grants");
+    let invalid = |reason: String| format!("{}: {reason}", grants.display());
+    let bytes = fs::read(&grants).map_err(|error| invalid(error.to_string()))?;
+    let text = input::decode(&bytes).map_err(invalid)?;
+    let mut user = User { secrets: vec![secret], ..User::default() };
+    for (number, line) in (1..).zip(text.lines()) {
+        add_line(&mut user, line).map_err(|reason| invalid(format!("line {number}: {reason}")))?;
+    }
+    if User::decode(&user.encode()).is_none() {
+        return Err(invalid("too many permissions for one user; grant shorter prefixes".to_owned()));
+    }
+    Ok(user)
+}
+
+/// Adds the permission of one line. An unknown line is not quoted in the error, because it may be a misplaced secret.
+fn add_line(user: &mut User, line: &str) -> Result<(), String> {
+    match line.trim() {
+        "" => {}
+        "admin" => user.admin = true,
+        // The line is not trimmed here: without its trailing blank, a prefix would cover more keys.
+        _ if parse_permission(line).is_ok() => add_grant(user, &grant(line)?),
+        _ => return Err("expected read:PREFIX, write:PREFIX, read-write:PREFIX, backup or admin".to_owned()),
+    }
+    Ok(())
+}
+
+/// Returns the version of a user's record, and the user if it exists. Fails on the record of a newer release.
+fn stored_user<'a>(entries: &'a [UserEntry], name: &str) -> Result<(u64, Option<&'a User>), Error> {
+    let Some(entry) = entries.iter().find(|entry| entry.name == name) else { return Ok((0, None)) };
+    if entry.user.is_none() && !entry.removed {
+        return Err(Error::Usage(newer_release_message(name)));
+    }
+    Ok((entry.version, entry.user.as_ref()))
+}
+
+/// Brings one user up to date, with at most one write. Returns the word to print.
+fn apply(client: &mut Client, entries: &[UserEntry], name: &str, listed: &User) -> Result<&'static str, Error> {
+    let (version, stored) = stored_user(entries, name)?;
+    let Some(stored) = stored else {
+        client.put_user(name, version, listed)?;
+        return Ok("created");
+    };
+    let user = merge(stored, listed);
+    if user == *stored {
+        return Ok("unchanged");
+    }
+    client.put_user(name, version, &user)?;
+    Ok("changed")
+}
+
+/// Returns the stored user with the listed permissions. The listed secret becomes the newest secret even if the user
+/// has it already, as after a rollback: otherwise the next rotation would drop the secret that is in use.
+fn merge(stored: &User, listed: &User) -> User {
+    let mut user = User { admin: listed.admin, ..stored.clone() };
+    let has_listed_grants = listed.grants.iter().all(|grant| stored.grants.contains(grant));
+    if !has_listed_grants || stored.grants.len() != listed.grants.len() {
+        user.grants.clone_from(&listed.grants);
+    }
+    user.secrets.retain(|secret| !listed.secrets.contains(secret));
+    user.secrets.extend(&listed.secrets);
+    keep_secrets(&mut user, SECRETS_MAX);
+    user
+}
+
+fn print(output: &mut Output, name: &str, result: &str) -> Result<(), CliError> {
+    if !output.is_json() {
+        return output.line(&format!("{name}\t{result}"));
+    }
+    let mut object = json::object(true, "OK");
+    object.insert("user".to_owned(), json!(name));
+    object.insert("result".to_owned(), json!(result));
+    output.object(object)
+}
