@@ -57,10 +57,13 @@ impl CertificateAuthority {
     }
 
     /// Issues a certificate for the node `id`, valid until `expires_at`. `others` are further host names and addresses
-    /// under which clients reach the node. `localhost` is always included, for local clients such as health checks.
+    /// under which clients reach the node. The loopback names are always included, for health checks and forwarded
+    /// ports. They do not identify a node: peers go by the URI.
     pub fn sign_node(&self, id: &str, others: &[String], expires_at: SystemTime) -> Result<Signed> {
-        let hosts: BTreeSet<&str> =
-            [host_of(id), "localhost"].into_iter().chain(others.iter().map(String::as_str)).collect();
+        let hosts: BTreeSet<&str> = [host_of(id), "localhost", "127.0.0.1", "::1"]
+            .into_iter()
+            .chain(others.iter().map(String::as_str))
+            .collect();
         let mut params =
             CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).map_err(failed)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
