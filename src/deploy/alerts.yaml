@@ -1,5 +1,6 @@
 # Prometheus alerting rules; validate them with `promtool check rules alerts.yaml`. To monitor several clusters with one Prometheus, give
-# each cluster's targets a `cluster` label. The name of the scrape job should contain `apexkv`.
+# each cluster's targets a `cluster` label. The name of the scrape job should contain `apexkv`. If the targets have a `namespace` label, it
+# also tells clusters apart, and every alert except ApexKVNoTargets keeps it.
 #
 #   - job_name: apexkv
 #     # These three lines are for a cluster with TLS and users; `apexkv-client user add metrics` prints the secret.
@@ -16,7 +17,7 @@ groups:
     rules:
       # `up` of the nodes. A dead node has no metrics of its own, so it is recognized by its job, or by what it exported in the last day.
       - record: apexkv:up
-        expr: up{job=~".*apexkv.*"} or (up and on (job, instance) last_over_time(apexkv_build_info[1d]))
+        expr: up{job=~".*apexkv.*"} or (up and on (namespace, job, instance) last_over_time(apexkv_build_info[1d]))
       - alert: ApexKVNoTargets
         expr: absent(apexkv:up)
         for: 5m
@@ -29,7 +30,7 @@ groups:
         annotations: { summary: "{{ $labels.instance }} cannot be scraped" }
       - alert: ApexKVMemberDisconnected
         # The leader's view. This also catches a member that Prometheus can still scrape, or that is no longer a target.
-        expr: max by (cluster, peer) (apexkv_raft_peer_up) == 0
+        expr: max by (namespace, cluster, peer) (apexkv_raft_peer_up) == 0
         for: 3m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.peer }} has no connection to the leader" }
@@ -42,24 +43,25 @@ groups:
         # Uses the best view, because an isolated node sees no majority while the others keep working. A cluster has no view at all if its
         # nodes are dead, are waiting to join, or have left service discovery within the last hour.
         expr: >-
-          max by (cluster) (apexkv_cluster_quorum_margin) < 0
-          or (group by (cluster) (last_over_time(apexkv:up[1h])) unless group by (cluster) (apexkv_cluster_quorum_margin))
+          max by (namespace, cluster) (apexkv_cluster_quorum_margin) < 0
+          or (group by (namespace, cluster) (last_over_time(apexkv:up[1h]))
+          unless group by (namespace, cluster) (apexkv_cluster_quorum_margin))
         for: 30s
         labels: { severity: critical }
         annotations: { summary: "Too few nodes are up: nothing can be read or written. Start them; if their data is lost, restore a backup" }
       - alert: ApexKVNoFurtherNodeMayFail
-        expr: max by (cluster) (apexkv_cluster_quorum_margin) == 0 and max by (cluster) (apexkv_cluster_voters) > 2
+        expr: max by (namespace, cluster) (apexkv_cluster_quorum_margin) == 0 and max by (namespace, cluster) (apexkv_cluster_voters) > 2
         for: 3m
         labels: { severity: warning }
         annotations: { summary: "A node is down: the next failure stops the cluster" }
       - alert: ApexKVNoLeader
         # Uses all nodes, because Prometheus may be unable to reach just the leader.
-        expr: max by (cluster) (apexkv_raft_has_leader) == 0
+        expr: max by (namespace, cluster) (apexkv_raft_has_leader) == 0
         for: 10s
         labels: { severity: critical }
         annotations: { summary: "The cluster has no leader" }
       - alert: ApexKVLeaderChangesOften
-        expr: sum by (cluster) (increase(apexkv_raft_elections_won_total[15m])) >= 4
+        expr: sum by (namespace, cluster) (increase(apexkv_raft_elections_won_total[15m])) >= 4
         labels: { severity: warning }
         annotations: { summary: "Leadership changed {{ $value | humanize }} times in 15 minutes: check disks and network" }
       - alert: ApexKVDamage
@@ -94,7 +96,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} needs attention ({{ $labels.cause }}): apexkv-client status names the remedy" }
       - alert: ApexKVFeatureLevelOld
-        expr: max by (cluster) (max_over_time(apexkv_problem{cause="feature_level"}[10m])) > 0
+        expr: max by (namespace, cluster) (max_over_time(apexkv_problem{cause="feature_level"}[10m])) > 0
         for: 1d
         labels: { severity: info }
         annotations: { summary: "The cluster lacks the newest features: apexkv-client status says what an upgrade needs" }
@@ -104,7 +106,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "The disk of {{ $labels.instance }} will be full within four hours at the current rate" }
       - alert: ApexKVSlowDisk
-        expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(apexkv_log_sync_duration_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (namespace, cluster, instance, le) (rate(apexkv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}" }
@@ -114,28 +116,29 @@ groups:
         annotations: { summary: "An fsync on {{ $labels.instance }} has been pending for {{ $value | humanizeDuration }}" }
       - alert: ApexKVRequestsFail
         expr: >-
-          sum by (cluster) (rate(apexkv_responses_total{status=~"BUSY|UNKNOWN|ERROR"}[5m]))
-          / sum by (cluster) (rate(apexkv_responses_total[5m])) > 0.01
+          sum by (namespace, cluster) (rate(apexkv_responses_total{status=~"BUSY|UNKNOWN|ERROR"}[5m]))
+          / sum by (namespace, cluster) (rate(apexkv_responses_total[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $value | humanizePercentage }} of the requests fail" }
       - alert: ApexKVEtcdCallsFail
         # By method, so that reads do not hide failing writes. Streams end with an error whenever a node stops.
         expr: >-
-          sum by (cluster, method) (rate(apexkv_etcd_calls_total{code=~"Unavailable|ResourceExhausted|DeadlineExceeded|Internal|DataLoss"}[5m]))
-          / sum by (cluster, method) (rate(apexkv_etcd_calls_total{method!~"Watch|LeaseKeepAlive"}[5m])) > 0.01
+          sum by (namespace, cluster, method)
+          (rate(apexkv_etcd_calls_total{code=~"Unavailable|ResourceExhausted|DeadlineExceeded|Internal|DataLoss"}[5m]))
+          / sum by (namespace, cluster, method) (rate(apexkv_etcd_calls_total{method!~"Watch|LeaseKeepAlive"}[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $value | humanizePercentage }} of the etcd calls of {{ $labels.method }} fail" }
       - alert: ApexKVRequestsDenied
         expr: >-
-          sum by (cluster) (rate(apexkv_responses_total{status="DENIED"}[5m])) > 0.1
-          or sum by (cluster) (rate(apexkv_etcd_calls_total{code="PermissionDenied"}[5m])) > 0.1
+          sum by (namespace, cluster) (rate(apexkv_responses_total{status="DENIED"}[5m])) > 0.1
+          or sum by (namespace, cluster) (rate(apexkv_etcd_calls_total{code="PermissionDenied"}[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "{{ $value | humanize }} requests per second are denied: check the clients' secrets and permissions" }
       - alert: ApexKVFollowerLags
-        expr: max by (cluster, peer) (apexkv_raft_follower_lag_entries) > 5000
+        expr: max by (namespace, cluster, peer) (apexkv_raft_follower_lag_entries) > 5000
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.peer }} is {{ $value | humanize }} entries behind" }
@@ -146,30 +149,30 @@ groups:
         annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit" }
       - alert: ApexKVBackupOld
         # For daily backups: a day, and some hours in which the next one completes. A node that lags reports an earlier backup.
-        expr: time() - max by (cluster) (apexkv_last_backup_timestamp_seconds > 0) > 28 * 3600
+        expr: time() - max by (namespace, cluster) (apexkv_last_backup_timestamp_seconds > 0) > 28 * 3600
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "The last stored backup is {{ $value | humanizeDuration }} old: check the backup job" }
       - alert: ApexKVNoBackup
         # A job that has never worked looks the same as none. Silence this for a cluster that needs no backups.
-        expr: max by (cluster) (apexkv_last_backup_timestamp_seconds) == 0
+        expr: max by (namespace, cluster) (apexkv_last_backup_timestamp_seconds) == 0
         for: 28h
         labels: { severity: warning }
         annotations: { summary: "No backup of the cluster is recorded: schedule apexkv-client backup" }
       - alert: ApexKVArchiveLags
-        expr: time() - max by (cluster, user, archive) (apexkv_archive_timestamp_seconds) > 120
+        expr: time() - max by (namespace, cluster, user, archive) (apexkv_archive_timestamp_seconds) > 120
         labels: { severity: warning }
         annotations:
           summary: "The continuous backup is {{ $value | humanizeDuration }} behind: read its log, or run apexkv-client backup --forget"
       - alert: ApexKVArchiveGap
         # For an hour after each new gap. The count falls when retention deletes one.
         expr: >-
-          max by (cluster, user, archive) (apexkv_archive_gaps)
-          > min by (cluster, user, archive) (min_over_time(apexkv_archive_gaps[1h]))
+          max by (namespace, cluster, user, archive) (apexkv_archive_gaps)
+          > min by (namespace, cluster, user, archive) (min_over_time(apexkv_archive_gaps[1h]))
         labels: { severity: warning }
         annotations: { summary: "The continuous backup has a new gap: apexkv timeline shows what cannot be restored" }
       - alert: ApexKVVersionsDiffer
-        expr: count by (cluster) (count by (cluster, version) (apexkv_build_info)) > 1
+        expr: count by (namespace, cluster) (count by (namespace, cluster, version) (apexkv_build_info)) > 1
         for: 1d
         labels: { severity: info }
         annotations: { summary: "Nodes have run different versions for a day: finish the upgrade" }

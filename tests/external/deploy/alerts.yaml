@@ -235,3 +235,118 @@ tests:
     input_series: [{ series: 'up{job="web",instance="w1"}', values: 1x60 }]
     promql_expr_test:
       - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="ApexKVNoTargets"}', value: 1 }] }
+
+  # From here on, the namespaces `x` and `y` have equal `cluster` and `instance` labels, and only `y` has faults.
+  - name: another namespace does not hide the loss of a voter, of the majority, or of all nodes
+    interval: 1m
+    input_series:
+      - &x_up { series: 'up{namespace="x",cluster="a",instance="n1",job="apexkv"}', values: 1x400 }
+      - &x_margin { series: 'apexkv_cluster_quorum_margin{namespace="x",cluster="a",instance="n1"}', values: 1x400 }
+      - { series: 'up{namespace="y",cluster="a",instance="n1",job="apexkv"}', values: 1x39 0x20 }
+      - { series: 'apexkv_cluster_quorum_margin{namespace="y",cluster="a",instance="n1"}', values: 0x19 -1x19 stale }
+      - { series: 'apexkv_cluster_voters{namespace="x",cluster="a",instance="n1"}', values: 3x60 }
+      - { series: 'apexkv_cluster_voters{namespace="y",cluster="a",instance="n1"}', values: 3x39 stale }
+      - { series: 'apexkv_raft_has_leader{namespace="x",cluster="a",instance="n1"}', values: 1x60 }
+      - { series: 'apexkv_raft_has_leader{namespace="y",cluster="a",instance="n1"}', values: 1x19 0x19 stale }
+      - { series: 'apexkv_raft_peer_up{namespace="x",cluster="a",instance="n1",peer="n2"}', values: 1x60 }
+      - { series: 'apexkv_raft_peer_up{namespace="y",cluster="a",instance="n1",peer="n2"}', values: 0x19 stale }
+    promql_expr_test:
+      - expr: &by_namespace 'count by (alertname, namespace) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="ApexKVNoFurtherNodeMayFail",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVMemberDisconnected",namespace="y"}', value: 1 }
+      - expr: *by_namespace
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ApexKVNoMajority",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVNoLeader",namespace="y"}', value: 1 }
+      - expr: *by_namespace
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="ApexKVNoMajority",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVNodeDown",namespace="y"}', value: 1 }
+
+  - name: another namespace does not hide slow disks, failing requests or a late archive
+    interval: 1m
+    input_series:
+      - *x_up
+      - *x_margin
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="x",cluster="a",instance="n1",le="0.001"}', values: 0+100000x60 }
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="y",cluster="a",instance="n1",le="0.001"}', values: 0x60 }
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="x",cluster="a",instance="n1",le="1"}', values: 0+100000x60 }
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="y",cluster="a",instance="n1",le="1"}', values: 0+60x60 }
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="x",cluster="a",instance="n1",le="+Inf"}', values: 0+100000x60 }
+      - { series: 'apexkv_log_sync_duration_seconds_bucket{namespace="y",cluster="a",instance="n1",le="+Inf"}', values: 0+60x60 }
+      - { series: 'apexkv_responses_total{namespace="x",cluster="a",instance="n1",status="OK"}', values: 0+100000x60 }
+      - { series: 'apexkv_responses_total{namespace="y",cluster="a",instance="n1",status="BUSY"}', values: 0+60x60 }
+      - { series: 'apexkv_responses_total{namespace="y",cluster="a",instance="n1",status="DENIED"}', values: 0+60x60 }
+      - { series: 'apexkv_etcd_calls_total{namespace="x",cluster="a",instance="n1",method="Put",code="OK"}', values: 0+100000x60 }
+      - { series: 'apexkv_etcd_calls_total{namespace="y",cluster="a",instance="n1",method="Put",code="Unavailable"}', values: 0+60x60 }
+      - { series: 'apexkv_etcd_calls_total{namespace="y",cluster="a",instance="n1",method="Put",code="PermissionDenied"}', values: 0+60x60 }
+      - { series: 'apexkv_raft_elections_won_total{namespace="x",cluster="a",instance="n1"}', values: 1x60 }
+      - { series: 'apexkv_raft_elections_won_total{namespace="y",cluster="a",instance="n1"}', values: 0+1x60 }
+      - { series: 'apexkv_raft_follower_lag_entries{namespace="x",cluster="a",instance="n1",peer="n2"}', values: 0x60 }
+      - { series: 'apexkv_raft_follower_lag_entries{namespace="y",cluster="a",instance="n1",peer="n2"}', values: 9000x60 }
+      - { series: 'apexkv_archive_timestamp_seconds{namespace="x",cluster="a",instance="n1",user="u"}', values: 0+60x60 }
+      - { series: 'apexkv_archive_timestamp_seconds{namespace="y",cluster="a",instance="n1",user="u"}', values: 1x60 }
+      - { series: 'apexkv_archive_gaps{namespace="x",cluster="a",instance="n1",user="u"}', values: 2x60 }
+      - { series: 'apexkv_archive_gaps{namespace="y",cluster="a",instance="n1",user="u"}', values: 0x19 1x40 }
+    promql_expr_test:
+      - expr: *by_namespace
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="ApexKVSlowDisk",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVRequestsFail",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVEtcdCallsFail",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVRequestsDenied",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVLeaderChangesOften",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVFollowerLags",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVArchiveLags",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVArchiveGap",namespace="y"}', value: 1 }
+
+  - name: another namespace does not hide missing backups or an unfinished upgrade
+    interval: 5m
+    input_series:
+      - *x_up
+      - *x_margin
+      - { series: 'apexkv_last_backup_timestamp_seconds{namespace="x",cluster="a",instance="n1"}', values: 1+300x400 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{namespace="y",cluster="a",instance="n1"}', values: 0x350 1x50 }
+      - { series: 'apexkv_problem{namespace="x",cluster="a",instance="n1",cause="feature_level"}', values: 0x400 }
+      - { series: 'apexkv_problem{namespace="y",cluster="a",instance="n1",cause="feature_level"}', values: 1x400 }
+      - { series: 'apexkv_build_info{namespace="x",cluster="a",instance="n1",version="1"}', values: 1x400 }
+      - { series: 'apexkv_build_info{namespace="y",cluster="a",instance="n1",version="1"}', values: 1x400 }
+      - { series: 'apexkv_build_info{namespace="y",cluster="a",instance="n2",version="2"}', values: 1x400 }
+    promql_expr_test:
+      - expr: *by_namespace
+        eval_time: 29h
+        exp_samples:
+          - { labels: '{alertname="ApexKVNoBackup",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVFeatureLevelOld",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVVersionsDiffer",namespace="y"}', value: 1 }
+      - expr: *by_namespace
+        eval_time: 30h
+        exp_samples:
+          - { labels: '{alertname="ApexKVBackupOld",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVFeatureLevelOld",namespace="y"}', value: 1 }
+          - { labels: '{alertname="ApexKVVersionsDiffer",namespace="y"}', value: 1 }
+
+  - name: a dead pod of another program is no node, although a node in another namespace has its name
+    interval: 1m
+    input_series:
+      - *x_margin
+      - { series: 'up{namespace="x",cluster="a",instance="n1",job="pods"}', values: 1x60 }
+      - { series: 'up{namespace="y",cluster="a",instance="n1",job="pods"}', values: 0x60 }
+      - { series: 'apexkv_build_info{namespace="x",cluster="a",instance="n1",job="pods",version="1"}', values: 1x60 }
+    promql_expr_test:
+      - { expr: *by_namespace, eval_time: 30m, exp_samples: [] }
+
+  - name: a namespace does not hide a cluster without that label
+    interval: 1m
+    input_series:
+      - *x_up
+      - *x_margin
+      - *a_up
+      - { series: 'apexkv_cluster_quorum_margin{cluster="a",instance="n1"}', values: -1x60 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 30m, exp_samples: [{ labels: '{alertname="ApexKVNoMajority",cluster="a"}', value: 1 }] }
