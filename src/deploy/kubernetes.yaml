@@ -1,18 +1,32 @@
 # Three nodes in Kubernetes, each with its own certificate, disk and name. Before the first `kubectl apply -f`, create the certificates (for
 # the pods' names) and store them in a Secret:
 #
-#   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001 --also apexkv-clients
+#   namespace=default
+#   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001 --also apexkv-clients \
+#     --also apexkv-clients.$namespace --also apexkv-clients.$namespace.svc --also apexkv-clients.$namespace.svc.cluster.local
 #   kubectl create secret generic apexkv --from-file=certs/ca.pem --from-file=certs/root.secret \
 #     $(for n in 0 1 2; do for f in node.pem node.key; do echo --from-file=$n.$f=certs/apexkv-$n.apexkv-8001/$f; done; done)
+#
+# When the pods are ready, record that the cluster exists. Nodes that have all lost their volumes then wait, and serve no empty store:
+#
+#   kubectl create configmap apexkv-founded --from-literal=founded=yes
 #
 # Clients in the namespace connect to apexkv-clients:6379, with certs/ca.pem and a user: see `apexkv-client user --help`. For the etcd
 # API at https://apexkv-clients:2379, enable the line with APEXKV_LISTEN_ETCD. If your certificates lack that name, renew them.
 #
-# To renew the certificates, repeat both commands, the second one with `--dry-run=client -o yaml | kubectl apply -f -` at its end. The nodes
-# load the new files within a few minutes, without a restart.
+# To renew the certificates, run this beside the same folder certs. The comparison stops in any other folder, whose CA would lock out all
+# clients. The nodes load the new files within a few minutes, without a restart.
+#
+#   namespace=default
+#   kubectl get secret apexkv -o 'jsonpath={.data.root\.secret}' | base64 -d | cmp - certs/root.secret &&
+#   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001 --also apexkv-clients \
+#     --also apexkv-clients.$namespace --also apexkv-clients.$namespace.svc --also apexkv-clients.$namespace.svc.cluster.local &&
+#   kubectl create secret generic apexkv --from-file=certs/ca.pem --from-file=certs/root.secret \
+#     $(for n in 0 1 2; do for f in node.pem node.key; do echo --from-file=$n.$f=certs/apexkv-$n.apexkv-8001/$f; done; done) \
+#     --dry-run=client -o yaml | kubectl apply -f -
 #
 # A change of the pod template, such as a new image, restarts nothing, and neither does `kubectl rollout restart`. Evict the pods in turn.
-# The disruption budget refuses an eviction until both other pods are ready, so the loop waits while a node is down:
+# The disruption budget keeps a ready pod until both other pods are ready, so the loop waits while a node is down:
 #
 #   namespace=default
 #   for pod in apexkv-2 apexkv-1 apexkv-0; do
@@ -53,6 +67,8 @@ metadata:
   name: apexkv
 spec:
   maxUnavailable: 1
+  # Otherwise nothing could evict pods that all crash.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app: apexkv}
 ---
@@ -105,6 +121,7 @@ spec:
             # Before a stop, asks Redis clients to reconnect there. Enable it only if ALL of them connect to this address.
             #- {name: APEXKV_ADVERTISE_BALANCER, value: "apexkv-clients:6379"}
             - {name: APEXKV_TLS_DIR, value: "/tls/$(POD)"}
+            - {name: APEXKV_FOUNDED_FILE, value: /etc/apexkv-founded/founded}
           ports:
             - {name: peers, containerPort: 8001}
             - {name: clients, containerPort: 9001}
@@ -128,7 +145,10 @@ spec:
             - {name: data, mountPath: /var/lib/apexkv}
             # The whole volume, with the keys of all three nodes: a mounted subdirectory would become empty when the Secret changes.
             - {name: tls, mountPath: /tls, readOnly: true}
+            - {name: founded, mountPath: /etc/apexkv-founded, readOnly: true}
       volumes:
+        - name: founded
+          configMap: {name: apexkv-founded, optional: true}
         - name: tls
           secret:
             secretName: apexkv

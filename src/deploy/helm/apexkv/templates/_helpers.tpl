@@ -27,6 +27,74 @@
 {{ .Values.existingSecret | default (include "apexkv.name" .) }}
 {{- end -}}
 
+{{/* Empty if the user provides that Secret. */}}
+{{- define "apexkv.generatesSecret" -}}
+{{- if and .Values.generateSecrets (not .Values.existingSecret) }}true{{ end -}}
+{{- end -}}
+
+{{- define "apexkv.signsCertificates" -}}
+{{- if eq .Values.tls.source "secret" }}{{ include "apexkv.generatesSecret" . }}{{ end -}}
+{{- end -}}
+
+{{- define "apexkv.clusterDomain" -}}
+{{ .Values.tls.certManager.clusterDomain | default .Values.tls.clusterDomain }}
+{{- end -}}
+
+{{/* The hosts that clients connect to, separated by spaces. */}}
+{{- define "apexkv.clientHosts" -}}
+{{- $host := include "apexkv.name" . -}}
+{{- $hosts := list $host -}}
+{{- range list .Release.Namespace "svc" (include "apexkv.clusterDomain" .) -}}
+  {{- $host = print $host "." . -}}
+  {{- $hosts = append $hosts $host -}}
+{{- end -}}
+{{ concat $hosts (.Values.tls.extraHosts | default list) | join " " }}
+{{- end -}}
+
+{{/* The users that the chart maintains, as a JSON object in the form of the value `users`. */}}
+{{- define "apexkv.users" -}}
+{{- $users := dict -}}
+{{- range $user, $options := pick .Values "archiver" "monitor" -}}
+  {{- if and $.Values.generateSecrets $options.enabled (not $options.existingSecret) -}}
+    {{- $_ := set $users $user (dict "backup" (eq $user "archiver")) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $user, $options := .Values.users -}}
+  {{- if kindIs "map" $options -}}
+    {{- $_ := set $users $user (merge (get $users $user | default dict) $options) -}}
+  {{- end -}}
+{{- end -}}
+{{ toJson $users }}
+{{- end -}}
+
+{{/* The names of the users whose Secret the chart creates, as a JSON array. */}}
+{{- define "apexkv.generatedUsers" -}}
+{{- $names := list -}}
+{{- range $user, $options := include "apexkv.users" . | fromJson -}}
+  {{- if not $options.existingSecret }}{{ $names = append $names $user }}{{ end -}}
+{{- end -}}
+{{ toJson $names }}
+{{- end -}}
+
+{{/* Takes a name and a count. Gives NAME-0, NAME-1 and so on, as a JSON array. */}}
+{{- define "apexkv.numbered" -}}
+{{- $names := list -}}
+{{- range until (int (last .)) -}}
+  {{- $names = append $names (printf "%s-%d" (first $) .) -}}
+{{- end -}}
+{{ toJson $names }}
+{{- end -}}
+
+{{/* The variables of a client in a pod of its own, with ca.pem in /etc/apexkv. */}}
+{{- define "apexkv.clientEnv" -}}
+- {name: APEXKV_ENDPOINTS, value: {{ include "apexkv.endpoints" . | quote }}}
+{{- if eq .Values.tls.source "none" }}
+- {name: APEXKV_INSECURE, value: "true"}
+{{- else }}
+- {name: APEXKV_TLS_DIR, value: /etc/apexkv}
+{{- end }}
+{{- end -}}
+
 {{/* The Secret and the key with the CA's certificate. Empty without TLS. */}}
 {{- define "apexkv.ca" -}}
 {{- if eq .Values.tls.source "secret" -}}

@@ -5,7 +5,7 @@
   {{- fail (printf "the name %s must be a DNS label of at most 52 characters: set fullnameOverride" $name) -}}
 {{- end -}}
 
-{{- $fixed := list "id" "data-dir" "listen" "listen-peer" "listen-client" "listen-admin" -}}
+{{- $fixed := list "id" "data-dir" "listen" "listen-peer" "listen-client" "listen-admin" "founded-file" -}}
 {{- $valueFor := dict "peers" "replicas" "listen-etcd" "etcd.enabled" "redis-mode" "redis.mode"
     "tls-dir" "tls.source" "root-secret-file" "existingSecret" "advertise-balancer" "redis.advertiseBalancer" -}}
 {{- range $flag, $_ := .Values.settings -}}
@@ -20,24 +20,19 @@
   {{- fail "clients of cluster mode and of Sentinel connect to the pods: remove redis.advertiseBalancer" -}}
 {{- end -}}
 
-{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
-  {{- if deepEqual .spec.selector.matchLabels (include "apexkv.selector" (list $ "node") | fromYaml) -}}
-    {{- if ne .metadata.name $name -}}
-      {{- fail (printf "a new name would start an empty cluster: set fullnameOverride=%s" .metadata.name) -}}
-    {{- end -}}
-    {{- $replicas := get (first .spec.volumeClaimTemplates).metadata.annotations "apexkv/replicas" -}}
-    {{- if ne $replicas (toString $.Values.replicas) -}}
-      {{- fail (printf "set replicas=%s, or resize the cluster as the chart's README describes" $replicas) -}}
-    {{- end -}}
+{{- if hasKey (include "apexkv.users" . | fromJson) "root" -}}
+  {{- fail "root has all permissions, and its password is in the cluster's Secret: remove users.root" -}}
+{{- end -}}
+{{- range include "apexkv.generatedUsers" . | fromJsonArray -}}
+  {{- /* cert-manager uses NAME-ca and NAME-0-tls. */ -}}
+  {{- if or (not (regexMatch "^[a-z0-9-]*[a-z0-9]$" .)) (regexMatch "^(ca|[0-9]-tls)$" .) -}}
+    {{- fail (printf "the chart cannot name a Secret %s-%s: rename the user, or set users.%s.existingSecret" $name . .) -}}
   {{- end -}}
 {{- end -}}
 
-{{- if eq .Values.tls.source "cert-manager" -}}
-  {{- with lookup "cert-manager.io/v1" "Certificate" .Release.Namespace (print $name "-0") -}}
-    {{- $issuer := .spec.issuerRef.name -}}
-    {{- if ne $issuer ($.Values.tls.certManager.issuerRef.name | default (print $name "-ca")) -}}
-      {{- fail (printf "keep the issuer %s: nodes with different CAs would not trust each other" $issuer) -}}
-    {{- end -}}
+{{- with .Values.restore -}}
+  {{- if and (or .path .until) (not .existingClaim) -}}
+    {{- fail "restore.path and restore.until need restore.existingClaim: set it, or remove them" -}}
   {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -1,6 +1,16 @@
 {{- if eq .Values.tls.source "cert-manager" }}
 {{- $name := include "apexkv.name" . }}
 {{- $options := .Values.tls.certManager }}
+{{- /* localhost is for `kubectl port-forward`. The policy of another issuer may forbid its addresses. */}}
+{{- $names := prepend ($options.extraDnsNames | default list) "localhost" }}
+{{- $addresses := empty $options.issuerRef | ternary (list "127.0.0.1" "::1") list }}
+{{- range include "apexkv.clientHosts" . | splitList " " }}
+  {{- if regexMatch "^[0-9.]+$|:" . }}
+    {{- $addresses = append $addresses . }}
+  {{- else }}
+    {{- $names = append $names . }}
+  {{- end }}
+{{- end }}
 {{- range $ordinal := until (int .Values.replicas) }}
 {{- $host := printf "%s-%d.%s" $name $ordinal (include "apexkv.domain" $) }}
 ---
@@ -18,16 +28,11 @@ spec:
   uris: ["apexkv://node/{{ $host }}:8001"]
   dnsNames:
     - {{ $host }}
-    - {{ $host }}.{{ $options.clusterDomain }}
-    - {{ $name }}
-    - {{ $name }}.{{ $.Release.Namespace }}
-    - {{ $name }}.{{ $.Release.Namespace }}.svc
-    - {{ $name }}.{{ $.Release.Namespace }}.svc.{{ $options.clusterDomain }}
-    # For `kubectl port-forward`.
-    - localhost
-    {{- range $options.extraDnsNames }}
-    - {{ quote . }}
-    {{- end }}
+    - {{ $host }}.{{ include "apexkv.clusterDomain" $ }}
+    {{- toYaml $names | nindent 4 }}
+  {{- with $addresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
 {{- end }}
 {{- if not $options.issuerRef }}
 ---

@@ -34,6 +34,17 @@ spec:
 {{- end }}
 {{- if .Values.alerts.enabled }}
 {{- $rules := .Files.Get "files/alerts.yaml" | fromYaml }}
+{{- /* This alert has no series to take its namespace from, and the targets of another release must not silence it. */}}
+{{- range $rules.groups }}
+  {{- range .rules }}
+    {{- if eq (.alert | default "") "ApexKVNoTargets" }}
+      {{- $_ := set .labels "namespace" $.Release.Namespace }}
+      {{- if $.Values.monitor.enabled }}
+        {{- $_ := set . "expr" (printf "absent(apexkv:up{namespace=%q, cluster=\"%s/%s\"})" $.Release.Namespace $.Release.Namespace $name) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

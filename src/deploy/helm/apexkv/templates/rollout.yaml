@@ -1,64 +1,40 @@
-{{- if .Values.rollout.enabled -}}
-{{- $name := include "apexkv.name" . -}}
-{{- $pods := list -}}
-{{- range until (int .Values.replicas) -}}
-  {{- $pods = append $pods (printf "%s-%d" $name .) -}}
-{{- end -}}
+{{- if .Values.rollout.enabled }}
+{{- $name := include "apexkv.name" . }}
+{{- $pods := include "apexkv.numbered" (list $name .Values.replicas) }}
+{{- /*
+Argo CD and `helm --wait` start a hook only when all pods are ready, so an ordinary Job repairs pods that crash.
+The same Job as a hook makes `helm upgrade` end when the rollout does.
+*/}}
+{{- range $isHook := list false true }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
+  {{- if $isHook }}
   name: {{ $name }}-rollout
-  {{- include "apexkv.metadata" . | nindent 2 }}
   annotations:
     helm.sh/hook: post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- else }}
+  name: {{ include "apexkv.jobName" (list $ "rollout") }}
+  {{- end }}
+  {{- include "apexkv.metadata" $ | nindent 2 }}
 spec:
-  activeDeadlineSeconds: {{ int .Values.rollout.deadlineSeconds }}
+  activeDeadlineSeconds: {{ int $.Values.rollout.deadlineSeconds }}
+  {{- if $isHook }}
   ttlSecondsAfterFinished: 86400
-  template:
-    metadata:
-      labels: {{- include "apexkv.podLabels" (list . "rollout") | nindent 8 }}
-    spec:
-      {{- include "apexkv.podSpec" . | nindent 6 }}
-      serviceAccountName: {{ $name }}-rollout
-      restartPolicy: Never
+  {{- end }}
+  {{- include "apexkv.jobSpec" (dict "root" $ "component" "rollout") | nindent 2 }}
       containers:
         - name: rollout
-          image: {{ quote .Values.rollout.image }}
-          command:
-            - sh
-            - -c
-            - | {{- .Files.Get "files/rollout.sh" | trim | nindent 14 }}
-          env:
-            - {name: NAME, value: {{ quote $name }}}
-            - {name: NAMESPACE, value: {{ quote .Release.Namespace }}}
-            - {name: REPLICAS, value: {{ quote .Values.replicas }}}
-            - {name: SCHEME, value: {{ include "apexkv.scheme" . }}}
-          resources: {{ toJson .Values.rollout.resources }}
-          securityContext: {{ toJson .Values.securityContext }}
+          {{- include "apexkv.script" (list $ "rollout") | nindent 10 }}
+            - {name: REPLICAS, value: {{ quote $.Values.replicas }}}
+            - {name: SCHEME, value: {{ include "apexkv.scheme" $ }}}
+{{- end }}
 ---
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $name }}-rollout
-  {{- include "apexkv.metadata" . | nindent 2 }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {{ $name }}-rollout
-  {{- include "apexkv.metadata" . | nindent 2 }}
+{{ include "apexkv.account" (dict "root" . "component" "rollout") }}
 rules:
   - {verbs: [get], apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}]}
-  - {verbs: [get], apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}}
-  - {verbs: [create], apiGroups: [""], resources: [pods/eviction], resourceNames: {{ toJson $pods }}}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {{ $name }}-rollout
-  {{- include "apexkv.metadata" . | nindent 2 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-rollout}
-subjects:
-  - {kind: ServiceAccount, name: {{ $name }}-rollout, namespace: {{ quote .Release.Namespace }}}
+  - {verbs: [get], apiGroups: [""], resources: [pods], resourceNames: {{ $pods }}}
+  - {verbs: [create], apiGroups: [""], resources: [pods/eviction], resourceNames: {{ $pods }}}
 {{- end }}

@@ -7,6 +7,7 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   {{- include "apexkv.metadata" . | nindent 2 }}
+  annotations: {apexkv/checksum: {{ include "apexkv.checksum" . | quote }}}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
@@ -38,6 +39,9 @@ spec:
               labelSelector:
                 matchLabels: {{- $selector | nindent 18 }}
         {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: apexkv
           {{- include "apexkv.image" . | nindent 10 }}
@@ -80,10 +84,14 @@ spec:
             - {name: APEXKV_JOIN, value: voter}
             {{- end }}
             - {name: APEXKV_ROOT_SECRET_FILE, value: /etc/apexkv/root.secret}
-            # For `kubectl exec POD -- apexkv-client`.
-            - {name: APEXKV_ENDPOINTS, value: {{ include "apexkv.endpoints" . | quote }}}
+            - {name: APEXKV_FOUNDED_FILE, value: /etc/apexkv-founded/founded}
+            # For `kubectl exec POD -- apexkv-client`. The names of new pods may not resolve yet.
+            - {name: APEXKV_ENDPOINTS, value: "localhost:9001,{{ include "apexkv.endpoints" . }}"}
             - {name: APEXKV_USER, value: root}
             - {name: APEXKV_SECRET_FILE, value: /etc/apexkv/root.secret}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: peers, containerPort: 8001}
             - {name: clients, containerPort: 9001}
@@ -111,7 +119,25 @@ spec:
             - {name: data, mountPath: /var/lib/apexkv}
             # With the keys of all nodes: a subPath would not see a renewed certificate.
             - {name: secrets, mountPath: /etc/apexkv, readOnly: true}
+            - {name: founded, mountPath: /etc/apexkv-founded, readOnly: true}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        - name: founded
+          {{- if (.Values.restore).existingClaim }}
+          # A file that always exists: whoever asks for a restore must not get an empty cluster instead.
+          downwardAPI:
+            items: [{path: founded, fieldRef: {apiVersion: v1, fieldPath: metadata.name}}]
+          {{- else }}
+          configMap: {name: {{ $name }}-founded, optional: true}
+          {{- end }}
         - name: secrets
           projected:
             defaultMode: 0440
@@ -144,7 +170,7 @@ spec:
       metadata:
         name: data
         # Fewer pods may be a minority of the members. This field is immutable, so the API server refuses
-        # another number also in a rollback or a GitOps sync, which the chart cannot check.
+        # another number also in a rollback, which runs no setup Job.
         annotations: {apexkv/replicas: {{ quote .Values.replicas }}}
       spec: {{- include "apexkv.claim" .Values.persistence | nindent 8 }}
 ---
@@ -155,5 +181,7 @@ metadata:
   {{- include "apexkv.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
+  # Otherwise nothing could replace pods that all crash. A drain may thus evict a node that is still catching up.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- $selector | nindent 6 }}
