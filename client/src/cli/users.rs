@@ -1,14 +1,16 @@
 //! The `user` command: manages users and their permissions.
 
 mod apply;
+mod record;
 
 use super::exit::{CliError, Exit};
-use super::output::{Output, warn, warn_of_star};
+use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, new_secret, read_secret};
+use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, new_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
+use record::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -104,41 +106,8 @@ enum UserCommand {
     List,
 }
 
-/// Parses a permission to be granted. Rejects a trailing `*`.
-fn grant(text: &str) -> Result<Grant, String> {
-    match text.strip_suffix('*') {
-        Some(prefix) => {
-            Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}"))
-        }
-        None => {
-            let grant = parse_permission(text)?;
-            warn_of_star(&grant.prefix);
-            Ok(grant)
-        }
-    }
-}
-
-fn parse_permission(text: &str) -> Result<Grant, String> {
-    if text == "backup" {
-        return Ok(Grant::backup());
-    }
-    let found = text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes()));
-    found.ok_or_else(|| "expected read:PREFIX, write:PREFIX or read-write:PREFIX".to_owned())
-}
-
 fn permission_text(grant: &Grant) -> String {
     if *grant == Grant::backup() { "backup".to_owned() } else { format!("{}:{}", grant.may(), escape(&grant.prefix)) }
-}
-
-/// Adds a permission to a user, merging it with an existing grant on the same prefix.
-fn add_grant(user: &mut User, new: &Grant) {
-    match user.grants.iter_mut().find(|held| held.prefix == new.prefix) {
-        Some(held) => {
-            held.read |= new.read;
-            held.write |= new.write;
-        }
-        None => user.grants.push(new.clone()),
-    }
 }
 
 /// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover
@@ -161,23 +130,8 @@ fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Drops all but the newest `count` secrets.
-fn keep_secrets(user: &mut User, count: usize) {
-    let excess = user.secrets.len().saturating_sub(count);
-    user.secrets.drain(..excess);
-}
-
 fn existing_secret(path: &str) -> Result<Hash, String> {
     hash_secret_file(&input::path(path.as_ref())?, &format!("--secret-from {path}"))
-}
-
-/// Reads a secret and returns its hash. `label` names the file in a warning.
-fn hash_secret_file(path: &Path, label: &str) -> Result<Hash, String> {
-    let secret = read_secret(path)?;
-    if let Some(added) = input::secret_warning(&secret) {
-        warn(&format!("{label}: {added}, which is part of the secret: applications must send it, too"));
-    }
-    Ok(Hash::of(&secret))
 }
 
 /// A new secret and the file to write it to. Without a file, the secret is printed.
@@ -250,10 +204,6 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
 
 fn generate_secret() -> Result<String, CliError> {
     new_secret().map_err(|error| CliError::LocalIo("generate a secret", error))
-}
-
-fn newer_release_message(name: &str) -> String {
-    format!("the record of the user {name} was written by a newer release: use that release's apexkv-client")
 }
 
 /// Returns the version of a user's record, and the user.

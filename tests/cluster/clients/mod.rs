@@ -8,6 +8,7 @@
 //! | `hostile` | many kinds of hostile connections at the same time |
 //! | `outsiders` | a client in another language; processes that impersonate a member |
 //! | `tls` | certificates, and moving a running cluster to TLS |
+//! | `user_apply` | users from a directory |
 //! | `users` | revoking permissions during failovers |
 //! | `pools` | long-lived Redis connections: revoked logins, outages and pauses |
 //! | `root_secret` | a follower that lacks the root secret |
@@ -63,5 +64,6 @@ mod stored_scripts;
 mod tls;
 mod tools;
 mod transactions;
+mod user_apply;
 mod users;
 mod watches;

@@ -1,6 +1,6 @@
 //! `user apply`: makes the cluster's users match a directory, such as a projected volume of Kubernetes.
 
-use super::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
+use super::record::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
 use crate::cli::output::Output;
