@@ -1,5 +1,7 @@
 use super::*;
+use crate::net::tls::ca::CertificateAuthority;
 use rcgen::{CertificateParams, KeyPair, SanType};
+use rustls::pki_types::pem::PemObject;
 
 fn certificate(hosts: &[&str], uris: &[&str]) -> CertificateDer<'static> {
     let mut params =
@@ -39,4 +41,17 @@ fn a_host_certificate_is_valid_for_any_node_on_that_host_but_names_none() {
         check(Some(&user), "a.example:1"),
         Err("a.example:1 shows a certificate of apexkv://user/shop".to_owned())
     );
+}
+
+#[test]
+fn the_loopback_names_of_a_certificate_make_it_no_other_node() {
+    let (ca, _) = CertificateAuthority::create().expect("a CA");
+    for id in ["a.example:8001", "[fd00::1]:8001"] {
+        let signed = ca.sign_node(id, &[], std::time::SystemTime::now()).expect("a certificate");
+        let certificate = CertificateDer::from_pem_slice(signed.certificate.as_bytes()).expect("PEM");
+        for other in ["localhost:8001", "127.0.0.1:8001", "[::1]:8001"] {
+            assert!(covers_host(&certificate, other), "{other}");
+            assert!(check(Some(&certificate), other).is_err(), "{other}");
+        }
+    }
 }
