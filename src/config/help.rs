@@ -35,7 +35,7 @@ pub(super) const SOURCES: &str = "Every flag can also be set as the variable APE
     (64MiB; 64M and 64MB mean the same).";
 
 /// Each heading with its flags, the most used first.
-const GROUPS: [(&str, &str); 10] = [
+const GROUPS: [(&str, &str); 11] = [
     ("Common flags", "id peers data-dir tls-dir listen-redis listen-etcd browse config check-config"),
     ("Security", "root-secret-file insecure tls-mode client-cert-auth auth-token-ttl tls-allow-without-uri"),
     ("Redis clients", "redis-mode redis-role redis-timeout listen-sentinel sentinel-name"),
@@ -45,6 +45,7 @@ const GROUPS: [(&str, &str); 10] = [
          dial",
     ),
     ("Behind a load balancer", "drain-delay advertise-balancer"),
+    ("A single node in a container", "setup-dir setup-also"),
     ("Membership", "join replace-after founded-file"),
     ("Log messages", "log-level log-format slow"),
     ("Timeouts", "request-timeout election-timeout heartbeat-interval disk-stall-handover"),

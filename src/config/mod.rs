@@ -4,11 +4,12 @@
 //! | file | purpose |
 //! |---|---|
 //! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
-//! | `flag_groups` | the private flags: etcd, Redis, limits and access |
+//! | `flag_groups` | the private flags: etcd, Redis, limits, access and containers |
 //! | `help` | the layout of `--help` |
 //! | `data_dir` | reads which node a data directory belongs to |
 //! | `own_id` | determines the node's id if `--id` is omitted |
 //! | `protection` | requires TLS and users on addresses that other machines can reach |
+//! | `setup` | the settings and paths of a single node that sets itself up |
 //! | `preflight` | runs the startup checks without starting, for `--check-config` and `doctor` |
 
 mod data_dir;
@@ -17,6 +18,7 @@ mod help;
 pub mod own_id;
 pub(crate) mod preflight;
 pub mod protection;
+pub(crate) mod setup;
 pub mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};

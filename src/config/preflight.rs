@@ -3,11 +3,13 @@
 
 use crate::config::flag_groups::etcd::EtcdAddresses;
 use crate::config::flag_groups::listen_addresses;
+use crate::config::setup::{SINGLE_ID, Setup};
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id, protection};
 use crate::error::{Error, Result};
 use crate::net::accept::{all_families, is_foreign, try_address};
-use crate::net::tls::Tls;
+use crate::net::tls::ca_dir::load_ca;
+use crate::net::tls::{Mode, Tls};
 use crate::storage::disk::real::{open_directory, write_remedy};
 use crate::storage::files::membership::VOTERS_MAX;
 use apexkv_client::input;
@@ -46,14 +48,20 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
     if let Some(reason) = other_owner(&config) {
         return Err(Error::Directory(reason));
     }
-    if let Some(directory) = &config.flags.tls_dir {
+    if let Some(setup) = settings.setup.as_ref().filter(|setup| setup.has_tls) {
+        warnings.extend(setup_directory(setup)?);
+    } else if let Some(directory) = &config.flags.tls_dir {
         let tls = Tls::open(directory, &config.id, config.tls_mode, &Arc::default())?;
         warnings.extend(tls.warnings());
         if let Err(reason) = tls.valid_until() {
             warnings.push(format!("other nodes would refuse the certificate: {reason}"));
         }
     }
-    root_secret(&config)?;
+    let will_generate_secret =
+        settings.setup.as_ref().is_some_and(|setup| setup.generates_secret && !setup.secret_file().exists());
+    if !will_generate_secret {
+        root_secret(&config)?;
+    }
     distinct_sockets(&config, etcd.as_ref())?;
     for (flag, name) in listen_addresses(&config, etcd.as_ref()) {
         warnings.extend(local_address(flag, name, has_run)?);
@@ -65,6 +73,23 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
         ));
     }
     Ok(warnings)
+}
+
+/// Checks that the node can issue its certificate. If it cannot, but has a certificate already, returns a warning.
+fn setup_directory(setup: &Setup) -> Result<Option<String>> {
+    let found = setup.dir.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    let writable = access(found, Access::WRITE_OK | Access::EXEC_OK);
+    let problem = if let Err(error) = writable {
+        format!("--setup-dir {}: cannot write in {}: {error}", setup.dir.display(), found.display())
+    } else if setup.tls_dir().exists()
+        && let Err(error) = load_ca(&setup.dir)
+    {
+        format!("--setup-dir {error}")
+    } else {
+        return Ok(None);
+    };
+    let has_certificate = Tls::open(&setup.tls_dir(), SINGLE_ID, Mode::Require, &Arc::default()).is_ok();
+    if has_certificate { Ok(Some(problem)) } else { Err(Error::Config(problem)) }
 }
 
 /// Reads the root secret, if the node has one.

@@ -3,7 +3,8 @@
 
 use crate::config::flag_groups::etcd::EtcdAddresses;
 use crate::config::flag_groups::{FlagGroups, listen_addresses, server_command, with_flag_groups};
-use crate::config::{Config, Flags, distinct_ports, own_id};
+use crate::config::setup::{SINGLE_DATA_DIR, SINGLE_ID, Setup};
+use crate::config::{Config, Flags, data_dir, distinct_ports, own_id, protection};
 use crate::error::{Error, Result};
 use apexkv_client::input;
 use clap::builder::Resettable;
@@ -24,6 +25,9 @@ const SOURCE_COLUMN: usize = 60;
 const TRIAL_FLAGS: &str = "listen-peer listen-client listen-admin listen-redis listen-etcd listen-sentinel \
     advertise-client redis-mode browse log-level log-format slow";
 
+/// The flags that turn `--setup-dir` off.
+const DEPLOYMENT_FLAGS: [&str; 4] = ["id", "peers", "join", "tls-dir"];
+
 const EXAMPLE: &str =
     "a setting looks like this: data-dir = \"/var/lib/apexkv\", a list like this: peers = [\"n1:8001\", \"n2:8001\"]";
 
@@ -37,6 +41,8 @@ pub struct Settings {
     warnings: Vec<String>,
     /// See [`Settings::or_trial`].
     pub(crate) is_trial: bool,
+    /// See [`Settings::or_setup`].
+    pub(crate) setup: Option<Setup>,
 }
 
 /// A parsed config file.
@@ -87,7 +93,7 @@ impl Settings {
         let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
         let (matches, warnings) = parse(command);
         let Some(path) = matches.get_one::<PathBuf>("config") else {
-            return Ok(Settings { arguments, matches, file: None, warnings, is_trial: false });
+            return Ok(Settings { arguments, matches, file: None, warnings, is_trial: false, setup: None });
         };
         let text = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| input::decode(&bytes));
         let text = text.map_err(|error| {
@@ -100,13 +106,16 @@ impl Settings {
             command = command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()));
         }
         let (matches, warnings) = parse(&command);
-        Ok(Settings { matches, arguments, file: Some(file), warnings, is_trial: false })
+        Ok(Settings { matches, arguments, file: Some(file), warnings, is_trial: false, setup: None })
     }
 
     /// Returns the settings of a single node on this machine, if nothing says which node this is. Any sign of a
     /// deployment prevents that: a node that lacks its peers must not found a cluster of its own.
     pub(crate) fn or_trial(self) -> Result<Settings> {
         let command = server_command();
+        if self.is_given("setup-dir") {
+            return self.or_setup(&command);
+        }
         let mut others = command.get_arguments().filter(|arg| !TRIAL_FLAGS.split(' ').any(|flag| flag == name(arg)));
         // An empty variable counts, since it was probably meant to have a value.
         let has_other = others.any(|arg| {
@@ -116,11 +125,57 @@ impl Settings {
             return Ok(self);
         }
         let mut arguments = self.arguments.clone();
-        arguments.extend(["--id=localhost:8001", "--data-dir=data/single"].map(OsString::from));
+        arguments.extend(["--id", SINGLE_ID, "--data-dir", SINGLE_DATA_DIR].map(OsString::from));
         if !self.is_given("browse") && !self.is_given("listen-admin") {
             arguments.push("--browse".into());
         }
         Ok(Settings { is_trial: true, ..Settings::read(arguments)? })
+    }
+
+    /// Returns the settings of a single node that sets itself up, if `--setup-dir` is given and nothing says which node
+    /// this is. Every container has that flag, so it must not change a node that runs without it. `command` is the
+    /// command with which the settings were read. Changes no file.
+    pub(crate) fn or_setup(mut self, command: &Command) -> Result<Settings> {
+        let containers = self.groups().containers;
+        let Some(dir) = containers.setup_dir else { return Ok(self) };
+        if self.names_deployment() {
+            return Ok(self);
+        }
+        let flags = self.flags();
+        // Startup reports an unreadable directory.
+        let Ok(owner) = data_dir::owner(flags.data_dir.as_deref().unwrap_or(Path::new(SINGLE_DATA_DIR))) else {
+            return Ok(self);
+        };
+        if owner.is_some_and(|owner| owner != SINGLE_ID) {
+            return Ok(self);
+        }
+        if !dir.exists() && self.starts_without_setup() {
+            self.warnings.push(format!(
+                "--setup-dir is ignored, because the data directory was created without {}; port 6379 needs \
+                 --listen-redis",
+                dir.display()
+            ));
+            return Ok(self);
+        }
+        let setup = Setup::new(dir, containers.setup_also, &flags);
+        let added = setup.arguments(&flags).map_err(|error| self.locate(error))?;
+        // The added flags go first, because the given arguments may contain `--`.
+        let arguments = [&self.arguments[..1], &added, &self.arguments[1..]].concat();
+        Ok(Settings { setup: Some(setup), ..Settings::read_with(command, arguments)? })
+    }
+
+    /// Whether one of [`DEPLOYMENT_FLAGS`] is given, or may have been meant by an empty or misspelt variable.
+    fn names_deployment(&self) -> bool {
+        let command = server_command();
+        let mut flags = command.get_arguments().filter(|arg| DEPLOYMENT_FLAGS.contains(&name(arg)));
+        let has_flag = flags.any(|arg| self.is_given(name(arg)) || arg.get_env().and_then(std::env::var_os).is_some());
+        has_flag || !misspelt_variables().is_empty()
+    }
+
+    /// Whether the node finds its id in its data directory, and needs no TLS.
+    fn starts_without_setup(&self) -> bool {
+        let Ok(config) = self.own() else { return false };
+        config.flags.insecure || protection::open_port(&config, self.etcd(&config).as_ref()).is_none()
     }
 
     /// Returns warnings about values that are valid but probably unintended.

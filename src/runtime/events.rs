@@ -92,6 +92,7 @@ const ADDED: &[(&str, &str)] = &[
     ("request_refused", "a request was refused, because the same request crashed another node"),
     ("serving_again", "this node had sent its clients away, and serves again"),
     ("setting_doubtful", "a setting is valid, but probably unintended"),
+    ("setup", "a file in --setup-dir could not be written or removed"),
     ("withdrawn", "this node reaches no leader, and sends its clients to other nodes"),
 ];
 

@@ -4,23 +4,23 @@
 use super::output::{EarlyExit, ToolOutput};
 use crate::config::{CLIENT_PORT_OFFSET, ROOT_SECRET, folder_name, members};
 use crate::error::{Error, Result};
-use crate::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority, Signed};
-use crate::net::tls::names::{hosts_of, nodes_of};
+use crate::net::tls::ca::CERTIFICATE_TIME;
+use crate::net::tls::ca_dir::{
+    ca_certificate_path, load_ca, load_or_create_ca, needs_renewal, parse, root_secret, store, write,
+};
+use crate::net::tls::names::{hosts_of, nodes_of, parse_host};
 use crate::storage::files::membership::VOTERS_MAX;
-use apexkv_client::backup_file::replace_file;
-use apexkv_client::tls::files::CaBundle;
-use apexkv_client::tls::provider;
-use apexkv_client::user::{ROOT, check_name, new_secret};
+use apexkv_client::user::{ROOT, check_name};
 use clap::{Args, Subcommand};
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::ErrorKind;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
+
+/// How often `--keep-renewing` looks at the certificates.
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Args)]
 pub(super) struct CertsArguments {
@@ -44,8 +44,11 @@ enum CertsOwner {
         )]
         ids: Vec<String>,
         /// Additional host name or address that clients connect to, such as a load balancer; may be repeated
-        #[arg(long, value_name = "HOST", value_parser = host)]
+        #[arg(long, value_name = "HOST", value_parser = parse_host)]
         also: Vec<String>,
+        /// Keep running, and renew existing certificates 90 days before they expire; for nodes that read them in DIR
+        #[arg(long)]
+        keep_renewing: bool,
     },
     /// Create a client certificate for a user who logs in without a secret: a directory for --tls-dir
     User {
@@ -55,8 +58,21 @@ enum CertsOwner {
     },
 }
 
-/// Creates the files and prints where to copy them.
 pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
+    let CertsOwner::Nodes { ids, keep_renewing: true, .. } = &arguments.owner else { return issue(arguments, output) };
+    loop {
+        if ids.iter().any(|id| needs_renewal(&arguments.dir.join(folder_name(id)), id)) {
+            // Fail if the CA is gone: no client would trust a new CA.
+            load_ca(&arguments.dir)?;
+            issue(arguments, output)?;
+            output.flush()?;
+        }
+        std::thread::sleep(RENEWAL_CHECK_INTERVAL);
+    }
+}
+
+/// Creates the files and prints where to copy them.
+fn issue(arguments: &CertsArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
     let dir = &arguments.dir;
     let expires_at = SystemTime::now() + CERTIFICATE_TIME;
     if let CertsOwner::Nodes { ids, .. } = &arguments.owner {
@@ -71,7 +87,7 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::r
     }
     let earlier = existing_nodes(dir)?;
     let (ids, also) = match &arguments.owner {
-        CertsOwner::Nodes { ids, also } => (ids, also),
+        CertsOwner::Nodes { ids, also, .. } => (ids, also),
         CertsOwner::User { name } => {
             let folder = dir.join(name);
             let is_renewal = folder.join("user.pem").exists();
@@ -196,94 +212,10 @@ fn quote(word: impl ToString) -> String {
     if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
-fn parse(signed: &Signed) -> CertificateDer<'static> {
-    CertificateDer::from_pem_slice(signed.certificate.as_bytes()).expect("the CA writes PEM")
-}
-
 /// Returns the default client address of the node `id`.
 fn client_address(id: &str) -> String {
     let (host, port) = id.rsplit_once(':').unwrap_or((id, ""));
     format!("{host}:{}", port.parse().map_or(0, |port: u16| port.saturating_add(CLIENT_PORT_OFFSET)))
-}
-
-/// Reads the root secret, creating it on first use.
-fn root_secret(path: &Path) -> Result<String> {
-    match fs::read_to_string(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            let secret = new_secret().map_err(Error::io("generate a secret"))? + "\n";
-            write(path, &secret)?;
-            Ok(secret)
-        }
-        read => read.map_err(Error::io(format!("read {}", path.display()))),
-    }
-}
-
-/// Loads or creates the CA in `dir`. Returns it with its certificate, and whether it is new.
-fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)> {
-    fs::create_dir_all(dir).map_err(Error::io(format!("create {}", dir.display())))?;
-    let certificate_path = ca_certificate_path(dir);
-    let key_path = dir.join("ca.key");
-    let key = match fs::read_to_string(&key_path) {
-        Ok(key) => key,
-        Err(error) if error.kind() == ErrorKind::NotFound && !certificate_path.exists() => {
-            let (ca, signed) = CertificateAuthority::create()?;
-            write_ca_certificate(&certificate_path, &signed.certificate)?;
-            write(&key_path, &signed.key)?;
-            return Ok((ca, signed.certificate, true));
-        }
-        Err(error) => {
-            let remedy = "it signs the certificates: restore it, or use another --dir";
-            return Err(Error::Config(format!("{}: {error}; {remedy}", key_path.display())));
-        }
-    };
-    let certificate =
-        fs::read_to_string(&certificate_path).map_err(Error::io(format!("read {}", certificate_path.display())))?;
-    let bundle = CaBundle::read(dir).map_err(Error::Config)?;
-    let ca = CertificateAuthority::of_key_among(&key, bundle.certificates())
-        .map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
-    check_trusted(&ca, &bundle, dir)?;
-    Ok((ca, certificate, false))
-}
-
-/// kubeadm calls it `ca.crt`.
-fn ca_certificate_path(dir: &Path) -> PathBuf {
-    let [own, kubeadm] = ["ca.pem", "ca.crt"].map(|name| dir.join(name));
-    if !own.exists() && kubeadm.exists() { kubeadm } else { own }
-}
-
-/// Fails if `bundle` would not verify the certificates that `ca` signs.
-fn check_trusted(ca: &CertificateAuthority, bundle: &CaBundle, dir: &Path) -> Result<()> {
-    let roots = bundle.roots().map_err(Error::Config)?;
-    let probe = parse(&ca.sign_user("probe", SystemTime::now() + CERTIFICATE_TIME)?);
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
-    if verifier.is_ok_and(|verifier| verifier.verify_client_cert(&probe, &[], UnixTime::now()).is_ok()) {
-        return Ok(());
-    }
-    Err(Error::Config(format!(
-        "{} would not accept what its key signs here; issue the certificates with the CA's own tools, or use another \
-         --dir",
-        ca_certificate_path(dir).display()
-    )))
-}
-
-/// Writes the directory of a node or user.
-fn store(folder: &Path, ca_certificate: &str, signed: &Signed, key_file: &str, certificate_file: &str) -> Result<()> {
-    fs::create_dir_all(folder).map_err(Error::io(format!("create {}", folder.display())))?;
-    write_ca_certificate(&folder.join("ca.pem"), ca_certificate)?;
-    write(&folder.join(key_file), &signed.key)?;
-    write(&folder.join(certificate_file), &signed.certificate)
-}
-
-/// Everybody may read the CA's certificate: it is no secret, and the clients that need it often run as other users.
-fn write_ca_certificate(path: &Path, text: &str) -> Result<()> {
-    write(path, text)?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o644))
-        .map_err(Error::io(format!("make {} readable", path.display())))
-}
-
-/// Writes a file that only its owner may read.
-fn write(path: &Path, text: &str) -> Result<()> {
-    replace_file(path, text).map_err(Error::io(format!("write {}", path.display())))
 }
 
 /// Parses a user name. Root is rejected, because it has no certificate.
@@ -293,10 +225,4 @@ fn user(text: &str) -> std::result::Result<String, String> {
         "." | ".." => Err("the user name is also used as a directory name: choose another".to_owned()),
         name => Ok(name.to_owned()),
     }
-}
-
-/// Parses a host name or IP address for a certificate.
-fn host(text: &str) -> std::result::Result<String, String> {
-    let valid = ServerName::try_from(text).is_ok();
-    if valid { Ok(text.to_owned()) } else { Err("expected a host name or an address, without a port".to_owned()) }
 }

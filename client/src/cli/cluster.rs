@@ -3,7 +3,7 @@
 use super::output::warn;
 use super::values::{duration, endpoint};
 use apexkv_client::tls::Tls;
-use apexkv_client::user::read_secret;
+use apexkv_client::user::{ROOT, read_secret};
 use apexkv_client::{Builder, Client, Connection, Error, input};
 use clap::{Args, ValueHint};
 use std::fmt;
@@ -98,6 +98,23 @@ fn tls(dir: &str) -> Result<TlsDir, String> {
 }
 
 impl ConnectionOptions {
+    /// In the container of a node that has set itself up, defaults to that node's CA and root login. The secret is only
+    /// used together with that CA, so no other cluster gets it.
+    pub(crate) fn use_setup_dir(&mut self) -> Result<(), Error> {
+        let Some(setup_dir) = input::variable("APEXKV_SETUP_DIR".as_ref()) else { return Ok(()) };
+        let path = input::path(setup_dir.as_ref()).map_err(Error::Usage)?.join("connect");
+        if self.tls.is_some() || self.insecure || !path.join("ca.pem").exists() {
+            return Ok(());
+        }
+        let secret_file = path.join("root.secret");
+        if self.user.is_none() && self.secret_file.is_none() && secret_file.exists() {
+            self.user = Some(ROOT.to_owned());
+            self.secret_file = Some(Secret(read_secret(&secret_file).map_err(Error::Usage)?));
+        }
+        self.tls = Some(TlsDir { settings: Tls::from_dir(&path)?, path });
+        Ok(())
+    }
+
     /// Determines the login secret once, for all clients built from these options.
     pub(crate) fn choose_secret(&mut self) -> Result<(), Error> {
         let Some(user) = &self.user else { return Ok(()) };

@@ -69,7 +69,7 @@ pub(crate) fn run() -> Exit {
     }
     let mut arguments = Arguments::read();
     signals::start(arguments.command.runs_command());
-    let mut client = match arguments.cluster.choose_secret().and_then(|()| arguments.cluster.client()) {
+    let mut client = match build_client(&mut arguments) {
         Ok(client) => client,
         Err(error) => return report(&mut output_of(&arguments, &arguments.command), None, Err(error.into())),
     };
@@ -77,6 +77,12 @@ pub(crate) fn run() -> Exit {
         Command::Shell => shell::run(&arguments, &mut client),
         command => perform(&arguments, command, &mut client),
     }
+}
+
+fn build_client(arguments: &mut Arguments) -> Result<Client, Error> {
+    arguments.cluster.use_setup_dir()?;
+    arguments.cluster.choose_secret()?;
+    arguments.cluster.client()
 }
 
 fn output_of(arguments: &Arguments, command: &Command) -> Output {

@@ -7,9 +7,10 @@
 //! | `pins` | the certificates that members have presented |
 //! | `uris` | the members whose certificates must have their URI |
 //! | `reload` | reloads changed files, and warns before the certificate expires |
-//! | [`ca`], `ca_key` | issues certificates, for `apexkv certs` |
+//! | [`ca`], `ca_key`, `ca_dir` | issues and stores certificates, for `apexkv certs` and `--setup-dir` |
 
 pub mod ca;
+pub(crate) mod ca_dir;
 mod ca_key;
 pub(crate) mod names;
 mod pins;

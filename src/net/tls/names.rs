@@ -17,6 +17,12 @@ pub(crate) fn host_of(id: &str) -> &str {
     host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
 }
 
+/// Parses a host name or IP address for a certificate.
+pub(crate) fn parse_host(text: &str) -> Result<String, String> {
+    let valid = ServerName::try_from(text).is_ok();
+    if valid { Ok(text.to_owned()) } else { Err("expected a host name or an address, without a port".to_owned()) }
+}
+
 /// The URI of a node. RFC 3986 allows no brackets in a path, so those of an IPv6 id are percent-encoded.
 ///
 /// Release 0.1.0 does not decode URIs and would refuse such a certificate. An encoded URI therefore has an upper-case

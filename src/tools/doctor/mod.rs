@@ -17,6 +17,7 @@ mod peers;
 
 use super::{EarlyExit, ToolOutput};
 use crate::config::flag_groups::etcd::EtcdAddresses;
+use crate::config::flag_groups::server_command;
 use crate::config::sources::{Settings, misspelt_variables};
 use crate::config::{Config, preflight};
 use crate::error::Result;
@@ -33,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Prints one line per finding, then a summary. `arguments` are the server's arguments.
 pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
     let read = move || -> Result<_> {
-        let settings = Settings::read(arguments)?;
+        let settings = Settings::read(arguments)?.or_setup(&server_command())?;
         let config = settings.own()?;
         let warnings = preflight::warnings(&settings);
         Ok((config, warnings, settings))
@@ -45,7 +46,8 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
                 .into_iter()
                 .chain(warnings)
                 .map(|text| DoctorFinding::warning(format!("settings: {text}")));
-            warnings.chain(run_checks(&Arc::new(config), etcd.as_ref())?).collect()
+            let awaits_setup = settings.setup.is_some_and(|setup| setup.has_tls && !setup.tls_dir().exists());
+            warnings.chain(run_checks(&Arc::new(config), etcd.as_ref(), awaits_setup)?).collect()
         }
         Ok(Err(error)) => vec![DoctorFinding::bad(format!("settings: {error}"))],
         Err(late) => vec![late],
@@ -66,8 +68,8 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
     if worst == Some(Severity::Bad) { Err(EarlyExit::ChecksFailed) } else { Ok(()) }
 }
 
-/// Runs all checks in parallel.
-fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<DoctorFinding>> {
+/// Runs all checks in parallel. A node that `awaits_setup` has no certificates yet.
+fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>, awaits_setup: bool) -> Result<Vec<DoctorFinding>> {
     let check = |what: &str, run: fn(&Config) -> Vec<DoctorFinding>| {
         let config = Arc::clone(config);
         RunningCheck::start(what, move || run(&config))
@@ -77,10 +79,15 @@ fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<
         let etcd = etcd.cloned();
         RunningCheck::start(what, move || run(&config, etcd.as_ref()))
     };
+    let certificates = if awaits_setup {
+        check("the certificates", |_| vec![DoctorFinding::good("TLS: the first start creates the files".to_owned())])?
+    } else {
+        check_ports("the certificates", node::certificates)?
+    };
     let mut checks = vec![
         check("the name of this node", node::name)?,
         check_ports("the ports", node::ports)?,
-        check_ports("the certificates", node::certificates)?,
+        certificates,
         check("the forwarding link", node::forwarding)?,
         check("the running node", node::problems)?,
         check("the data directory", disk::directory)?,

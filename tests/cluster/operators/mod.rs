@@ -3,6 +3,7 @@
 //! | file | covers |
 //! |---|---|
 //! | `settings` | flags, environment and config file; SIGHUP |
+//! | `setup` | a single node that creates and renews its own certificates |
 //! | `startup` | invalid flags, unusable directories, ports in use, corruption |
 //! | `stopping` | signals |
 //! | `draining` | clients during a planned stop or a removal; readiness |
@@ -25,6 +26,7 @@ mod health;
 mod memory;
 mod problems;
 mod settings;
+mod setup;
 mod slow;
 mod startup;
 mod stopping;
