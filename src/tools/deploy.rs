@@ -6,7 +6,12 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
 
 /// Name, purpose and text of each file.
-const FILES: [(&str, &str, &str); 9] = [
+const FILES: [(&str, &str, &str); 10] = [
+    (
+        "compose",
+        "Compose file for three nodes on one machine, with certificates",
+        include_str!("../deploy/compose.yaml"),
+    ),
     ("config", "Sample config file for /etc/apexkv/apexkv.toml", include_str!("../deploy/apexkv.toml")),
     (
         "docker",
