@@ -113,7 +113,8 @@ securityContext:
 
 # After an upgrade or a rollback, a Job evicts each outdated pod once the cluster can spare it.
 rollout:
-  # Without the Job, a pod stays as it is until you evict it.
+  # Without the Job, a pod stays as it is until you evict it. If no other value needs a Job either, the chart runs
+  # none, and nothing then refuses a new name or issuer.
   enabled: true
   # The values below apply to all Jobs of the chart. Their image needs the commands of BusyBox, and curl 7.76 or later.
   image: curlimages/curl:8.11.1

@@ -29,14 +29,13 @@ api() {
         --cacert "$account/ca.crt" --oauth2-bearer "$(cat "$account/token")" "$@" "$url" 2>&1
 }
 
-# field JSON KEY
+# field JSON KEY: looks only at the first two levels, so that a label with the same name does not count.
 field() {
-    printf '%s\n' "$1" | sed -n "s|^ *\"$2\": \"*\([^\",]*\).*|\1|p"
+    nested_field "$(printf '%s\n' "$1" | sed '/^     /d')" "$2"
 }
 
-# uid_of JSON: the indentation tells the object's own uid from those of its owners.
-uid_of() {
-    printf '%s\n' "$1" | sed -n 's/^    "uid": "\([^"]*\).*/\1/p'
+nested_field() {
+    printf '%s\n' "$1" | sed -n "s|^ *\"$2\": \"*\([^\",]*\).*|\1|p"
 }
 
 # tolerate REASON PATH CURL_FLAG...: prints the reply, or nothing after an error with this reason. Any other error fails.
@@ -46,7 +45,9 @@ tolerate() {
     if reply=$(api "$@"); then
         printf '%s\n' "$reply"
     elif [ "$(field "$reply" reason)" != "$reason" ]; then
-        printf '%s: %s\n' "$1" "$reply" >&2
+        # The rest of a reply that was cut off may be a Secret.
+        echo "The request for $1 has failed:" >&2
+        printf '%s\n' "$reply" | grep -o -e 'curl: .*' -e '^  "message": .*' >&2
         return 1
     fi
 }
@@ -61,9 +62,9 @@ create() {
     tolerate AlreadyExists "$1" --header 'Content-Type: application/json' --data-binary @- >/dev/null
 }
 
-# merge PATH <JSON
+# merge PATH <JSON: does nothing if the object does not exist.
 merge() {
-    tolerate none "$1" --request PATCH --header 'Content-Type: application/merge-patch+json' --data-binary @- >/dev/null
+    tolerate NotFound "$1" --request PATCH --header 'Content-Type: application/merge-patch+json' --data-binary @- >/dev/null
 }
 
 encode() {

@@ -8,7 +8,7 @@ done
 
 # The headless Service owns the record, so an uninstall deletes the record, but a resize does not.
 service=$(get "services/$NAME-nodes")
-owner="{\"apiVersion\": \"v1\", \"kind\": \"Service\", \"name\": \"$NAME-nodes\", \"uid\": \"$(uid_of "$service")\"}"
+owner="{\"apiVersion\": \"v1\", \"kind\": \"Service\", \"name\": \"$NAME-nodes\", \"uid\": \"$(field "$service" uid)\"}"
 text="While this ConfigMap exists, nodes with empty volumes do not found a new cluster."
 printf '{"metadata": {"name": "%s", "ownerReferences": [%s]}, "data": {"founded": "%s"}}' "$NAME-founded" "$owner" "$text" |
     create configmaps

@@ -4,14 +4,14 @@
 
 nodes=$(get "statefulsets/$NAME")
 if [ -n "$nodes" ]; then
-    replicas=$(field "$nodes" apexkv/replicas)
+    replicas=$(nested_field "$nodes" apexkv/replicas)
     if [ "$replicas" != "$REPLICAS" ]; then
         refuse "set replicas=$replicas, or resize the cluster as the chart's README describes"
     fi
 else
     label=app.kubernetes.io
     claims=$(get "persistentvolumeclaims?labelSelector=$label/name=apexkv,$label/instance=$RELEASE,$label/component=node")
-    for name in $(field "$claims" name | sed -n 's/^data-\(.*\)-[0-9]$/\1/p'); do
+    for name in $(nested_field "$claims" name | sed -n 's/^data-\(.*\)-[0-9]$/\1/p'); do
         if [ "$name" != "$NAME" ]; then
             refuse "a new name would start an empty cluster beside the claims data-$name-*: set fullnameOverride=$name"
         fi
@@ -20,7 +20,7 @@ fi
 
 if [ -n "$ISSUER" ]; then
     certificate=$(get "certificates/$NAME-0")
-    issuer=$(field "$(printf '%s\n' "$certificate" | sed -n '/"issuerRef": {/,/}/p')" name)
+    issuer=$(nested_field "$(printf '%s\n' "$certificate" | sed -n '/"issuerRef": {/,/}/p')" name)
     if [ -n "$issuer" ] && [ "$issuer" != "$ISSUER" ]; then
         refuse "keep the issuer $issuer: nodes with different CAs would not trust each other"
     fi

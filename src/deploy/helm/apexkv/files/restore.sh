@@ -20,7 +20,7 @@ require_source() {
 # A pod that an earlier Job has started for the same values goes on, because a restore may outlast Helm's timeout.
 start_restorer() {
     pod=$(get "$restorer")
-    if [ "$(field "$pod" apexkv/checksum)" = "$RESTORE_CHECKSUM" ] && [ "$(field "$pod" phase)" != Failed ] &&
+    if [ "$(nested_field "$pod" apexkv/checksum)" = "$RESTORE_CHECKSUM" ] && [ "$(field "$pod" phase)" != Failed ] &&
         [ -z "$(field "$pod" deletionTimestamp)" ]; then
         return
     fi
@@ -45,16 +45,17 @@ restore() {
         delete_restorer
         refuse "the restore has failed or was interrupted: remove the cause, and repeat the command"
     fi
+    echo '{"metadata": {"annotations": {"apexkv/may-restore": null}}}' | merge "configmaps/$NAME-founded"
     echo '{"metadata": {"annotations": {"apexkv/restoring": null}}}' | merge "persistentvolumeclaims/$target"
     delete_restorer
 }
 
 claim=$(get "persistentvolumeclaims/$target")
-if [ -n "$(field "$claim" apexkv/restoring)" ]; then
+if [ -n "$(nested_field "$claim" apexkv/restoring)" ]; then
     nodes=$(get "statefulsets/$NAME")
     if [ -n "$nodes" ]; then
         refuse "the nodes were started during a restore. If they serve the restored data, run" \
-            "kubectl annotate pvc $target apexkv/restoring-. If not, uninstall the release and delete its data claims"
+            "kubectl annotate pvc $target apexkv/restoring-. If they wait, restore again as the chart's README describes"
     elif [ -z "$RESTORE_SOURCE" ]; then
         refuse "a restore into the claim $target has not ended: set restore.existingClaim again, or delete that claim"
     fi
@@ -64,8 +65,8 @@ elif [ -n "$RESTORE_SOURCE" ]; then
     founded=$(get "configmaps/$NAME-founded")
     if [ -n "$existing" ]; then
         echo "Nothing is restored, because the claim $existing exists"
-    elif [ -n "$founded" ]; then
-        echo "Nothing is restored, because the ConfigMap $NAME-founded exists"
+    elif [ -n "$founded" ] && [ "$(nested_field "$founded" apexkv/may-restore)" != true ]; then
+        echo "Nothing is restored, because the ConfigMap $NAME-founded exists, without the annotation apexkv/may-restore=true"
     else
         require_source
         delete_restorer

@@ -9,28 +9,33 @@
 # can_spare ORDINAL JSON
 can_spare() {
     condition=$(printf '%s\n' "$2" | grep -A 2 '"type": "Ready"' || true)
-    if [ "$REPLICAS" = 1 ] || [ "$(field "$condition" status)" != True ]; then return 0; fi
+    if [ "$REPLICAS" = 1 ] || [ "$(nested_field "$condition" status)" != True ]; then return 0; fi
     curl --silent --show-error --fail-with-body --max-time 10 --insecure \
         "$SCHEME://$NAME-$((($1 + 1) % REPLICAS)).$NAME-nodes.$NAMESPACE.svc:10001/readyz?failure-tolerance=1" 2>&1
 }
 
 # evict ORDINAL JSON. The uid protects a pod that has replaced this one meanwhile.
 evict() {
-    options="{\"preconditions\": {\"uid\": \"$(uid_of "$2")\"}}"
+    options="{\"preconditions\": {\"uid\": \"$(field "$2" uid)\"}}"
     api "pods/$NAME-$1/eviction" --header 'Content-Type: application/json' --data \
         "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$NAME-$1\"}, \"deleteOptions\": $options}"
 }
 
 is_updated() {
-    [ "$(field "$1" controller-revision-hash)" = "$(field "$state" updateRevision)" ]
+    [ "$(nested_field "$1" controller-revision-hash)" = "$(field "$state" updateRevision)" ]
 }
 
 # The budget allows the eviction of any pod that is not ready. Wrong values must not reach such a pod too.
 updated_pods_have_started() {
     for ordinal in $(seq 0 $((REPLICAS - 1))); do
         pod=$(get "pods/$NAME-$ordinal") || return 1
+        if [ -n "$(field "$pod" deletionTimestamp)" ]; then
+            echo "The other pods must wait until $NAME-$ordinal has stopped"
+            return 1
+        fi
+        if [ -n "$pod" ] && ! is_updated "$pod"; then continue; fi
         containers=$(printf '%s\n' "$pod" | sed -n '/^    "containerStatuses": /,/^    ]/p')
-        if is_updated "$pod" && field "$containers" started | grep -q false; then
+        if [ "$(nested_field "$containers" started | uniq)" != true ]; then
             echo "The other pods must wait until $NAME-$ordinal has started"
             return 1
         fi
@@ -57,7 +62,7 @@ while sleep 2; do
     state=$(get "statefulsets/$NAME") || continue
     if [ -z "$state" ] || [ "$(field "$state" observedGeneration)" != "$(field "$state" generation)" ]; then continue; fi
     # The Job of a failed upgrade may outlive a resize.
-    if [ "$(field "$state" apexkv/replicas)" != "$REPLICAS" ]; then refuse "the StatefulSet does not have $REPLICAS replicas"; fi
+    if [ "$(nested_field "$state" apexkv/replicas)" != "$REPLICAS" ]; then refuse "the StatefulSet does not have $REPLICAS replicas"; fi
     updated=$(field "$state" updatedReplicas)
     ready=$(field "$state" readyReplicas)
     echo "Of $REPLICAS pods, ${updated:-0} are up to date and ${ready:-0} are ready"

@@ -4,7 +4,7 @@
 # Helm leaves the Jobs of a failed upgrade behind, and their grants must not replace newer ones.
 is_due() {
     nodes=$(get "statefulsets/$NAME") &&
-        [ "$(field "$nodes" apexkv/checksum)" = "$CHECKSUM" ] &&
+        [ "$(nested_field "$nodes" apexkv/checksum)" = "$CHECKSUM" ] &&
         [ -n "$(field "$nodes" readyReplicas)" ]
 }
 

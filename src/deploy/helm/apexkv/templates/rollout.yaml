@@ -15,6 +15,8 @@ metadata:
   annotations:
     helm.sh/hook: post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    # A sync that waits to start this hook would hold up the sync that corrects wrong values.
+    argocd.argoproj.io/hook: Skip
   {{- else }}
   name: {{ include "apexkv.jobName" (list $ "rollout") }}
   {{- end }}

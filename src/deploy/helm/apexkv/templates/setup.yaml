@@ -6,6 +6,7 @@
 {{- if eq .Values.tls.source "cert-manager" -}}
   {{- $issuer = .Values.tls.certManager.issuerRef.name | default (print $name "-ca") -}}
 {{- end -}}
+{{- if or .Values.rollout.enabled .Values.generateSecrets $users $source -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -46,9 +47,9 @@ spec:
       volumes: [{name: certs, emptyDir: {medium: Memory}}]
       {{- end }}
 ---
-{{- /* Kubernetes cannot limit `create` to a name, so this account exists only while the Job runs. */}}
+{{- /* Kubernetes cannot limit `create` to a name, so this account is deleted after the Job. */}}
 {{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "-1"
-    "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+    "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{ include "apexkv.account" (dict "root" . "component" "setup" "annotations" $hook) }}
 rules:
   - {verbs: [get], apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}]}
@@ -70,5 +71,6 @@ rules:
   - {verbs: [patch], apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: [data-{{ $name }}-0]}
   - {verbs: [get, delete], apiGroups: [""], resources: [pods], resourceNames: [{{ $name }}-restore]}
   - {verbs: [get], apiGroups: [""], resources: [pods/log], resourceNames: [{{ $name }}-restore]}
-  - {verbs: [get], apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded]}
+  - {verbs: [get, patch], apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founded]}
   {{- end }}
+{{- end }}
