@@ -101,8 +101,10 @@ fn waiting_nodes_join_a_restored_cluster_of_one() {
         fs::remove_dir_all(&node.data).expect("it exists");
         node.flags.push("--join".to_owned());
     }
-    cluster.nodes[1..].iter_mut().for_each(Node::start);
-    cluster.nodes[1..].iter().for_each(assert_waits);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.nodes.iter().for_each(assert_waits);
+    // The restore takes the directory as the waiting node leaves it.
+    cluster.nodes[0].stop();
     let restored =
         tool(&["restore", "--id", &cluster.nodes[0].id, "--data-dir", &data, "--request-timeout=5s"], &backup);
     assert_eq!(restored.code, Some(0), "{}", restored.err);

@@ -229,7 +229,7 @@ def check_compose(image: Image, docker_compose: str) -> None:
         assert not node.is_healthy()
     now = time.gmtime()
     for node in nodes:
-        node.lose_volume()
+        node.stop()
         node.restore(backup, now)
     up_and_wait()
     check_data("without any data, the nodes wait for a restore")
