@@ -26,8 +26,7 @@ pub(super) enum Tool {
     /// `apexkv restore` creates a new cluster from the file. That cluster has a new id, so returning members of the old
     /// cluster cannot join it.
     ///
-    /// With - as FILE, the backup goes to standard output and the summary to standard error: apexkv backup DIR - |
-    /// gzip > state.backup.gz
+    /// With - as FILE, the backup goes to standard output and the summary to standard error.
     ///
     /// Exit codes: 0 written; 2 usage, or the file exists; 7 corrupt, in use, unreadable, without a log, or the file
     /// cannot be written.

@@ -107,6 +107,13 @@ fn issue(arguments: &CertsArguments, output: &mut ToolOutput) -> std::result::Re
     // The first run for nodes creates the root secret, so that file reveals an earlier run even if the nodes'
     // directories were moved away.
     let is_first = earlier.is_empty() && !dir.join(ROOT_SECRET).exists();
+    if !is_first && !dir.join(ROOT_SECRET).exists() {
+        output.line(&format!(
+            "warning: {} is missing, so the nodes get a new root secret; to keep theirs, copy it there from a node, and \
+             run this again",
+            dir.join(ROOT_SECRET).display()
+        ))?;
+    }
     let secret = root_secret(&dir.join(ROOT_SECRET))?;
     for id in ids {
         let folder = dir.join(folder_name(id));
