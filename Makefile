@@ -22,6 +22,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
+.PHONY: kubernetes-test compose-test recipes-test
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -88,7 +89,10 @@ help-all:
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
-	@echo '  chart-test         install and upgrade the Helm chart on a kube-apiserver; needs user namespaces, ip, curl and openssl'
+	@echo '  chart-test         lint and render the Helm chart; downloads Helm from conda-forge'
+	@echo '  kubernetes-test    run the image, the chart and the manifests on a real kubelet; needs root, Debian 12 and cgroups v1'
+	@echo '  compose-test       run the compose file and the recipes of docker run in imitated containers; needs root, ip and redis-cli'
+	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl and Redis'
 	@echo '  sharding-test      shard over three clusters as docs/scaling.md describes; needs nutcracker and haproxy'
 	@echo
 	@echo 'Measure:'
@@ -248,11 +252,17 @@ etcd-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/external/etcd/check.py \
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
-# HELM and KUBECTL may name existing programs.
-chart-test: $(if $(NEW),,build)
-	@$(FIND_APISERVER) && helm=$(or $(HELM),$$($(LOCATE) helm)) && kubectl=$(or $(KUBECTL),$$($(LOCATE) kubectl)) && \
-	PYTHONPATH=tests/bench:tests/external/etcd python3 -B tests/external/deploy/chart.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) \
-	--helm "$$helm" --kubectl "$$kubectl" --kube-apiserver "$$apiserver" $(ARGS)
+# HELM may name an existing program.
+chart-test:
+	@helm=$(or $(HELM),$$($(LOCATE) helm)) && \
+	PYTHONPATH=tests/bench:tests/external/etcd python3 -B tests/external/deploy/chart.py --helm "$$helm" $(ARGS)
+
+KUBERNETES_TOOLS ?= $(BUILD)/kubernetes
+kubernetes-test: $(if $(NEW),,build)
+	@tests/external/kubernetes/install.sh $(KUBERNETES_TOOLS)
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
+	PYTHONPATH=tests/bench tests/external/kubernetes/isolate.sh $(KUBERNETES_TOOLS) $(or $(NEW),$(BIN)) \
+	python3 -B tests/external/kubernetes/scenarios.py --bin $(or $(NEW),$(BIN)) --old "$$old" --released $(RELEASED) $(ARGS)
 
 browser-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
@@ -329,6 +339,14 @@ fulldisk: cargo
 
 sharding-test: $(if $(NEW),,build)
 	@PYTHONPATH=tests/bench python3 -B tests/external/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
+# DOCKER_COMPOSE may name an existing program.
+compose-test: $(if $(NEW),,build)
+	@compose=$(or $(DOCKER_COMPOSE),$$($(LOCATE) docker-compose)) && \
+	python3 -B tests/external/deploy/compose.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --docker-compose "$$compose"
+
+recipes-test: $(if $(NEW),,build)
+	@PYTHONPATH=tests/bench python3 -B tests/external/deploy/recipes.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml

@@ -1,0 +1,129 @@
+"""Lost volumes and Secrets, and restores."""
+
+import os
+import time
+
+import redis
+from release import GENERATE, Release, readme_block, restarts
+
+MIB = 2**20
+
+
+def wait_for_archive(release: Release, key: str, claim: str = "apexkv-archiver", path: str = "") -> None:
+    archive = release.volume(claim) / path
+    release.wait(f"{key} in {claim}", lambda: f'"key":"{key}"' in release.sh(f"apexkv export {archive} {key}"))
+
+
+def lost_volumes(release: Release) -> None:
+    values = f"{GENERATE},archiver.enabled=true,users.shop.admin=true,podLabels.phase=test,podLabels.generation=first"
+    release.install(values, "--wait")
+    release.fill()
+    wait_for_archive(release, "key:199")
+    release.uninstall()
+    release.sh("kubectl get secret apexkv -o yaml >secret.yaml && kubectl delete secret apexkv")
+    release.expect_refusal("data without its Secret", lambda: release.install(values), "the Secret apexkv does not")
+    release.sh("kubectl create -f secret.yaml")
+    release.install(values, "--wait --wait-for-jobs")
+    release.expect_intact("a reinstall keeps the data and the logins", "shop")
+
+    recipe = readme_block("may have data")
+    before = release.uids()
+    release.expect_refusal("the recipe for lost volumes, while they have data,", lambda: release.sh(recipe), "may have data")
+    release.expect("it has deleted nothing", release.uids(), before)
+
+    release.lose_volumes(0, 1, 2)
+    release.expect_waiting_nodes("nodes that have all lost their volumes wait")
+    wrong_source = recipe.replace("existingClaim=apexkv-archiver", "existingClaim=missing")
+    release.expect_refusal("a restore from a wrong claim", lambda: release.sh(wrong_source), "has no claim missing")
+    release.sh("helm rollback apexkv --no-hooks")
+    release.expect_waiting_nodes("a rollback after a failed restore founds no cluster")
+    release.sh(recipe)
+    release.wait_for_voters()
+    release.expect_intact("the README's recipe restores them", "shop")
+
+    release.sh("kubectl scale deploy/apexkv-archiver --replicas 0")
+    release.wait("the archiver to end", lambda: not release.names("pods -l app.kubernetes.io/component=archiver"))
+    release.connect().set("later", 1)
+    release.lose_volumes(0)
+    release.upgrade("archiver.enabled=false")
+    release.wait_for_voters()
+    release.expect("left in the values, it does not restore a lost volume", release.client("--timeout 1m get later"), "1")
+
+
+def point_in_time(release: Release) -> None:
+    """Restores from the copy that the README's sidecar makes. A volume stands in for the remote store."""
+    release.create_claim("remote")
+    release.create_claim("empty")
+    remote = "RCLONE_CONFIG_REMOTE_TYPE=alias\nRCLONE_CONFIG_REMOTE_REMOTE=/remote\n"
+    release.sh("kubectl create secret generic rclone --from-env-file=/dev/stdin", remote)
+    (release.folder / "sidecar.yaml").write_text(readme_block("rclone copy"))
+    volume = 'archiver.extraVolumes=[{"name": "remote", "persistentVolumeClaim": {"claimName": "remote"}}]'
+    mount = 'archiver.extraContainers[0].volumeMounts[1]={"name": "remote", "mountPath": "/remote"}'
+    release.install(f"{GENERATE},replicas=1", f"--wait --values sidecar.yaml --set-json '{volume},{mount}'")
+    release.fill()
+    wait_for_archive(release, "key:199")
+    moment = int(time.time()) + 2
+    release.wait("the moment to pass", lambda: time.time() > moment + 1)
+    client = release.connect()
+    client.flushall()
+    client.set("after", 1)
+    wait_for_archive(release, "after", "remote", "apexkv")
+
+    copy = Release(release.namespace, "apexkv-copy")
+    source = f"{GENERATE},restore.existingClaim"
+    copy.expect_refusal("a missing claim", lambda: copy.install(f"{source}=missing"), "has no claim missing")
+    copy.expect_refusal("an empty claim", lambda: copy.install(f"{source}=empty"), "the restore has failed")
+    archive = f"{source}=remote,restore.path=apexkv"
+    copy.expect_refusal("a time after the archive's end", lambda: copy.install(f"{archive},restore.until=@{moment + 3600}"), "has no state")
+    copy.expect("no node has started", copy.pods(), [])
+    copy.install(f"{archive},restore.until={time.strftime('%F %T UTC', time.gmtime(moment))}", "--wait")
+    copy.expect_intact("a second release has the keys from before the flush")
+    copy.expect("only the first has the later key", [copy.connect().get("after"), client.get("after")], [None, "1"])
+
+
+def fill_memory(release: Release) -> int:
+    """Writes more values than a node has memory, and then keys until the cluster refuses them. Returns the number of keys."""
+    client = release.connect()
+    for number in range(300):
+        client.set(f"large:{number}", os.urandom(MIB))
+    try:
+        for batch in range(1000):
+            client.mset({f"{batch}:{number}:".ljust(1000, "k"): 1 for number in range(500)})
+    except redis.ResponseError as error:
+        release.expect(f"a full cluster refuses writes ({error})", "memory" in str(error))
+    client.delete("large:0")
+    return int(client.dbsize())
+
+
+def small_pods(release: Release) -> None:
+    """A full cluster in pods of 256 MiB replaces a volume, and is restored in spite of interruptions."""
+    release.install(f"{GENERATE},archiver.enabled=true", "--wait --wait-for-jobs")
+    release.wait_for_voters()
+    release.fill()
+    keys = fill_memory(release)
+    release.expect("no node was killed", sum(map(restarts, release.pods())), 0)
+    release.lose_volumes(1)
+    release.wait_for_voters()
+    release.expect("a lost volume is filled again, and no node is killed", sum(map(restarts, release.pods())), 0)
+    release.uninstall()
+
+    copy = Release(release.namespace, "apexkv-copy")
+    values = f"{GENERATE},restore.existingClaim=apexkv-archiver"
+    # So little processor time leaves time to interrupt the restore.
+    slow = f"{values},resources.limits.cpu=100m"
+    copy.expect_refusal("a restore that outlasts Helm", lambda: copy.install(slow, "--timeout=20s"), "pre-install")
+    restorer = copy.get("pod apexkv-copy-restore")["metadata"]["uid"]
+    copy.sh("kubectl delete job apexkv-copy-setup --cascade=foreground")
+    helm = copy.start(copy.install_command(slow))
+    copy.wait_for_log("job/apexkv-copy-setup", "Waiting for")
+    copy.expect("the repeated command waits for the same pod", copy.get("pod apexkv-copy-restore")["metadata"]["uid"], restorer)
+    partial = copy.volume("data-apexkv-copy-0") / "restoring"
+    copy.wait("a part of the data", lambda: sum(file.stat().st_size for file in partial.rglob("*")) > MIB)
+    copy.sh("kubectl delete pod apexkv-copy-restore")
+    copy.expect_refusal("an interrupted restore", lambda: copy.finish(helm), "repeat the command")
+    copy.expect_refusal("a start on the partial data", copy.install, "has not ended")
+    copy.install(values, "--wait")
+    copy.wait_for_voters()
+    copy.expect_intact("the repeated restore has the values")
+    copy.expect(f"it has all {keys} keys", copy.connect().dbsize(), keys)
+    copy.expect("no restored node was killed", sum(map(restarts, copy.pods())), 0)
