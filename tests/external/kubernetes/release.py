@@ -18,7 +18,7 @@ from processes import Failure, Timeout
 DEPLOY = Path(__file__).resolve().parents[3] / "src/deploy"
 CHART = DEPLOY / "helm/apexkv"
 # All pods share one machine.
-SMALL = "antiAffinityTopologyKey=,resources.requests.cpu=10m,resources.requests.memory=256Mi,resources.limits.memory=256Mi"
+SMALL = "antiAffinityTopologyKey=,resources.requests.cpu=50m,resources.requests.memory=256Mi,resources.limits.memory=256Mi"
 SMALL += ",archiver.resources.limits.memory=256Mi"
 GENERATE = "generateSecrets=true"
 KEYS = {f"key:{number}": str(number) for number in range(200)}

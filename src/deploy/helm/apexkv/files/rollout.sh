@@ -3,15 +3,19 @@
 # Several may run at once: the disruption budget grants one eviction at a time.
 : "${REPLICAS:?}" "${SCHEME:?}"
 
-# The disruption budget counts a dead machine's pod as ready for most of a minute, so ask a node that stays up.
+# The disruption budget counts a dead machine's pod as ready for most of a minute, so ask the nodes that stay up.
+# Each sees only the links that lead to it, and a stale DNS answer can keep one node from reaching a new pod.
 # Like the kubelet's probes, the request has no secret and does not verify the certificate.
 # A pod that is not ready may need this very update.
 # can_spare ORDINAL JSON
 can_spare() {
     condition=$(printf '%s\n' "$2" | grep -A 2 '"type": "Ready"' || true)
-    if [ "$REPLICAS" = 1 ] || [ "$(nested_field "$condition" status)" != True ]; then return 0; fi
-    curl --silent --show-error --fail-with-body --max-time 10 --insecure \
-        "$SCHEME://$NAME-$((($1 + 1) % REPLICAS)).$NAME-nodes.$NAMESPACE.svc:10001/readyz?failure-tolerance=1" 2>&1
+    if [ "$(nested_field "$condition" status)" != True ]; then return 0; fi
+    for other in $(seq 0 $((REPLICAS - 1))); do
+        if [ "$other" = "$1" ]; then continue; fi
+        curl --silent --show-error --fail-with-body --max-time 10 --insecure \
+            "$SCHEME://$NAME-$other.$NAME-nodes.$NAMESPACE.svc:10001/readyz?failure-tolerance=1" 2>&1 || return
+    done
 }
 
 # evict ORDINAL JSON. The uid protects a pod that has replaced this one meanwhile.
