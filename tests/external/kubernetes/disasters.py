@@ -3,8 +3,8 @@
 import os
 import time
 
-import redis
-from release import GENERATE, Release, readme_block, restarts
+import redis  # type: ignore[import-not-found, unused-ignore]
+from release import GENERATE, WAIT, Release, readme_block, restarts
 
 MIB = 2**20
 
@@ -16,14 +16,14 @@ def wait_for_archive(release: Release, key: str, claim: str = "apexkv-archiver",
 
 def lost_volumes(release: Release) -> None:
     values = f"{GENERATE},archiver.enabled=true,users.shop.admin=true,podLabels.phase=test,podLabels.generation=first"
-    release.install(values, "--wait")
+    release.install(values, WAIT)
     release.fill()
     wait_for_archive(release, "key:199")
     release.uninstall()
     release.sh("kubectl get secret apexkv -o yaml >secret.yaml && kubectl delete secret apexkv")
     release.expect_refusal("data without its Secret", lambda: release.install(values), "the Secret apexkv does not")
     release.sh("kubectl create -f secret.yaml")
-    release.install(values, "--wait --wait-for-jobs")
+    release.install(values, WAIT)
     release.expect_intact("a reinstall keeps the data and the logins", "shop")
 
     recipe = readme_block("may have data")
@@ -59,7 +59,7 @@ def point_in_time(release: Release) -> None:
     (release.folder / "sidecar.yaml").write_text(readme_block("rclone copy"))
     volume = 'archiver.extraVolumes=[{"name": "remote", "persistentVolumeClaim": {"claimName": "remote"}}]'
     mount = 'archiver.extraContainers[0].volumeMounts[1]={"name": "remote", "mountPath": "/remote"}'
-    release.install(f"{GENERATE},replicas=1", f"--wait --values sidecar.yaml --set-json '{volume},{mount}'")
+    release.install(f"{GENERATE},replicas=1", f"{WAIT} --values sidecar.yaml --set-json '{volume},{mount}'")
     release.fill()
     wait_for_archive(release, "key:199")
     moment = int(time.time()) + 2
@@ -76,7 +76,7 @@ def point_in_time(release: Release) -> None:
     archive = f"{source}=remote,restore.path=apexkv"
     copy.expect_refusal("a time after the archive's end", lambda: copy.install(f"{archive},restore.until=@{moment + 3600}"), "has no state")
     copy.expect("no node has started", copy.pods(), [])
-    copy.install(f"{archive},restore.until={time.strftime('%F %T UTC', time.gmtime(moment))}", "--wait")
+    copy.install(f"{archive},restore.until={time.strftime('%F %T UTC', time.gmtime(moment))}", WAIT)
     copy.expect_intact("a second release has the keys from before the flush")
     copy.expect("only the first has the later key", [copy.connect().get("after"), client.get("after")], [None, "1"])
 
@@ -97,7 +97,7 @@ def fill_memory(release: Release) -> int:
 
 def small_pods(release: Release) -> None:
     """A full cluster in pods of 256 MiB replaces a volume, and is restored in spite of interruptions."""
-    release.install(f"{GENERATE},archiver.enabled=true", "--wait --wait-for-jobs")
+    release.install(f"{GENERATE},archiver.enabled=true", WAIT)
     release.wait_for_voters()
     release.fill()
     keys = fill_memory(release)
@@ -122,7 +122,7 @@ def small_pods(release: Release) -> None:
     copy.sh("kubectl delete pod apexkv-copy-restore")
     copy.expect_refusal("an interrupted restore", lambda: copy.finish(helm), "repeat the command")
     copy.expect_refusal("a start on the partial data", copy.install, "has not ended")
-    copy.install(values, "--wait")
+    copy.install(values, WAIT)
     copy.wait_for_voters()
     copy.expect_intact("the repeated restore has the values")
     copy.expect(f"it has all {keys} keys", copy.connect().dbsize(), keys)

@@ -4,8 +4,8 @@ import json
 import re
 from functools import partial
 
-import redis
-from release import DEPLOY, GENERATE, Release, is_ready, readme_block
+import redis  # type: ignore[import-not-found, unused-ignore]
+from release import DEPLOY, GENERATE, WAIT, Release, is_ready, readme_block
 
 SHOP = "users.shop.grants={read-write:key:}"
 
@@ -49,7 +49,7 @@ def check_users(release: Release) -> None:
     shop = release.connect("shop")
     release.fill("shop")
     release.expect_refusal("a key without a grant", lambda: shop.set("till/a", 1), "shop")
-    release.upgrade("users.shop.grants={read-write:till/,read:$(NAME) \"é}", "--wait --wait-for-jobs")
+    release.upgrade("users.shop.grants={read-write:till/,read:$(NAME) \"é}", WAIT)
     release.expect("a new grant holds", shop.set("till/a", 1))
     release.expect("a prefix stays text", shop.get('$(NAME) "é'), None)
     release.expect_refusal("a key whose grant is gone", lambda: shop.get("key:1"), "shop")
@@ -106,7 +106,7 @@ def check_renewal(release: Release) -> None:
 
 def generated(release: Release) -> None:
     features = "etcd.enabled=true,archiver.enabled=true,monitor.enabled=true,alerts.enabled=true,settings.browse=true"
-    release.install(f"{GENERATE},{SHOP},{features}", "--wait --wait-for-jobs")
+    release.install(f"{GENERATE},{SHOP},{features}", WAIT)
     release.expect("one command gives three ready nodes", sum(map(is_ready, release.pods())), 3)
     check_users(release)
     release.expect_service_names()
@@ -119,7 +119,7 @@ def generated(release: Release) -> None:
 
 def single(release: Release) -> None:
     release.has_tls = False
-    release.install(f"{GENERATE},{SHOP},replicas=1,tls.source=none,podLabels.team=a,tolerations[0].operator=Exists", "--wait")
+    release.install(f"{GENERATE},{SHOP},replicas=1,tls.source=none,podLabels.team=a,tolerations[0].operator=Exists", WAIT)
     release.expect("the first command works at once", bool(release.client("user add till")))
     release.fill("shop")
     release.upgrade("archiver.enabled=true,podAnnotations.restart=once")

@@ -53,5 +53,7 @@ child=$!
 status=0
 wait "$child" || status=$?
 child=
-if [ "$status" != 0 ]; then echo "The logs are in $tools/logs" >&2; fi
-exit "$status"
+if [ "$status" != 0 ]; then
+    echo "The logs are in $tools/logs" >&2
+    exit "$status"
+fi

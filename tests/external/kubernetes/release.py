@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-import redis
+import redis  # type: ignore[import-not-found, unused-ignore]
 from measuring import Object
 from processes import Failure, Timeout
 
@@ -21,6 +21,8 @@ CHART = DEPLOY / "helm/apexkv"
 SMALL = "antiAffinityTopologyKey=,resources.requests.cpu=50m,resources.requests.memory=256Mi,resources.limits.memory=256Mi"
 SMALL += ",archiver.resources.limits.memory=256Mi"
 GENERATE = "generateSecrets=true"
+# Helm does not wait for a StatefulSet with the strategy OnDelete, but the rollout Job does.
+WAIT = "--wait --wait-for-jobs"
 KEYS = {f"key:{number}": str(number) for number in range(200)}
 
 T = TypeVar("T")

@@ -8,9 +8,9 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import redis
+import redis  # type: ignore[import-not-found, unused-ignore]
 from measuring import Object
-from release import CHART, GENERATE, SMALL, Release, restarts
+from release import CHART, GENERATE, SMALL, WAIT, Release, restarts
 
 BROKEN = "settings.no-such-flag=1"
 ORPHAN = "kubectl delete statefulset apexkv --cascade=orphan"
@@ -51,13 +51,15 @@ def under_load(release: Release, change: Callable[[], object]) -> list[str]:
         finally:
             stop.set()
     figures = f"{len(latencies)} writes, {len(errors)} errors, the slowest in {max(latencies):.2f} s"
+    for error in errors[:10]:
+        print(f"{release.namespace}: a client saw: {error}", flush=True)
     release.expect(f"no write is lost or repeated ({figures})", all(results))
     release.expect("all pods are replaced", release.uids() & before, set())
     return errors
 
 
 def rolling(release: Release) -> None:
-    release.install(f"{GENERATE},redis.advertiseBalancer={release.host}:6379", "--wait")
+    release.install(f"{GENERATE},redis.advertiseBalancer={release.host}:6379", WAIT)
     release.wait_for_voters()
     release.fill()
     release.expect("a rolling restart fails no request", under_load(release, lambda: release.upgrade("podAnnotations.restart=once")), [])
@@ -75,7 +77,7 @@ def released(release: Release, old_chart: Path) -> None:
     release.sh(f"helm upgrade apexkv {CHART} --reuse-values --dry-run=server")
     under_load(release, lambda: release.upgrade("image.tag=test"))
     release.expect_intact("an upgrade from the released chart keeps the data")
-    release.upgrade(f"{GENERATE},existingSecret=apexkv,users.shop.admin=true", "--wait --wait-for-jobs")
+    release.upgrade(f"{GENERATE},existingSecret=apexkv,users.shop.admin=true", WAIT)
     release.expect_intact("the release can take on declared users", "shop")
     release.expect("and the record of its founding", "apexkv-founded" in release.names("configmaps"))
     release.expect("its Secret is unchanged", release.get("secret apexkv")["data"] == secret)
@@ -113,7 +115,7 @@ def wait_for_crashes(release: Release, count: int) -> None:
 
 
 def repair(release: Release) -> None:
-    release.install(flags="--wait")
+    release.install(flags=WAIT)
     release.fill()
     before = release.uids()
     release.upgrade("resources.requests.cpu=1000", "--no-hooks")
@@ -131,7 +133,7 @@ def repair(release: Release) -> None:
     release.upgrade(BROKEN, "--no-hooks")
     release.sh("kubectl delete pod --ignore-not-found apexkv-{0..2}")
     wait_for_crashes(release, 3)
-    release.upgrade("settings.no-such-flag=false", "--wait --wait-for-jobs")
+    release.upgrade("settings.no-such-flag=false", WAIT)
     release.expect_intact("corrected values repair three crashing pods, with the waits of Flux")
 
 
@@ -169,7 +171,7 @@ def gitops(release: Release) -> None:
 
 
 def resize(release: Release) -> None:
-    release.install(flags="--wait")
+    release.install(flags=WAIT)
     release.fill()
     release.sh(ORPHAN)
     release.upgrade("replicas=5")

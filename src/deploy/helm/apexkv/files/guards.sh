@@ -1,6 +1,6 @@
 #!/bin/sh
 # Refuses values that would start a second cluster, or split the one that exists.
-: "${REPLICAS:?}" "${RELEASE:?}"
+: "${NAME:?}" "${REPLICAS:?}" "${RELEASE:?}"
 
 nodes=$(get "statefulsets/$NAME")
 if [ -n "$nodes" ]; then
