@@ -48,11 +48,11 @@ def check_users(release: Release) -> None:
     before = release.uids()
     shop = release.connect("shop")
     release.fill("shop")
-    release.expect_refusal("a key without a grant", lambda: shop.set("till/a", 1), "shop")
+    release.expect_refusal("a key without a grant", lambda: shop.set("till/a", 1), "no permissions")
     release.upgrade("users.shop.grants={read-write:till/,read:$(NAME) \"é}", WAIT)
     release.expect("a new grant holds", shop.set("till/a", 1))
     release.expect("a prefix stays text", shop.get('$(NAME) "é'), None)
-    release.expect_refusal("a key whose grant is gone", lambda: shop.get("key:1"), "shop")
+    release.expect_refusal("a key whose grant is gone", lambda: shop.get("key:1"), "no permissions")
 
     old_password = release.secret("apexkv-shop", "password")
     release.sh(readme_block("kubectl delete secret apexkv-shop"))
