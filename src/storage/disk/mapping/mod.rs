@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | this one | the maps, which [`super::real`] creates |
+//! | `read_ahead` | decides which pages a read requests before it faults on them |
 //! | `sigbus` | the handler that reports an unreadable page and restarts the process |
 //! | `restart` | re-executes the binary |
 //! | `fiemap` | asks the file system whether a file shares blocks with another |
@@ -16,6 +17,7 @@
 #![allow(unsafe_code)]
 
 mod fiemap;
+mod read_ahead;
 mod restart;
 mod sigbus;
 mod write_back;
@@ -26,10 +28,18 @@ pub(in crate::storage) use sigbus::NOTE;
 pub use sigbus::install_sigbus_handler;
 pub(super) use write_back::write_back;
 
+use crate::runtime::memory;
 use crate::storage::disk::Mapping;
-use memmap2::{MmapOptions, MmapRaw};
+use memmap2::{Advice, MmapOptions, MmapRaw};
+use read_ahead::{MappedPages, ReadAhead, RecentMisses};
 use sigbus::{MappingEntry, register};
-use std::{fmt, fs::File, io, path::Path, sync::Arc};
+use std::{cell::RefCell, fmt, fs::File, io, ops::Range, path::Path, sync::Arc};
+
+static RECENT_MISSES: RecentMisses = RecentMisses::new(memory::size);
+
+thread_local! {
+    static READ_AHEAD: RefCell<ReadAhead> = const { RefCell::new(ReadAhead::new()) };
+}
 
 /// A read-only map of a real file, at the file's length when it was mapped.
 struct FileMapping {
@@ -46,6 +56,28 @@ pub(in crate::storage) fn map(file: &File, path: &Path) -> io::Result<Arc<dyn Ma
     Ok(Arc::new(FileMapping { map, length, entry }))
 }
 
+impl MappedPages for FileMapping {
+    fn addresses(&self) -> Range<usize> {
+        let start = self.map.as_ptr() as usize;
+        start..start + self.length
+    }
+
+    fn request(&self, range: Range<usize>) {
+        // After an error, the page faults read the range.
+        let _ = self.map.advise_range(Advice::WillNeed, range.start, range.len());
+    }
+
+    /// If the kernel does not count, no miss is seen, and all read-ahead is left to the kernel.
+    fn blocks_read(&self) -> u64 {
+        // SAFETY: all zeros are a valid `rusage`, and the call writes only to `usage`.
+        unsafe {
+            let mut usage: libc::rusage = std::mem::zeroed();
+            libc::getrusage(libc::RUSAGE_THREAD, &raw mut usage);
+            usage.ru_inblock as u64
+        }
+    }
+}
+
 impl Mapping for FileMapping {
     fn with(&self, offset: u64, length: usize, visit: &mut dyn FnMut(&[u8])) {
         let end = usize::try_from(offset).ok().and_then(|offset| offset.checked_add(length));
@@ -54,9 +86,11 @@ impl Mapping for FileMapping {
             "{length} bytes at offset {offset} exceed a mapping of {} bytes",
             self.length
         );
+        let start = offset as usize;
         // SAFETY: the range lies inside the map, which lives as long as `self`. By the contract above these bytes never
         // change again. The slice covers the range only: the end of the map may still be written.
-        let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(offset as usize), length) };
+        let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(start), length) };
+        READ_AHEAD.with_borrow_mut(|thread| thread.before_read(self, start..start + length, &RECENT_MISSES));
         visit(bytes);
     }
 

@@ -33,6 +33,43 @@ fn hands_out_exactly_the_range_asked_for() {
     assert!(read(&map, 10_000, 0).is_empty());
 }
 
+/// The kernel ignores the use of pages under `MADV_RANDOM` and `MADV_SEQUENTIAL`.
+#[test]
+fn a_map_has_no_advice_that_would_let_a_merge_evict_hot_values() {
+    let (_directory, path, file) = scratch(10_000);
+    let map = map(&file, &path).expect("a file can be mapped");
+    let mut heading = String::new();
+    map.with(0, 1, &mut |bytes| heading = format!("{:08x}-", bytes.as_ptr() as usize));
+    let maps = std::fs::read_to_string("/proc/self/smaps").expect("the maps are listed");
+    let flags = maps.lines().skip_while(|line| !line.starts_with(&heading)).find(|line| line.starts_with("VmFlags:"));
+    assert!(flags.is_some_and(|flags| !flags.contains(" rr") && !flags.contains(" sr")), "{flags:?}");
+}
+
+/// Some file systems read nothing, and some read large blocks. So the measure is `pread`.
+#[test]
+fn scattered_cold_reads_take_no_more_from_the_disk_than_pread() {
+    use std::os::unix::fs::FileExt;
+    const LENGTH: usize = 16 << 20;
+    let (_directory, _, file) = scratch(LENGTH);
+    file.sync_all().expect("the file can be synced");
+    let map = MmapOptions::new().map_raw_read_only(&file).expect("a file can be mapped");
+    let map = FileMapping { map, length: LENGTH, entry: None };
+    let median_blocks = |read: &dyn Fn(u64)| {
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("the advice is valid");
+        let mut blocks = Vec::new();
+        for number in (1..32).rev() {
+            let before = map.blocks_read();
+            read(number << 19);
+            blocks.push(map.blocks_read() - before);
+        }
+        blocks.sort_unstable();
+        blocks[blocks.len() / 2]
+    };
+    let base = median_blocks(&|offset| file.read_exact_at(&mut [0], offset).expect("the file is readable"));
+    let mapped = median_blocks(&|offset| map.with(offset, 1, &mut |bytes| assert_eq!(bytes, [0])));
+    assert!(mapped <= 4 * base, "{mapped} blocks for a read, and {base} with pread");
+}
+
 #[test]
 fn an_empty_file_can_be_mapped() {
     let (_directory, path, file) = scratch(0);
