@@ -14,6 +14,7 @@ use crate::runtime::deadline::Deadline;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
+use crate::service::scripts::long_work::ExecutorKind;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -141,7 +142,9 @@ pub(super) fn run(
     let commands = Commands { client: Arc::as_ptr(&pipeline.replies) as u64, jobs, deadline };
     pipeline.piggybacked = piggybacked;
     pipeline.push(slots);
-    if let Err(unsent) = attached.executor.send(Message::Commands(commands))
+    let sent = attached.executor.send(Message::Commands(commands));
+    attached.raft.gate.count_command(ExecutorKind::Commands as usize);
+    if let Err(unsent) = sent
         && let Message::Commands(Commands { jobs, .. }) = unsent.0
     {
         // The process is stopping.

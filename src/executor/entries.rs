@@ -26,6 +26,8 @@ pub(crate) struct BatchEntries {
     /// One write for each record.
     pub(crate) requests: Vec<Request>,
     pub(crate) records: Vec<u8>,
+    /// The client of each command in the entries.
+    pub(crate) writers: Vec<u64>,
     /// The groups that wrote nothing, and wait for ReadIndex.
     pub(crate) confirmations: Vec<Slot>,
     /// See [`ClientBatch::timed`].
@@ -58,7 +60,7 @@ pub(super) struct Footprint<'a> {
     pub(super) cells: Vec<&'a Cell>,
     /// The changes to its large collections, by id.
     pub(super) deltas: Vec<(u64, &'a Delta)>,
-    /// If the group is a solo job that writes: its entry. The cells then only hold the keys.
+    /// If the group is a solo job that writes: its entry. The cells then only hold the keys that it changes.
     pub(super) solo: Option<&'a SoloEntry>,
     /// A [`LISTED`] key for each prefix that it has listed.
     listed: Vec<Vec<u8>>,

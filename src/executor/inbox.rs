@@ -11,6 +11,7 @@ use crate::replica::outcome::{self, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::deadline::Deadline;
+use crate::runtime::gate::Gate;
 use crate::runtime::mailbox::Sender;
 use crate::service::budgets::excess::UNSENT_BYTES_MAX;
 use crate::service::cluster::clock::machine_time;
@@ -295,6 +296,7 @@ pub(crate) struct RaftInbox {
     pub(crate) reads: Sender<Event<ReplyTo>>,
     pub(crate) read_index: Arc<ReadIndexQueue<ReplyTo>>,
     pub(crate) direct: Option<TryConfirm>,
+    pub(crate) gate: Arc<Gate>,
 }
 
 impl RaftInbox {
@@ -305,6 +307,7 @@ impl RaftInbox {
             let slots = batch.requests.iter().map(Request::slot).chain(batch.barrier);
             batch.client.complete(slots.map(|slot| (slot, Outcome::NotLeader { leader: None })));
         }
+        self.gate.count_request();
     }
 
     /// Requests a ReadIndex confirmation. Under a read lease, the read is answered before this returns.

@@ -57,9 +57,11 @@ struct CommandGroup<J: Job> {
     /// In the order in which they take effect.
     commands: Vec<RanCommand<J>>,
     keys: Arc<[Key]>,
+    /// The keys that a solo entry only checks. The group does not make them busy, but reserves them after conflicts.
+    compared: Vec<Key>,
     /// The ranges that the group's entry depends on.
     ranges: Option<ReadRanges>,
-    /// Whether the group has a log entry. If so, the group's keys are busy.
+    /// Whether the group has a log entry. If so, the group's `keys` are busy.
     has_entry: bool,
     /// Whether the group's command is the only command of the batch.
     is_alone: bool,
@@ -458,6 +460,7 @@ impl<J: Job> Scheduler<J> {
                 }
                 if fits {
                     entries.requests.push(Request::Write { slot });
+                    entries.writers.extend(commands.iter().map(|command| command.client));
                     if footprint.is_open {
                         entries.permissions = Permissions::Open;
                     }
@@ -489,16 +492,16 @@ impl<J: Job> Scheduler<J> {
                 commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
+            let compared = footprint.solo.map(|solo| solo.compared.clone()).unwrap_or_default();
             let ranges = ranges_to_reserve(&footprint, &cells.listed, node);
             let repetition = match long_run_time {
                 _ if has_torn_reads => Repetition::Torn,
                 Some(_) => Repetition::after_long_run(&commands, &footprint, node),
                 None => Repetition::Cheap,
             };
-            self.open.insert(
-                slot,
-                CommandGroup { commands, keys, ranges, has_entry, is_alone, repetition, term: start.term, bytes },
-            );
+            let term = start.term;
+            let group = CommandGroup { commands, keys, compared, ranges, has_entry, is_alone, repetition, term, bytes };
+            self.open.insert(slot, group);
         }
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
@@ -573,6 +576,7 @@ impl<J: Job> Scheduler<J> {
             impatient.push(CommandGroup {
                 commands: group.commands.extract_if(.., |command| !command.is_patient).collect(),
                 keys: std::mem::take(&mut group.keys),
+                compared: std::mem::take(&mut group.compared),
                 ranges: group.ranges.take(),
                 bytes: std::mem::take(&mut group.bytes),
                 ..*group
@@ -664,6 +668,9 @@ impl<J: Job> Scheduler<J> {
                 self.reservations.release(client);
                 continue;
             };
+            if !group.compared.is_empty() {
+                row.keys = keys.iter().chain(&group.compared).cloned().collect();
+            }
             // Of a chain of puts, only the last has the key in its group.
             if let Some(key) = next.job.likely_key().filter(|_| next.job.may_follow()) {
                 row.keys = [key.into()].into();

@@ -7,12 +7,12 @@ use crate::executor::job::Finished;
 use crate::executor::source::{BatchClock, BatchStart};
 use crate::executor::turn::{ExecutorCore, ExecutorHost};
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::runtime::gather::{Gatherer, Turn};
+use crate::runtime::gate::Gate;
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
 use crate::service::replies::chunks::Streamer;
 use crate::service::replies::reply_queue::Outlet;
 use crate::service::replies::values::Values;
-use crate::service::scripts::long_work::LONG_WORK;
+use crate::service::scripts::long_work::{ExecutorKind, LONG_WORK};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,25 +27,51 @@ pub(crate) struct ExecutorThread {
     pub(crate) streamer: Streamer,
     /// The current batch is long once this budget is used up.
     pub(crate) long_after: Option<CpuBudget>,
+    pub(crate) passage: GatePassage,
+}
+
+/// The executor's position at the gate of the next group commit.
+#[derive(Default)]
+pub(crate) struct GatePassage {
+    is_open: bool,
+    /// Whether the closed gate has prevented a batch. Its keys would be busy when the other clients' commands arrive.
+    is_held: bool,
+    /// Whether the last batch had entries. Commands that only read need no commit, and so do not wait for one.
+    is_writing: bool,
+}
+
+impl GatePassage {
+    fn time_to_opening(&self, gate: &Gate) -> Duration {
+        if self.is_writing { gate.time_to_opening(Instant::now()) } else { Duration::ZERO }
+    }
 }
 
 impl ExecutorThread {
     /// Runs until [`Message::Stop`].
-    pub(crate) fn run(mut self, mut core: ExecutorCore, inbox: &Receiver<Message>) {
+    pub(crate) fn run(mut self, kind: ExecutorKind, mut core: ExecutorCore, inbox: &Receiver<Message>) {
         let mut wait = IDLE;
         let mut owes_messages = false;
-        let mut gatherer = Gatherer::default();
-        let mut gather = None;
+        let gate = Arc::clone(&self.raft.gate);
+        let executor = kind as usize;
+        gate.add_executor(executor, inbox.waker());
         loop {
-            let messages = match inbox.recv_batch(wait, gather) {
-                Ok(messages) => Some(messages),
-                Err(RecvTimeoutError::Timeout) => None,
+            let has_work = std::mem::take(&mut self.passage.is_held) || inbox.second_len() > 0;
+            if has_work {
+                gate.note_work(executor);
+                wait = wait.min(self.passage.time_to_opening(&gate));
+            }
+            let first = match inbox.wait(wait, !has_work) {
                 Err(RecvTimeoutError::Disconnected) => return,
+                received => received.ok(),
             };
-            let mut taken = 0;
-            let count = |message: &Message| taken += usize::from(matches!(message, Message::Commands(_)));
-            let Some(end) = core.turn(messages.into_iter().flatten().inspect(count), &mut self) else { return };
+            let is_awaited = gate.awaits(executor);
+            self.passage.is_open = self.passage.time_to_opening(&gate).is_zero();
+            let messages = first.into_iter().chain(inbox.drain(self.passage.is_open));
+            let Some(end) = core.turn(messages, &mut self) else { return };
             wait = end.wait.unwrap_or(IDLE);
+            if is_awaited && !(wait.is_zero() && core.scheduler.has_turns()) {
+                gate.end_run(executor);
+            }
             // A drain must not complete while messages are still to be published.
             if core.scheduler.owes_messages() != owes_messages {
                 owes_messages = core.scheduler.owes_messages();
@@ -55,8 +81,6 @@ impl ExecutorThread {
                     self.outlet.memory.in_flight.release(1);
                 }
             }
-            let (submitted, answered) = core.scheduler.progress();
-            gather = gatherer.after(Turn { taken, queued: inbox.second_len(), submitted, answered }, Instant::now());
             self.answer(end.finished);
         }
     }
@@ -97,6 +121,10 @@ impl ExecutorHost for ExecutorThread {
     }
 
     fn begin_batch(&mut self) -> Option<BatchStart> {
+        if !self.passage.is_open {
+            self.passage.is_held = true;
+            return None;
+        }
         // Any reply may be large.
         if self.outlet.memory.output.is_exhausted() {
             return None;
@@ -105,7 +133,11 @@ impl ExecutorHost for ExecutorThread {
         Some(BatchStart::read(&self.raft.read_index, &self.values.store, || self.values.time.moment()))
     }
 
-    fn submit(&mut self, entries: BatchEntries) {
+    fn submit(&mut self, mut entries: BatchEntries) {
+        entries.writers.sort_unstable();
+        entries.writers.dedup();
+        self.raft.gate.count_executed(entries.writers.len());
+        self.passage.is_writing = !entries.requests.is_empty();
         let (writes, reads) = entries.into_requests(ReplyTo::Evaluator(self.answers.clone()));
         if let Some(writes) = writes {
             self.raft.submit(writes);

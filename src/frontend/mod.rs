@@ -25,7 +25,7 @@ use crate::connection::client::{Host, MemberServices};
 use crate::dispatch::node::{Attached, Backups, NodeContext};
 use crate::error::Result;
 use crate::executor::inbox::{Message, RaftInbox};
-use crate::executor::thread::ExecutorThread;
+use crate::executor::thread::{ExecutorThread, GatePassage};
 use crate::executor::turn::ExecutorCore;
 use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
@@ -257,12 +257,13 @@ impl Frontend {
                 outlet,
                 streamer,
                 long_after: None,
+                passage: GatePassage::default(),
             };
             let run = move || {
                 if matches!(kind, ExecutorKind::Commands) {
                     allocator::favour_speed();
                 }
-                thread.run(core, &inbox);
+                thread.run(kind, core, &inbox);
             };
             self.threads.push(spawn(name, run)?);
         }

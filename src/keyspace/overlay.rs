@@ -13,7 +13,7 @@ use crate::keyspace::meter::Meter;
 use crate::keyspace::past_state::ReadChecks;
 use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
-use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
+use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
 use crate::keyspace::txn::{
     AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
 };
@@ -801,19 +801,20 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
         let in_use = |key: &[u8]| (self.base.busy)(key).or_else(|| self.cells.find(key).map(|_| key.into()));
-        if let Some(key) = claimed_keys(ops).find_map(in_use) {
+        if let Some(key) = used_keys(ops).find_map(in_use) {
             return Err(Stop::KeyBusy(key));
         }
-        let entry = SoloEntry::new(ops, self.cells.level)?;
-        self.meter.hold(entry.record.len() + claimed_keys(ops).count() * KEY_OVERHEAD)?;
+        let mut entry = SoloEntry::new(ops, self.cells.level)?;
+        self.meter.hold(entry.record.len() + used_keys(ops).count() * KEY_OVERHEAD)?;
         self.anchor();
-        for key in claimed_keys(ops) {
+        for key in changed_keys(ops) {
             if self.cells.find(key).is_none() {
                 let cell = self.cells.add(key, None, false);
                 self.cells.all[cell].is_claimed = true;
                 self.touched.push((cell, CellState::default()));
             }
         }
+        entry.compared = used_keys(ops).filter(|key| self.cells.find(key).is_none()).map(Key::from).collect();
         self.cells.bytes += entry.record.len();
         let (first_cell, _) = self.touched[0];
         self.cells.solo_entries.push((first_cell, entry));

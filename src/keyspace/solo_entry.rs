@@ -2,15 +2,19 @@
 //! with no other. So each of its runs that takes effect has a revision of its own.
 
 use crate::keyspace::blind::WriteSize;
+use crate::keyspace::entry::Key;
 use crate::keyspace::txn::Stop;
 use crate::storage::files::record::{Change, Op, Operation, RecordLimits, encode_ops_if_valid};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct SoloEntry {
     /// The unsealed record.
     pub(crate) record: Vec<u8>,
+    /// The keys that the entry checks and does not change. They are not busy, so the writes that one lock guards share
+    /// a commit. A later writer of such a key follows the entry in the log.
+    pub(crate) compared: Vec<Key>,
     /// The ranges whose keys it counts.
     pub(crate) ranges: Vec<KeyRange>,
     /// The keys of the leases that must exist.
@@ -21,7 +25,7 @@ impl SoloEntry {
     /// Encodes the operations. Fails if they exceed the limits of an entry.
     pub(super) fn new(ops: &[Op<'_>], level: u32) -> Result<SoloEntry, Stop> {
         let mut size = WriteSize::default();
-        let mut entry = SoloEntry { record: Vec::new(), ranges: Vec::new(), leases: Vec::new() };
+        let mut entry = SoloEntry::default();
         for op in ops {
             let stores = matches!(op.untyped().change(), Some(Change::Stored { .. }));
             size.add(1, op.bytes(), stores.then(|| op.bytes()));
@@ -41,9 +45,14 @@ impl SoloEntry {
     }
 }
 
-/// Returns the keys that are busy while an entry with these operations is in flight. Conditions on reserved keys make
-/// none busy, so that the keys of one lease or user do not wait for each other.
-pub(super) fn claimed_keys<'a>(ops: &[Op<'a>]) -> impl Iterator<Item = &'a [u8]> {
+/// Returns the keys that are busy while an entry with these operations is in flight.
+pub(super) fn changed_keys<'a>(ops: &[Op<'a>]) -> impl Iterator<Item = &'a [u8]> {
+    ops.iter().map(Op::untyped).filter(|operation| operation.change().is_some()).map(|operation| operation.key())
+}
+
+/// Returns the keys that must be free of other writers before these operations are proposed. Conditions on reserved
+/// keys, such as leases and users, wait for no writer.
+pub(super) fn used_keys<'a>(ops: &[Op<'a>]) -> impl Iterator<Item = &'a [u8]> {
     let operations = ops.iter().map(Op::untyped);
     operations
         .filter(|operation| !is_reserved(operation.key()) || operation.change().is_some())

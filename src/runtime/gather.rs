@@ -13,9 +13,13 @@ use std::time::{Duration, Instant};
 
 /// Gathering starts when this many requests are in flight.
 const CROWD: usize = 8;
-/// How long requests wait for a commit in flight. Slower commits gain nothing from larger groups, and are better
-/// overlapped.
-const COMMIT_WAIT_MAX: Duration = Duration::from_millis(4);
+/// Requests wait for a commit in flight three times as long as recent commits took, within these bounds. Commits above
+/// the upper bound gain nothing from larger groups, and are better overlapped.
+const COMMIT_WAIT_MIN: Duration = Duration::from_millis(4);
+/// Before gathering begins, a commit waits for the sync in progress and for its own. This allows for syncs of 10 ms.
+const COMMIT_WAIT_MAX: Duration = Duration::from_millis(25);
+/// The recent commit time is the median of so many, so that one stalled sync changes nothing.
+const COMMIT_SAMPLES: usize = 5;
 /// How long requests wait for the answered clients.
 const RETURN_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The share of the answered clients that is waited for.
@@ -66,8 +70,10 @@ enum Phase {
 #[derive(Debug)]
 pub(crate) struct Gatherer {
     phase: Phase,
-    /// For each turn whose requests are not answered: the last entry of that turn, and the number of requests.
-    turns: VecDeque<(u64, usize)>,
+    /// For each turn whose requests are not answered: its last entry, the number of requests, and its time.
+    turns: VecDeque<(u64, usize, Instant)>,
+    commit_times: [Duration; COMMIT_SAMPLES],
+    commit_wait: Duration,
     in_flight: usize,
     doubt: u32,
     pause: Duration,
@@ -79,6 +85,8 @@ impl Default for Gatherer {
         Gatherer {
             phase: Phase::Open,
             turns: VecDeque::new(),
+            commit_times: [Duration::ZERO; COMMIT_SAMPLES],
+            commit_wait: COMMIT_WAIT_MIN,
             in_flight: 0,
             doubt: 0,
             pause: PAUSE_MIN,
@@ -90,7 +98,7 @@ impl Default for Gatherer {
 impl Gatherer {
     /// Records a turn, and returns what the next one waits for.
     pub(crate) fn after(&mut self, turn: Turn, now: Instant) -> Option<Gather> {
-        self.count_in_flight(turn);
+        self.count_in_flight(turn, now);
         self.phase = match self.phase {
             Phase::Committing { since, requests } if self.in_flight == 0 && turn.taken == 0 => {
                 let count = turn.queued + requests * RETURN_PERCENT / 100;
@@ -123,22 +131,43 @@ impl Gatherer {
         }
     }
 
-    fn count_in_flight(&mut self, Turn { taken, submitted, answered, .. }: Turn) {
+    fn count_in_flight(&mut self, Turn { taken, submitted, answered, .. }: Turn, now: Instant) {
         if taken > 0 {
             // Turns that add no entry share an element. A node that is cut off may refuse requests for days with an
             // entry unanswered.
-            let earlier = self.turns.pop_back_if(|(last, _)| *last == submitted).map_or(0, |(_, requests)| requests);
-            self.turns.push_back((submitted, earlier + taken));
+            let earlier =
+                self.turns.pop_back_if(|(last, ..)| *last == submitted).map_or(0, |(_, requests, _)| requests);
+            self.turns.push_back((submitted, earlier + taken, now));
             self.in_flight += taken;
         }
+        let mut newest = now;
         // Entries that a new leader has replaced are never answered.
-        while let Some((_, requests)) = self.turns.pop_front_if(|(last, _)| *last <= answered || *last > submitted) {
+        while let Some((_, requests, began)) =
+            self.turns.pop_front_if(|(last, ..)| *last <= answered || *last > submitted)
+        {
             self.in_flight -= requests;
+            newest = began;
+        }
+        if newest < now {
+            self.note_commit_time(now - newest);
         }
     }
 
+    fn note_commit_time(&mut self, time: Duration) {
+        self.commit_times.rotate_right(1);
+        self.commit_times[0] = time;
+        let mut sorted = self.commit_times;
+        sorted.sort_unstable();
+        let median = sorted[COMMIT_SAMPLES / 2];
+        self.commit_wait = if median > COMMIT_WAIT_MAX {
+            COMMIT_WAIT_MIN
+        } else {
+            (3 * median).clamp(COMMIT_WAIT_MIN, COMMIT_WAIT_MAX)
+        };
+    }
+
     fn wait_max(&self) -> Duration {
-        if matches!(self.phase, Phase::Returning { .. }) { RETURN_WAIT_MAX } else { COMMIT_WAIT_MAX }
+        if matches!(self.phase, Phase::Returning { .. }) { RETURN_WAIT_MAX } else { self.commit_wait }
     }
 
     fn begin(&mut self, now: Instant) -> Phase {

@@ -5,19 +5,17 @@
 //! and a thread that was woken first.
 //!
 //! A receiver may have two queues, called lanes. The first has priority. The receiver may leave messages in the second
-//! until there are enough for a batch; their senders do not wake it meanwhile.
+//! for a later batch; their senders do not wake it meanwhile.
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
+use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::thread::{self, Thread, ThreadId};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{RecvError, SendError, TryRecvError};
 pub use crossbeam_channel::{RecvTimeoutError, TrySendError};
 use parking_lot::Mutex;
-
-use crate::runtime::gather::Gather;
 
 /// Maximum number of consecutive first-lane messages that may overtake a message in the second lane.
 const OVERTAKING_MAX: u32 = 16;
@@ -29,17 +27,19 @@ struct Wakeup {
     sleeping: AtomicBool,
     /// The thread that parked last. Set before `sleeping`.
     receiver: Mutex<Option<Thread>>,
-    /// The receiver sleeps until the second lane has this many messages. Set before `sleeping`.
-    second_min: AtomicUsize,
+    /// Whether the receiver sleeps on when the second lane gets a message. Set before `sleeping`.
+    ignores_second: AtomicBool,
+    /// Set by a [`Waker`].
+    is_woken: AtomicBool,
 }
 
 impl Wakeup {
-    /// Called after a message was sent, and after a sender was dropped. `is_enough` gets [`Wakeup::second_min`].
-    fn notify(&self, is_enough: impl FnOnce(usize) -> bool) {
+    /// Called after a message was sent, and after a sender was dropped.
+    fn notify(&self, is_second: bool) {
         // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver
         // sees the message.
         fence(Ordering::SeqCst);
-        if !self.sleeping.load(Ordering::Acquire) || !is_enough(self.second_min.load(Ordering::Relaxed)) {
+        if !self.sleeping.load(Ordering::Acquire) || (is_second && self.ignores_second.load(Ordering::Relaxed)) {
             return;
         }
         // Of several senders, only one wakes the receiver.
@@ -61,7 +61,18 @@ struct NotifyOnDrop(Arc<Wakeup>);
 
 impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
-        self.0.notify(|_| true);
+        self.0.notify(false);
+    }
+}
+
+/// Ends the current or the next [`Receiver::wait`], without a message.
+#[derive(Debug)]
+pub(crate) struct Waker(Arc<Wakeup>);
+
+impl Waker {
+    pub(crate) fn wake(&self) {
+        self.0.is_woken.store(true, Ordering::SeqCst);
+        self.0.notify(false);
     }
 }
 
@@ -105,7 +116,7 @@ impl<T> Sender<T> {
     }
 
     fn notify(&self) {
-        self.notifier.0.notify(|second_min| !self.is_second || second_min <= 1 || self.channel.len() >= second_min);
+        self.notifier.0.notify(self.is_second);
     }
 }
 
@@ -126,39 +137,35 @@ pub struct Receiver<T> {
 impl<T> Receiver<T> {
     /// Waits for a message. Fails if the queue is empty and all senders were dropped.
     pub fn recv(&self) -> Result<T, RecvError> {
-        self.receive(None, 0).map_err(|_| RecvError)
+        self.receive(None).map_err(|_| RecvError)
     }
 
     /// Waits up to `timeout` for a message.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<T, RecvTimeoutError> {
-        self.receive(Instant::now().checked_add(timeout), 0)
+        self.receive(Instant::now().checked_add(timeout))
     }
 
-    /// Like [`Receiver::recv_timeout`], but ignores the second lane while `gather` says so. Also returns the messages
-    /// that are queued after the first one, under the same rule.
-    pub(crate) fn recv_batch(
-        &self,
-        timeout: Duration,
-        gather: Option<Gather>,
-    ) -> Result<impl Iterator<Item = T>, RecvTimeoutError> {
-        let deadline = Instant::now().checked_add(timeout);
-        let (first, second_min) = match gather {
-            None => (self.receive(deadline, 0)?, 0),
-            Some(Gather { count, until }) => {
-                let wait_until = deadline.map_or(until, |deadline| deadline.min(until));
-                match self.receive(Some(wait_until), count) {
-                    Err(RecvTimeoutError::Timeout) if Instant::now() >= until => (self.receive(Some(until), 0)?, 0),
-                    first => (first?, count),
-                }
-            }
-        };
-        // The first message may have been one of `count`.
-        let is_open = second_min == 0
-            || self.second_len() + 1 >= second_min
-            || gather.is_some_and(|gather| Instant::now() >= gather.until);
-        let rest =
-            std::iter::from_fn(move || if is_open { self.try_recv().ok() } else { self.channel.try_recv().ok() });
-        Ok(std::iter::once(first).chain(rest))
+    /// Waits up to `timeout` for a message of the first lane. A [`Waker`] ends the wait early, with `Timeout`. If
+    /// `watches_second`, so does a message of the second lane, which stays there.
+    pub(crate) fn wait(&self, timeout: Duration, watches_second: bool) -> Result<T, RecvTimeoutError> {
+        self.sleep_until(Instant::now().checked_add(timeout), !watches_second, || {
+            let is_due = self.take_wakeup() || (watches_second && self.second_len() > 0);
+            outcome_of(self.channel.try_recv()).or(is_due.then_some(Err(RecvTimeoutError::Timeout)))
+        })
+    }
+
+    pub(crate) fn waker(&self) -> Waker {
+        Waker(Arc::clone(&self.wakeup))
+    }
+
+    /// Returns whether a [`Waker`] was used since the last call.
+    pub(super) fn take_wakeup(&self) -> bool {
+        self.wakeup.is_woken.swap(false, Ordering::SeqCst)
+    }
+
+    /// Like [`Receiver::try_iter`], but takes from the second lane only if `with_second`.
+    pub(crate) fn drain(&self, with_second: bool) -> impl Iterator<Item = T> {
+        std::iter::from_fn(move || if with_second { self.try_recv().ok() } else { self.channel.try_recv().ok() })
     }
 
     /// Returns the number of messages in the second lane.
@@ -205,50 +212,42 @@ impl<T> Receiver<T> {
         self.len() == 0
     }
 
-    /// Like [`Receiver::try_recv`], but ignores a second lane with fewer than `second_min` messages, unless the first
-    /// is disconnected.
-    fn try_receive(&self, second_min: usize) -> Result<T, TryRecvError> {
-        if second_min <= 1 || self.second_len() >= second_min {
-            return self.try_recv();
-        }
-        match self.channel.try_recv() {
-            Err(TryRecvError::Disconnected) => self.try_recv(),
-            received => received,
-        }
+    fn receive(&self, deadline: Option<Instant>) -> Result<T, RecvTimeoutError> {
+        self.sleep_until(deadline, false, || outcome_of(self.try_recv()))
     }
 
-    fn receive(&self, deadline: Option<Instant>, second_min: usize) -> Result<T, RecvTimeoutError> {
+    /// Sleeps until `check` has an outcome, or the deadline passes.
+    fn sleep_until(
+        &self,
+        deadline: Option<Instant>,
+        ignores_second: bool,
+        check: impl Fn() -> Option<Result<T, RecvTimeoutError>>,
+    ) -> Result<T, RecvTimeoutError> {
         loop {
-            match self.try_receive(second_min) {
-                Ok(message) => return Ok(message),
-                Err(TryRecvError::Disconnected) => return Err(RecvTimeoutError::Disconnected),
-                Err(TryRecvError::Empty) => {}
+            if let Some(found) = check() {
+                return found;
             }
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(RecvTimeoutError::Timeout);
             }
-            if let Some(found) = self.sleep(deadline, second_min) {
-                return found.map_err(|_| RecvTimeoutError::Disconnected);
+            if let Some(found) = self.sleep(deadline, ignores_second, &check) {
+                return found;
             }
         }
     }
 
     /// Parks until a sender wakes this thread or the deadline passes. Returns immediately if a message arrived before
     /// the senders could see the `sleeping` flag.
-    fn sleep(&self, deadline: Option<Instant>, second_min: usize) -> Option<Result<T, RecvError>> {
+    fn sleep<R>(&self, deadline: Option<Instant>, ignores_second: bool, check: impl Fn() -> Option<R>) -> Option<R> {
         let own = thread::current();
         if self.sleeper.get() != Some(own.id()) {
             self.sleeper.set(Some(own.id()));
             *self.wakeup.receiver.lock() = Some(own);
         }
-        self.wakeup.second_min.store(second_min, Ordering::Relaxed);
+        self.wakeup.ignores_second.store(ignores_second, Ordering::Relaxed);
         self.wakeup.sleeping.store(true, Ordering::Release);
         fence(Ordering::SeqCst);
-        let found = match self.try_receive(second_min) {
-            Ok(message) => Some(Ok(message)),
-            Err(TryRecvError::Disconnected) => Some(Err(RecvError)),
-            Err(TryRecvError::Empty) => None,
-        };
+        let found = check();
         if found.is_none() {
             match deadline {
                 None => thread::park(),
@@ -257,6 +256,15 @@ impl<T> Receiver<T> {
         }
         self.wakeup.sleeping.store(false, Ordering::Relaxed);
         found
+    }
+}
+
+/// Returns `None` if the queue is empty.
+fn outcome_of<T>(received: Result<T, TryRecvError>) -> Option<Result<T, RecvTimeoutError>> {
+    match received {
+        Ok(message) => Some(Ok(message)),
+        Err(TryRecvError::Disconnected) => Some(Err(RecvTimeoutError::Disconnected)),
+        Err(TryRecvError::Empty) => None,
     }
 }
 

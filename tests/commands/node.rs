@@ -71,7 +71,8 @@ impl MemoryNode {
         };
         let mut frontend = Frontend::start(config).expect("the port starts");
         let (events, inbox) = unbounded();
-        let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None };
+        let raft =
+            RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None, gate: Arc::default() };
         raft.read_index.set_level(node.level);
         raft.read_index.set_serving(TERM);
         let notifier = frontend.serve_without_peers(raft, node.values.clone()).expect("the threads start");

@@ -14,6 +14,6 @@ pub(crate) fn attach(
     stays_at_2: bool,
 ) -> Result<()> {
     read_index.set_level(if stays_at_2 { 2 } else { LEVEL_MAX });
-    let raft = RaftInbox { reads: events.clone(), events, read_index, direct: None };
+    let raft = RaftInbox { reads: events.clone(), events, read_index, direct: None, gate: Arc::default() };
     port.0.start_executor(raft, values, false)
 }

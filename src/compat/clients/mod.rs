@@ -101,7 +101,7 @@ impl ClientPort {
         gate: Arc<ReadIndexQueue<ReplyTo>>,
         values: Values,
     ) -> Result<()> {
-        self.0.attach(RaftInbox { events: inbox, reads, read_index: gate, direct: None }, values)
+        self.0.attach(RaftInbox { events: inbox, reads, read_index: gate, direct: None, gate: Arc::default() }, values)
     }
 
     /// Serves backups. Until this is called, they are answered BUSY.

@@ -35,7 +35,13 @@ impl NodeContext {
         let (events, raft_inbox) = unbounded();
         let (executor, executor_inbox) = unbounded();
         let attached = self.attached.get_or_init(|| Attached {
-            raft: RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None },
+            raft: RaftInbox {
+                reads: events.clone(),
+                events,
+                read_index: Arc::default(),
+                direct: None,
+                gate: Arc::default(),
+            },
             solo_executor: executor.clone(),
             executor,
             reserved: Arc::default(),

@@ -82,7 +82,7 @@ fn few_clients_and_low_rates_are_never_delayed() {
 
 #[test]
 fn many_waiting_clients_share_fewer_commits() {
-    for (clients, commit_time) in [(32, 300), (64, 600), (64, 1_500)] {
+    for (clients, commit_time) in [(32, 300), (64, 600), (64, 1_500), (64, 5_000), (64, 11_000)] {
         let [with, without] = [true, false].map(|gathers| run(Load::Closed(clients), commit_time, gathers));
         assert!(
             3 * with.commits * without.requests < 2 * without.commits * with.requests,
@@ -93,7 +93,9 @@ fn many_waiting_clients_share_fewer_commits() {
 
 #[test]
 fn requests_that_arrive_at_their_own_pace_are_hardly_delayed() {
-    for (interval, commit_time) in [(20, 300), (50, 600), (100, 1_200), (200, 1_800)] {
+    for (interval, commit_time) in
+        [(20, 300), (50, 600), (100, 1_200), (200, 1_800), (200, 5_000), (500, 11_000), (500, 40_000)]
+    {
         let [with, without] = [true, false].map(|gathers| run(Load::Open(interval), commit_time, gathers));
         assert!(100 * with.latency < 103 * without.latency, "every {interval}: {with:?} and {without:?}");
     }
@@ -105,11 +107,11 @@ fn a_commit_that_never_ends_holds_no_request_for_long() {
     let start = Instant::now();
     let stuck = Turn { taken: 0, queued: 0, submitted: 100, answered: 0 };
     let gather = gatherer.after(Turn { taken: 100, ..stuck }, start);
-    assert_eq!(gather, Some(Gather { count: usize::MAX, until: start + COMMIT_WAIT_MAX }));
-    assert_eq!(gatherer.after(stuck, start + COMMIT_WAIT_MAX / 2), gather, "other events do not extend the wait");
-    assert_eq!(gatherer.after(stuck, start + COMMIT_WAIT_MAX), None);
+    assert_eq!(gather, Some(Gather { count: usize::MAX, until: start + COMMIT_WAIT_MIN }));
+    assert_eq!(gatherer.after(stuck, start + COMMIT_WAIT_MIN / 2), gather, "other events do not extend the wait");
+    assert_eq!(gatherer.after(stuck, start + COMMIT_WAIT_MIN), None);
     // A new leader replaces the entries.
-    assert_eq!(gatherer.after(Turn { submitted: 50, ..stuck }, start + 2 * COMMIT_WAIT_MAX), None);
+    assert_eq!(gatherer.after(Turn { submitted: 50, ..stuck }, start + 2 * COMMIT_WAIT_MIN), None);
 }
 
 #[test]
@@ -123,4 +125,18 @@ fn refused_requests_take_no_memory_while_an_entry_stays_unanswered() {
     assert_eq!(gatherer.turns.len(), 1);
     gatherer.after(Turn { answered: 100, ..cut_off }, start + Duration::from_secs(1));
     assert_eq!((gatherer.turns.len(), gatherer.in_flight), (0, 0));
+}
+
+#[test]
+fn the_wait_follows_the_usual_commit_and_not_a_stalled_one() {
+    let mut gatherer = Gatherer::default();
+    let mut now = Instant::now();
+    let mut waits = Vec::new();
+    for (entry, ms) in (1..).zip([3, 3, 3, 900, 3, 10, 10, 50, 50, 50]) {
+        gatherer.after(Turn { taken: 1, queued: 0, submitted: entry, answered: entry - 1 }, now);
+        now += Duration::from_millis(ms);
+        gatherer.after(Turn { taken: 0, queued: 0, submitted: entry, answered: entry }, now);
+        waits.push(gatherer.commit_wait.as_millis());
+    }
+    assert_eq!(waits, [4, 4, 9, 9, 9, 9, 25, 25, 25, 4]);
 }

@@ -98,33 +98,31 @@ fn a_deadline_and_a_bound_hold() {
 }
 
 #[test]
-fn gathering_leaves_the_second_lane_alone_until_it_has_enough_or_time_is_up() {
+fn the_second_lane_stays_until_it_is_asked_for() {
     let (first, second, receiver) = two_lanes();
-    let take = |count, until| receiver.recv_batch(Duration::ZERO, Some(Gather { count, until })).map(Vec::from_iter);
-    let later = Instant::now() + TIMEOUT;
-    send_all(&second, [1, 2]);
-    assert_eq!(take(4, later), Err(RecvTimeoutError::Timeout));
-    first.send(0).expect("there is a receiver");
-    assert_eq!(take(4, later), Ok(vec![0]));
     send_all(&second, [3, 4]);
-    assert_eq!(take(4, later), Ok(vec![1, 2, 3, 4]));
-    send_all(&second, [5, 6]);
-    assert_eq!(take(4, Instant::now()), Ok(vec![5, 6]));
+    assert_eq!(receiver.wait(Duration::MAX, true), Err(RecvTimeoutError::Timeout));
+    send_all(&first, [1, 2]);
+    assert_eq!(receiver.wait(Duration::MAX, false), Ok(1));
+    assert_eq!(Vec::from_iter(receiver.drain(false)), [2]);
+    assert_eq!(Vec::from_iter(receiver.drain(true)), [3, 4]);
 }
 
 #[test]
-fn the_message_that_completes_a_batch_wakes_the_receiver() {
+fn a_waker_ends_a_wait_that_ignores_the_second_lane() {
     let (_first, second, receiver) = two_lanes();
+    let waker = receiver.waker();
     let (answers, answered) = unbounded();
     let gatherer = thread::spawn(move || {
         for _ in 0..2_000 {
-            let gather = Some(Gather { count: 3, until: Instant::now() + 2 * TIMEOUT });
-            answers.send(receiver.recv_batch(2 * TIMEOUT, gather).map(Iterator::count)).expect("there is a receiver");
+            assert_eq!(receiver.wait(2 * TIMEOUT, false), Err(RecvTimeoutError::Timeout));
+            answers.send(receiver.drain(true).count()).expect("there is a receiver");
         }
     });
     for _ in 0..2_000 {
         send_all(&second, [(); 3]);
-        assert_eq!(answered.recv_timeout(TIMEOUT), Ok(Ok(3)));
+        waker.wake();
+        assert_eq!(answered.recv_timeout(TIMEOUT), Ok(3));
     }
     gatherer.join().expect("the thread ends");
 }

@@ -12,6 +12,7 @@ use crate::runtime::crash;
 use crate::runtime::promise::Promise;
 use crate::runtime::workers::BoxedTask;
 use crate::service::fault::Fault;
+use crate::service::scripts::long_work::ExecutorKind;
 use crate::storage::files::feature::Feature;
 use apexkv_client::user::Need;
 use std::sync::Arc;
@@ -69,6 +70,7 @@ impl Attempt {
                 let solo =
                     SoloJob::new(procedure, Arc::clone(&job.principal), term, job.id, Arc::clone(&job.is_abandoned));
                 submit_solo(&attached.solo_executor, solo, job.deadline());
+                attached.raft.gate.count_command(ExecutorKind::Solo as usize);
                 Attempt::Executor(term, promise)
             }
             Operation::Lease(operation) if is_user() => {

@@ -126,6 +126,87 @@ fn puts_of_different_keys_share_a_batch_even_on_one_lease_and_those_of_one_key_t
     assert_eq!((found.create_revision - start, found.version, found.lease), (1, 3, 1));
 }
 
+/// A put of `key` on the condition that the key `lock` exists.
+fn guarded_put(key: &str) -> Request {
+    let exists = Compare { result: CompareResult::Greater as i32, ..is_absent("lock", "").remove(0) };
+    txn(vec![exists], vec![put(key)], Vec::new())
+}
+
+#[test]
+fn puts_that_one_lock_guards_wait_neither_within_a_batch_nor_for_the_last_one() {
+    let mut node = Node::new();
+    let start = node.set("lock", "");
+    for keys in [["a", "b"], ["c", "d"]] {
+        for key in keys {
+            node.start(&guarded_put(key));
+        }
+        node.batch();
+    }
+    assert_eq!(node.in_flight.len(), 4);
+    node.settle();
+    let revisions = [b"a", b"b", b"c", b"d"].map(|key| node.values.store.lookup(key).map(|put| put.version - start));
+    assert_eq!(revisions, [1, 2, 3, 4].map(Some));
+}
+
+#[test]
+fn a_lock_that_is_deleted_in_the_middle_of_a_batch_stays_busy_and_stops_the_later_puts() {
+    let mut node = Node::new();
+    node.set("lock", "");
+    let requests = [guarded_put("a"), delete("lock", ""), guarded_put("b")];
+    let pending = requests.each_ref().map(|request| node.start(request));
+    node.batch();
+    assert_eq!(node.in_flight.len(), 2);
+    node.commit();
+    node.batch();
+    assert_eq!(node.in_flight.len(), 1, "the end of the first put does not free the lock's key");
+    node.settle();
+    assert_eq!([0, 2].map(|at| node.txn_response(&requests[at], &pending[at]).succeeded), [true, false]);
+    assert!(node.values.store.lookup(b"b").is_none());
+}
+
+#[test]
+fn a_lock_that_ends_between_two_guarded_entries_voids_the_second() {
+    let mut node = Node::new();
+    node.set("lock", "");
+    let requests = ["a", "b"].map(guarded_put);
+    let pending = requests.each_ref().map(|request| node.start(request));
+    node.batch();
+    node.commit();
+    node.direct(&[Operation::Delete { key: b"lock" }]);
+    assert!(matches!(node.commit(), Some(Outcome::Refused { .. })));
+    node.settle();
+    assert_eq!([0, 1].map(|at| node.txn_response(&requests[at], &pending[at]).succeeded), [true, false]);
+}
+
+#[test]
+fn of_two_transactions_that_each_compare_the_key_of_the_other_only_the_first_succeeds() {
+    let mut node = Node::new();
+    let requests = [("a", "b"), ("b", "a")]
+        .map(|(own, other)| txn([is_absent(own, ""), is_absent(other, "")].concat(), vec![put(own)], Vec::new()));
+    let pending = requests.each_ref().map(|request| node.start(request));
+    node.batch();
+    assert_eq!(node.in_flight.len(), 1, "the second waits for the writer of the key that it compares");
+    node.settle();
+    assert_eq!([0, 1].map(|at| node.txn_response(&requests[at], &pending[at]).succeeded), [true, false]);
+}
+
+#[test]
+fn direct_writes_to_a_lock_do_not_starve_a_guarded_put() {
+    let mut node = Node::new();
+    node.set("lock", "");
+    node.start(&guarded_put("a"));
+    for _ in 0..2 {
+        node.batch();
+        node.set("lock", "");
+        assert!(matches!(node.commit(), Some(Outcome::Refused { .. })));
+    }
+    let rows = node.scheduler().reservations.rows();
+    let reserved: Vec<&[u8]> = rows.iter().flat_map(|row| row.keys.iter()).map(|key| &**key).collect();
+    assert_eq!(reserved, ["a", "lock"].map(str::as_bytes));
+    node.settle();
+    assert!(node.values.store.lookup(b"a").is_some() && node.scheduler().reservations.rows().is_empty());
+}
+
 #[test]
 fn a_key_that_enters_a_range_before_the_entry_counts_for_deletes_and_compares() {
     let mut node = Node::new();
