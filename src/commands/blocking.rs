@@ -5,8 +5,10 @@
 //! log of slow requests. The options are one byte, 1 if the client is already waiting, followed by the id of a receipt
 //! if the pop must store one.
 
-use crate::commands::numbers::{parse_integer, timeout_seconds};
-use crate::commands::{find, receipts, streams};
+use crate::commands::arguments::MultiPop;
+use crate::commands::numbers::timeout_seconds;
+use crate::commands::streams::BlockingRead;
+use crate::commands::{find, lists, receipts, sorted_sets, streams};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, TAKES, WRAPS, WRITE};
 use crate::keyspace::command::{Command, KeySpec, has_arity};
@@ -38,25 +40,28 @@ pub(crate) struct Awaited {
     /// The positions of the keys among its arguments; at least one.
     pub(crate) keys: Range<usize>,
     pub(crate) value_type: ValueType,
+    /// The position of the name of the consumer group, if the command has one.
+    pub(crate) group_at: Option<usize>,
+    /// The most items that the command takes from a key.
+    pub(crate) count: u64,
 }
 
 impl Awaited {
     /// Returns `None` if the command does not wait, or has invalid arguments, which its function reports.
     pub(crate) fn of(command: &Command, args: &Args<'_>) -> Option<Awaited> {
         let last = args.len() - 1;
-        let (timeout_at, keys) = match command.name {
-            "blpop" | "brpop" | "bzpopmin" | "bzpopmax" => (last, 1..last),
-            "blmove" | "brpoplpush" => (last, 1..2),
+        let (timeout_at, keys, count) = match command.name {
+            "blpop" | "brpop" | "bzpopmin" | "bzpopmax" => (last, 1..last, 1),
+            "blmove" | "brpoplpush" => (last, 1..2, 1),
             "blmpop" | "bzmpop" => {
-                let key_count = usize::try_from(parse_integer(&args[2])?).ok()?;
-                if !(1..last - 2).contains(&key_count) {
-                    return None;
-                }
-                (1, 3..3 + key_count)
+                let ends = if command.name == "blmpop" { lists::SIDES } else { sorted_sets::ENDS };
+                let pop = MultiPop::parse(args, 2, ends).ok()?;
+                (1, pop.keys, pop.count)
             }
             _ => {
-                let read = streams::blocking_read(args).filter(|read| !read.keys.is_empty())?;
-                return Some(Awaited { timeout: read.timeout, keys: read.keys, value_type: ValueType::Stream });
+                let BlockingRead { timeout, keys, group_at, count } =
+                    streams::blocking_read(args).filter(|read| !read.keys.is_empty())?;
+                return Some(Awaited { timeout, keys, value_type: ValueType::Stream, group_at, count });
             }
         };
         let value_type = match command.name {
@@ -64,7 +69,18 @@ impl Awaited {
             _ => ValueType::List,
         };
         let timeout = timeout_seconds(&args[timeout_at]).ok()?;
-        Some(Awaited { timeout, keys, value_type })
+        Some(Awaited { timeout, keys, value_type, group_at: None, count })
+    }
+
+    /// Counts the items that commands like this one can take from the awaited key with this index.
+    pub(crate) fn count_items(&self, txn: &mut Txn<'_>, args: &Args<'_>, key_index: usize) -> Result<u64, Stop> {
+        let key = &args[self.keys.start + key_index];
+        match (self.group_at, self.value_type) {
+            (Some(at), _) => streams::count_undelivered(txn, key, &args[at]),
+            (None, ValueType::List) => lists::length(txn, key),
+            (None, ValueType::SortedSet) => sorted_sets::length(txn, key),
+            (None, _) => Ok(0),
+        }
     }
 }
 

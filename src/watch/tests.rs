@@ -14,6 +14,7 @@ use crate::watch::node::WatchLimits;
 use crate::watch::registry::Watcher;
 use crate::watch::scan::{HistoryScan, UNRESERVED_EVENTS_MAX};
 use crate::watch::stream::WatchStream;
+use crate::watch::wait_queues::QueueKind;
 use crate::watch::waiters::{Ticket, Waiter};
 use parking_lot::Mutex;
 use rand::{Rng, RngExt, SeedableRng};
@@ -467,38 +468,133 @@ fn a_large_revision_is_not_collected_while_memory_is_exhausted() {
     assert_eq!(run().events.len(), keys.len());
 }
 
+const LIST: QueueKind = QueueKind::Pop(ValueType::List);
+
+fn group(name: &str) -> QueueKind {
+    QueueKind::Group(name.as_bytes().into())
+}
+
+fn new_waiters(node: &Node, count: usize) -> Vec<Waiter> {
+    (0..count).map(|_| Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default()))).collect()
+}
+
+/// Joins the queues of the keys with these letters.
+fn join<'a>(waiter: &'a Waiter, letters: &str, kind: &QueueKind) -> Option<Ticket<'a>> {
+    waiter.enqueue(letters.bytes().map(|letter| [letter].into()), kind, 1).ok()
+}
+
+/// Returns the positions of the tickets that have become due since the last call.
+fn due(tickets: &[Option<Ticket<'_>>]) -> Vec<usize> {
+    (0..tickets.len()).filter(|at| tickets[*at].as_ref().is_some_and(Ticket::take_due)).collect()
+}
+
 #[test]
-fn a_change_makes_the_first_waiter_of_each_type_due_and_all_waiters_of_a_stream() {
-    use ValueType::{List, SortedSet, Stream};
+fn a_change_makes_the_first_waiter_of_each_type_and_group_due_and_all_readers() {
+    use QueueKind::{Pop, Read};
     let mut node = Node::new();
-    let types = [List, List, List, SortedSet, Stream, Stream];
-    let waiters = types.map(|_| Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default())));
-    let keys = || [&b"a"[..], b"b", b"a"].into_iter().map(Box::from);
-    let mut tickets: Vec<_> = waiters.iter().zip(types).map(|(waiter, of)| waiter.enqueue(keys(), of).ok()).collect();
-    let due = |tickets: &[Option<Ticket<'_>>]| -> Vec<usize> {
-        (0..tickets.len()).filter(|at| tickets[*at].as_ref().is_some_and(Ticket::take_due)).collect()
-    };
-    assert_eq!(due(&tickets), [0, 3, 4, 5], "they must look for changes from before they came");
+    let kinds = [LIST, LIST, LIST, Pop(ValueType::SortedSet), Read, Read, group("g"), group("g"), group("h")];
+    let waiters = new_waiters(&node, kinds.len());
+    let mut tickets: Vec<_> = waiters.iter().zip(&kinds).map(|(waiter, kind)| join(waiter, "aba", kind)).collect();
+    assert_eq!(due(&tickets), [0, 3, 4, 5, 6, 8], "they must look for changes from before they came");
     node.set(b"other", b"");
     assert!(due(&tickets).is_empty());
     for key in [b"a", b"b", b"a"] {
         node.set(key, b"");
-        assert_eq!(due(&tickets), [0, 3, 4, 5]);
+        assert_eq!(due(&tickets), [0, 3, 4, 5, 6, 8]);
     }
     tickets[1] = None;
     tickets[4] = None;
     assert!(due(&tickets).is_empty());
     tickets[0] = None;
-    assert_eq!(due(&tickets), [2]);
+    tickets[6] = None;
+    assert_eq!(due(&tickets), [2, 7]);
     drop(tickets);
     assert_eq!(node.watches.count(), 0);
+}
+
+/// Lets a waiter begin an attempt while its keys have so many items, and returns the waiters that become due.
+fn share(tickets: &[Option<Ticket<'_>>], at: usize, items: &[u64]) -> Vec<usize> {
+    tickets[at].as_ref().expect("the waiter has not left").share_burst(|key_index| items[key_index]);
+    due(tickets)
+}
+
+#[test]
+fn a_burst_serves_eight_waiters_in_order_and_then_wakes_one_for_each_item() {
+    let node = Node::new();
+    let waiters = new_waiters(&node, 16);
+    let mut tickets: Vec<_> = waiters.iter().map(|waiter| join(waiter, "aab", &LIST)).collect();
+    for first in 0..8 {
+        assert_eq!(due(&tickets), [first]);
+        assert!(share(&tickets, first, &[100, 100, 0]).is_empty());
+        tickets[first] = None;
+    }
+    assert_eq!(due(&tickets), [8]);
+    assert!(share(&tickets, 8, &[1, 1, 0]).is_empty());
+    assert_eq!(share(&tickets, 8, &[3, 3, 1]), [9, 10, 11]);
+
+    // Waiter 9 leaves without its item. Waiter 10 gets nothing, and keeps its position.
+    for leaving in [9, 11, 8] {
+        tickets[leaving] = None;
+    }
+    assert_eq!(due(&tickets), [10]);
+    assert_eq!(share(&tickets, 10, &[2, 2, 0]), [12]);
+    tickets[10].as_ref().expect("the waiter has not left").end_burst();
+    assert!(share(&tickets, 10, &[100, 100, 0]).is_empty());
+}
+
+#[test]
+fn the_first_waiter_of_a_group_wakes_consumers_by_their_counts() {
+    let node = Node::new();
+    let waiters = new_waiters(&node, 4);
+    let keys = || [Box::from(&b"s"[..])].into_iter();
+    let counts = [2, 3, u64::MAX, 1];
+    let tickets: Vec<_> =
+        waiters.iter().zip(counts).map(|(waiter, count)| waiter.enqueue(keys(), &group("g"), count).ok()).collect();
+    assert_eq!(due(&tickets), [0]);
+    assert!(share(&tickets, 0, &[2]).is_empty());
+    assert_eq!(share(&tickets, 0, &[5]), [1]);
+    assert_eq!(share(&tickets, 0, &[100]), [1, 2]);
+    assert!(share(&tickets, 1, &[100]).is_empty());
+}
+
+#[test]
+fn a_waiter_that_times_out_wakes_the_next_only_if_it_may_leave_an_item() {
+    let mut node = Node::new();
+    let waiters = new_waiters(&node, 4);
+    let mut tickets: Vec<_> = waiters.iter().map(|waiter| join(waiter, "ab", &LIST)).collect();
+    assert_eq!(due(&tickets), [0]);
+    tickets[0].take().expect("the waiter has joined").leave(true);
+    assert!(due(&tickets).is_empty());
+    node.set(b"b", b"");
+    tickets[1].take().expect("the waiter has joined").leave(true);
+    assert_eq!(due(&tickets), [2]);
+    tickets[2].take().expect("the waiter has joined").leave(false);
+    assert_eq!(due(&tickets), [3]);
 }
 
 #[test]
 fn a_waiter_that_exceeds_the_limit_of_watches_leaves_nothing_behind() {
     let node = Node::with_memory(WatchLimits::default(), 5 * super::node::WATCH_BYTES);
     let waiter = Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default()));
-    let refused = waiter.enqueue([b"a", b"b", b"c"].into_iter().map(|key| Box::from(&key[..])), ValueType::List).err();
+    let refused = waiter.enqueue([b"a", b"b", b"c"].into_iter().map(|key| Box::from(&key[..])), &LIST, 1).err();
     assert!(refused.is_some_and(|fault| fault.text.contains("no memory left")));
     assert_eq!((node.watches.count(), node.watches.connections()), (0, 1));
+}
+
+#[test]
+fn the_next_waiter_passes_one_that_is_stuck_in_its_attempt() {
+    let node = Node::new();
+    let waiters = new_waiters(&node, 3);
+    let tickets: Vec<_> = waiters.iter().map(|waiter| join(waiter, "a", &LIST)).collect();
+    assert_eq!(due(&tickets), [0]);
+    let began = std::time::Instant::now();
+    let due_after = |ms| {
+        for ticket in tickets.iter().flatten() {
+            ticket.pass_stuck_waiters(began + std::time::Duration::from_millis(ms));
+        }
+        due(&tickets)
+    };
+    let first = tickets[0].as_ref().expect("the waiter has joined");
+    assert_eq!(first.attempt(began, || [due_after(999), due_after(1_000)]), [vec![], vec![1]]);
+    assert!(due_after(1_000).is_empty());
 }

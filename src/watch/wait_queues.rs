@@ -1,9 +1,13 @@
 //! Clients that wait in a blocking command, like BLPOP. Those that wait for the same key form a queue, which holds one
 //! watch. They read no events: a change only makes waiters *due*, and a due waiter looks at its keys.
 //!
-//! A change makes only the first waiter of a queue due, and a first waiter that leaves makes the next one due. So the
-//! waiters are served one at a time, in order. A stream is not consumed by reading, so its changes make all waiters
-//! due.
+//! A change makes only the first waiter of a queue due. A first waiter that leaves makes the next one due, unless it
+//! knows that there is nothing to take. So the waiters are served one at a time, in order. XREAD consumes nothing, so a
+//! change makes all of its waiters due.
+//!
+//! In a *burst*, that would cost a commit for each item. So after a few waiters have been served in a row, the next one
+//! also wakes as many others as the items suffice for, and their attempts share commits. No waiter depends on such a
+//! wake-up: the first waiter of a queue stays responsible for the key, so attempts in flight need not be counted.
 
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
@@ -12,11 +16,18 @@ use ahash::RandomState;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::Instant;
 
 pub(super) struct Signal {
     pub(super) watcher: Arc<dyn Watcher>,
     pub(super) is_due: AtomicBool,
+    /// The most items that the waiter's command takes from a key.
+    pub(super) count: AtomicU64,
+    /// How many waiters in a row have passed the turn on, up to this waiter.
+    pub(super) predecessors: AtomicU64,
+    /// When the waiter's current attempt began.
+    pub(super) attempt_began: Mutex<Option<Instant>>,
 }
 
 impl Signal {
@@ -27,11 +38,22 @@ impl Signal {
     }
 }
 
-/// The waiters for one key and one type. With one queue for all types, a waiter for a list would hold up those for a
-/// sorted set.
+/// What the waiters of a queue want from their key. Each kind has its own queue: otherwise a waiter for a list would
+/// hold up the waiters for a sorted set, and one consumer group another.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum QueueKind {
+    /// They pop from a collection of this type.
+    Pop(ValueType),
+    /// They are consumers in the group with this name.
+    Group(Arc<[u8]>),
+    /// They all read the same entries of a stream.
+    Read,
+}
+
+/// The waiters for one key and one kind.
 pub(super) struct Queue {
     pub(super) range: KeyRange,
-    pub(super) value_type: ValueType,
+    pub(super) kind: QueueKind,
     pub(super) slot: SlotId,
     /// By ticket.
     pub(super) waiters: BTreeMap<u64, Arc<Signal>>,
@@ -40,13 +62,13 @@ pub(super) struct Queue {
 impl Queue {
     /// Returns the waiters that a change concerns.
     fn front(&self) -> impl Iterator<Item = &Arc<Signal>> {
-        self.waiters.values().take(if self.value_type == ValueType::Stream { usize::MAX } else { 1 })
+        self.waiters.values().take(if self.kind == QueueKind::Read { usize::MAX } else { 1 })
     }
 }
 
 #[derive(Default)]
 pub(super) struct Queues {
-    pub(super) ids: HashMap<(Box<[u8]>, ValueType), u64, RandomState>,
+    pub(super) ids: HashMap<(Box<[u8]>, QueueKind), u64, RandomState>,
     /// By the id of their watch.
     pub(super) by_id: HashMap<u64, Queue, RandomState>,
     /// The last id or ticket that was given out.

@@ -1,14 +1,21 @@
 //! A blocked client's side of the [queues](crate::watch::wait_queues): joining and leaving them.
 
 use crate::service::fault::Fault;
-use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::node::Watches;
 use crate::watch::registry::Watcher;
-use crate::watch::wait_queues::{Queue, Queues, Signal};
+use crate::watch::wait_queues::{Queue, QueueKind, Queues, Signal};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+/// So many waiters of a burst pop one at a time, which gives them their items in order. Concurrent attempts can overtake
+/// each other on their way to the executor.
+const ORDERED_POPS: u64 = 8;
+/// An attempt that takes this long no longer holds up its queues. Its client may have stopped reading a large reply.
+const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A connection that can wait. Like a connection with watches, it is also woken when users change, and while the node's
 /// state is stale.
@@ -21,24 +28,34 @@ pub(crate) struct Waiter {
 impl Waiter {
     pub(crate) fn new(watches: Arc<Watches>, watcher: Arc<dyn Watcher>) -> Waiter {
         let number = watches.connect(Arc::clone(&watcher));
-        Waiter { watches, number, signal: Arc::new(Signal { watcher, is_due: AtomicBool::new(false) }) }
+        let signal = Signal {
+            watcher,
+            is_due: AtomicBool::new(false),
+            count: AtomicU64::new(0),
+            predecessors: AtomicU64::new(0),
+            attempt_began: Mutex::new(None),
+        };
+        Waiter { watches, number, signal: Arc::new(signal) }
     }
 
     /// Joins the queues of these stored keys. Where no other waiter is responsible for earlier changes, it is due
-    /// immediately.
+    /// immediately. The waiter takes at most `count` items from a key.
     pub(crate) fn enqueue(
         &self,
         keys: impl Iterator<Item = Box<[u8]>>,
-        value_type: ValueType,
+        kind: &QueueKind,
+        count: u64,
     ) -> Result<Ticket<'_>, Fault> {
         let watches = &*self.watches;
-        let mut ticket = Ticket { waiter: self, number: 0, queues: Vec::new() };
+        self.signal.count.store(count, SeqCst);
+        self.signal.predecessors.store(0, SeqCst);
+        let mut ticket = Ticket { waiter: self, kind: kind.clone(), number: 0, queues: Vec::new(), is_idle: false };
         // Declared after the ticket, so that an error releases the lock before the ticket leaves its queues.
         let Queues { ids, by_id, last_number } = &mut *watches.wait_queues.queues.lock();
         *last_number += 1;
         ticket.number = *last_number;
-        let mut is_due = value_type == ValueType::Stream;
-        for name in keys.map(|key| (key, value_type)) {
+        let mut is_due = *kind == QueueKind::Read;
+        for (key_index, name) in keys.map(|key| (key, kind.clone())).enumerate() {
             let id = match ids.get(&name) {
                 Some(id) => *id,
                 None => {
@@ -46,7 +63,7 @@ impl Waiter {
                     let range = KeyRange::Key(name.0[..].into());
                     let slot = watches.register(&range, 0, &watches.wait_queues.mailbox, id)?;
                     watches.take_backlog(&range, slot);
-                    by_id.insert(id, Queue { range, value_type, slot, waiters: BTreeMap::new() });
+                    by_id.insert(id, Queue { range, kind: kind.clone(), slot, waiters: BTreeMap::new() });
                     ids.insert(name, id);
                     *last_number = id;
                     is_due = true;
@@ -55,7 +72,7 @@ impl Waiter {
             };
             let queue = by_id.get_mut(&id).expect("each id has a queue");
             if queue.waiters.insert(ticket.number, Arc::clone(&self.signal)).is_none() {
-                ticket.queues.push(id);
+                ticket.queues.push((key_index, id));
             }
         }
         self.signal.is_due.store(is_due, SeqCst);
@@ -72,8 +89,12 @@ impl Drop for Waiter {
 /// A waiter's position in its queues. Dropping it leaves them.
 pub(crate) struct Ticket<'a> {
     waiter: &'a Waiter,
+    kind: QueueKind,
     number: u64,
-    queues: Vec<u64>,
+    /// For each queue: the index of its key among the waiter's keys, and its id.
+    queues: Vec<(usize, u64)>,
+    /// Whether the waiter has found nothing when it was last due.
+    is_idle: bool,
 }
 
 impl Ticket<'_> {
@@ -81,23 +102,96 @@ impl Ticket<'_> {
     pub(crate) fn take_due(&self) -> bool {
         self.waiter.signal.is_due.swap(false, SeqCst)
     }
+
+    /// Precedes an attempt. In a burst, makes as many waiters due as the items suffice for. `count_items` gets the index
+    /// of one of this waiter's keys, and may return an estimate.
+    pub(crate) fn share_burst(&self, count_items: impl Fn(usize) -> u64) {
+        let is_burst = match self.kind {
+            QueueKind::Pop(_) => self.waiter.signal.predecessors.load(SeqCst) >= ORDERED_POPS,
+            // Consumers are promised no order.
+            QueueKind::Group(_) => true,
+            QueueKind::Read => false,
+        };
+        if !is_burst || !self.is_first_anywhere() {
+            return;
+        }
+        let mut chosen = BTreeMap::new();
+        for (key_index, id) in &self.queues {
+            let mut items = count_items(*key_index);
+            let queues = self.waiter.watches.wait_queues.queues.lock();
+            for (number, signal) in &queues.by_id[id].waiters {
+                if items == 0 {
+                    break;
+                }
+                // A waiter that was chosen for an earlier key pops nothing here.
+                if chosen.insert(*number, Arc::clone(signal)).is_none() {
+                    items = items.saturating_sub(signal.count.load(SeqCst));
+                }
+            }
+        }
+        chosen.remove(&self.number);
+        for signal in chosen.values() {
+            signal.make_due();
+        }
+    }
+
+    /// Runs an attempt that begins `now`.
+    pub(crate) fn attempt<T>(&self, now: Instant, run: impl FnOnce() -> T) -> T {
+        *self.waiter.signal.attempt_began.lock() = Some(now);
+        let outcome = run();
+        *self.waiter.signal.attempt_began.lock() = None;
+        outcome
+    }
+
+    /// Makes the waiter due if, in one of its queues, all waiters before it are stuck in their attempts.
+    pub(crate) fn pass_stuck_waiters(&self, now: Instant) {
+        let is_stuck =
+            |signal: &Signal| signal.attempt_began.lock().is_some_and(|began| began + ATTEMPT_TIME_MAX <= now);
+        let queues = self.waiter.watches.wait_queues.queues.lock();
+        for (_, id) in &self.queues {
+            let mut ahead = queues.by_id[id].waiters.iter().take_while(|(number, _)| **number < self.number).peekable();
+            if ahead.peek().is_some() && ahead.all(|(_, signal)| is_stuck(signal)) {
+                self.waiter.signal.is_due.store(true, SeqCst);
+            }
+        }
+    }
+
+    /// Notes that the waiter has got nothing although it was due.
+    pub(crate) fn end_burst(&self) {
+        self.waiter.signal.predecessors.store(0, SeqCst);
+    }
+
+    /// Leaves the queues. If the waiter `is_idle`, it has found nothing when it was last due, so the next waiters look
+    /// only if a key has changed since.
+    pub(crate) fn leave(mut self, is_idle: bool) {
+        self.is_idle = is_idle;
+    }
+
+    fn is_first_anywhere(&self) -> bool {
+        let queues = self.waiter.watches.wait_queues.queues.lock();
+        self.queues.iter().any(|(_, id)| queues.by_id[id].waiters.keys().next() == Some(&self.number))
+    }
 }
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
         let watches = &*self.waiter.watches;
         let Queues { ids, by_id, .. } = &mut *watches.wait_queues.queues.lock();
-        for id in &self.queues {
+        // Read under the lock, so that a later change makes the next waiter due instead.
+        let passes_turn = self.kind != QueueKind::Read && (!self.is_idle || self.take_due());
+        let predecessors = self.waiter.signal.predecessors.load(SeqCst) + 1;
+        for (_, id) in &self.queues {
             let queue = by_id.get_mut(id).expect("a queue lasts while it has waiters");
             queue.waiters.remove(&self.number);
             match queue.waiters.first_key_value() {
-                Some((next, signal)) if *next > self.number && queue.value_type != ValueType::Stream => {
-                    signal.make_due()
+                Some((next, signal)) if *next > self.number && passes_turn => {
+                    signal.predecessors.store(predecessors, SeqCst);
+                    signal.make_due();
                 }
                 Some(_) => {}
                 None => {
                     watches.unregister(&queue.range, queue.slot);
-                    ids.remove(&(queue.range.prefix().into(), queue.value_type));
+                    ids.remove(&(queue.range.prefix().into(), queue.kind.clone()));
                     by_id.remove(id);
                 }
             }

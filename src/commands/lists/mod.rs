@@ -19,11 +19,11 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::collection::Element;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
-use crate::keyspace::txn::{CommandResult, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::replies::reply::Reply;
 use std::ops::Range;
 
-const SIDES: [&str; 2] = ["LEFT", "RIGHT"];
+pub(super) const SIDES: [&str; 2] = ["LEFT", "RIGHT"];
 const ZERO_RANK: &str = "RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use \
                          negative to start from the end of the list";
 
@@ -46,13 +46,15 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("linsert", 5, KeySpec::First, WRITE, linsert),
     Command::new("lrem", 4, KeySpec::First, WRITE, lrem),
     Command::new("ltrim", 4, KeySpec::First, WRITE, ltrim),
-    Command::new("llen", 2, KeySpec::First, READ, |txn, args| {
-        Ok(Reply::Int(List::open(txn, &args[1])?.0.len(txn)? as i64))
-    }),
+    Command::new("llen", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(length(txn, &args[1])? as i64))),
     Command::new("lindex", 3, KeySpec::First, READ, lindex),
     Command::new("lrange", 4, KeySpec::First, READ, lrange),
     Command::new("lpos", -3, KeySpec::First, READ, lpos),
 ];
+
+pub(super) fn length(txn: &mut Txn<'_>, key: &[u8]) -> Result<u64, Stop> {
+    List::open(txn, key)?.0.len(txn)
+}
 
 fn items_reply(items: Vec<Element>) -> Reply<'static> {
     Reply::Array(items.into_iter().map(Element::reply).collect())

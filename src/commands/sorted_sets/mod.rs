@@ -34,7 +34,7 @@ use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
-const ENDS: [&str; 2] = ["MIN", "MAX"];
+pub(super) const ENDS: [&str; 2] = ["MIN", "MAX"];
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("zadd", -4, KeySpec::First, WRITE, |txn, args| add(txn, args, AddOptions::default())),
@@ -48,9 +48,7 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("bzpopmin", -3, KEYS_BEFORE_TIMEOUT, WRITE | BLOCKS, |txn, args| blocking_pop(txn, args, End::First)),
     Command::new("bzpopmax", -3, KEYS_BEFORE_TIMEOUT, WRITE | BLOCKS, |txn, args| blocking_pop(txn, args, End::Last)),
     Command::new("bzmpop", -5, TIMEOUT_AND_COUNTED_KEYS, WRITE | BLOCKS, bzmpop),
-    Command::new("zcard", 2, KeySpec::First, READ, |txn, args| {
-        Ok(Reply::Int(SortedSet::open(txn, &args[1])?.0.len(txn)? as i64))
-    }),
+    Command::new("zcard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(length(txn, &args[1])? as i64))),
     Command::new("zscore", 3, KeySpec::First, READ, |txn, args| {
         score_reply(&SortedSet::open(txn, &args[1])?, txn, &args[2])
     }),
@@ -89,6 +87,10 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("zinterstore", -4, STORE_KEYS, WRITE, |txn, args| combine(txn, args, Intersection, Output::Store)),
     Command::new("zdiffstore", -4, STORE_KEYS, WRITE, |txn, args| combine(txn, args, Difference, Output::Store)),
 ];
+
+pub(super) fn length(txn: &mut Txn<'_>, key: &[u8]) -> Result<u64, Stop> {
+    SortedSet::open(txn, key)?.0.len(txn)
+}
 
 fn flat_replies(member: Scored) -> [Reply<'static>; 2] {
     member.replies().into()

@@ -28,7 +28,7 @@ use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
 use crate::keyspace::command::flags::{BLOCKS, LEADER, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 
-pub(crate) use read::{blocking_read, last_id};
+pub(crate) use read::{BlockingRead, blocking_read, count_undelivered, last_id};
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("xadd", -5, KeySpec::First, WRITE, entries::xadd),

@@ -4,7 +4,7 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
 use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
-use crate::commands::streams::layout::{Label, Pending};
+use crate::commands::streams::layout::{ENTRIES, Label, Pending};
 use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -29,21 +29,34 @@ pub(crate) struct BlockingRead {
     pub(crate) timeout: Option<Duration>,
     /// The positions of the keys among the arguments. Their ids follow.
     pub(crate) keys: Range<usize>,
+    /// The position of the name of the consumer group, if the command has one.
+    pub(crate) group_at: Option<usize>,
+    /// The most entries that the command reads from a stream.
+    pub(crate) count: u64,
 }
 
 /// Returns `None` if the command has no BLOCK, or invalid options.
 pub(crate) fn blocking_read(args: &Args<'_>) -> Option<BlockingRead> {
-    let Options { block_ms, keys, .. } = Options::parse(args, false).ok()?;
+    let Options { block_ms, count, group_at, keys, .. } = Options::parse(args, false).ok()?;
     let timeout = match block_ms? {
         0 => None,
         ms => Some(Duration::from_millis(ms)),
     };
-    Some(BlockingRead { timeout, keys })
+    Some(BlockingRead { timeout, keys, group_at: (group_at > 0).then_some(group_at), count })
 }
 
 /// Returns the id that `$` stands for.
 pub(crate) fn last_id(txn: &mut Txn<'_>, key: &[u8]) -> Result<String, Stop> {
     Ok(Stream::open(txn, key)?.counters.last_id.to_string())
+}
+
+/// Counts the entries that a group has yet to deliver. A missing group has none.
+pub(crate) fn count_undelivered(txn: &mut Txn<'_>, key: &[u8], group: &[u8]) -> Result<u64, Stop> {
+    let stream = Stream::open(txn, key)?;
+    let group = Group::find(txn, &stream, group)?;
+    let Some(next) = group.and_then(|group| group.position.last_delivered.next()) else { return Ok(0) };
+    let ranks = stream.ranks(txn, ENTRIES, next..=StreamId::MAX)?;
+    Ok(ranks.end - ranks.start)
 }
 
 pub(super) fn visit_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {

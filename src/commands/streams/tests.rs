@@ -113,10 +113,14 @@ fn an_entry_delivered_by_a_clock_that_was_ahead_is_not_idle() {
 
 #[test]
 fn only_a_valid_read_with_block_waits() {
-    let waits =
-        |timeout_ms: Option<u64>, keys| Some(BlockingRead { timeout: timeout_ms.map(Duration::from_millis), keys });
-    assert_eq!(blocking_read(&args("xread count 1 block 250 streams a b $ 0")), waits(Some(250), 6..8));
-    assert_eq!(blocking_read(&args("XREADGROUP GROUP streams block BLOCK 0 NOACK STREAMS a >")), waits(None, 8..9));
+    let waits = |timeout_ms: Option<u64>, keys, group_at, count| {
+        Some(BlockingRead { timeout: timeout_ms.map(Duration::from_millis), keys, group_at, count })
+    };
+    assert_eq!(blocking_read(&args("xread count 1 block 250 streams a b $ 0")), waits(Some(250), 6..8, None, 1));
+    assert_eq!(
+        blocking_read(&args("XREADGROUP GROUP streams block BLOCK 0 NOACK STREAMS a >")),
+        waits(None, 8..9, Some(2), u64::MAX)
+    );
     for line in [
         "xread streams block 0",
         "xread block -1 streams a 0",

@@ -234,6 +234,7 @@ impl Resp {
                     revocation: &mut state.revocation,
                     unblocker,
                     removals: &state.node.removals,
+                    confirmations: &state.node.confirmations,
                 };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
             }

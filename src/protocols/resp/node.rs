@@ -1,5 +1,6 @@
 //! What the Redis connections of a node share: the list of them, and the state of the commands for tools.
 
+use crate::protocols::resp::blocking::confirmations::Confirmations;
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::Unblocker;
 use crate::service::session::ClientSession;
@@ -22,6 +23,7 @@ pub(super) struct RespNode {
     /// SLOWLOG shows the entries from this id on.
     pub(super) first_slow_id: AtomicU64,
     pub(super) removals: Arc<PendingRemovals>,
+    pub(super) confirmations: Confirmations,
 }
 
 impl RespNode {

@@ -1,5 +1,6 @@
 //! When the consumers of streams last asked for entries. As in Redis, that is not replicated: a write for each poll
-//! would wake all the other consumers. So a new leader knows only their last deliveries, until they ask again.
+//! would keep the log of an idle cluster busy. So a new leader knows only their last deliveries,
+//! until they ask again.
 
 use ahash::RandomState;
 use parking_lot::Mutex;

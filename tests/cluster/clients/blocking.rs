@@ -54,7 +54,7 @@ pub(super) fn run_all(redis: &mut Redis, commands: &str) {
     assert!(!replies.iter().any(|reply| reply.is_error("")), "{commands}: {replies:?}");
 }
 
-fn leader_and_follower(cluster: &Cluster) -> [&Node; 2] {
+pub(super) fn leader_and_follower(cluster: &Cluster) -> [&Node; 2] {
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
     [&cluster.nodes[leader], &cluster.nodes[(leader + 1) % cluster.nodes.len()]]

@@ -28,6 +28,7 @@
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, and in the largest entries |
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
+//! | `workers` | what many blocked clients cost |
 //! | `role`, `cluster_mode` | `--redis-role`; `--redis-mode cluster` |
 //! | `handshakes` | what libraries send when they connect |
 //! | `caching`, `replies` | CLIENT TRACKING; CLIENT REPLY and WAIT |
@@ -67,3 +68,4 @@ mod transactions;
 mod user_apply;
 mod users;
 mod watches;
+mod workers;

@@ -17,17 +17,22 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command};
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
+use crate::protocols::resp::blocking::confirmations::{Confirmations, POLL_TIMEOUTS, Poll, ask_leader};
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::revocation::RevocationCheck;
 use crate::service::fault::Fault;
+use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::pubsub::Subscriptions;
 use crate::service::replies::format::ReplySummary;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::Wait;
+use crate::storage::files::reserved::database_key;
+use crate::storage::files::value_type::ValueType;
+use crate::watch::wait_queues::QueueKind;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -53,6 +58,22 @@ pub(crate) struct BlockingCall {
     pub(crate) awaited: Awaited,
 }
 
+impl BlockingCall {
+    /// Returns the awaited keys as they are stored.
+    pub(super) fn stored_keys(&self) -> impl Iterator<Item = Box<[u8]>> {
+        let args = &self.call.args;
+        self.awaited.keys.clone().map(move |at| database_key(args.database, &args[at]).into())
+    }
+
+    pub(super) fn queue_kind(&self) -> QueueKind {
+        match self.awaited.group_at {
+            Some(at) => QueueKind::Group(Arc::from(&self.call.args[at])),
+            None if self.call.command.has(WRITE) => QueueKind::Pop(self.awaited.value_type),
+            None => QueueKind::Read,
+        }
+    }
+}
+
 /// What a blocking command needs of its connection's state.
 pub(crate) struct RespSession<'a> {
     pub(crate) remote: &'a mut dyn Forwarding,
@@ -65,6 +86,7 @@ pub(crate) struct RespSession<'a> {
     pub(crate) revocation: &'a mut RevocationCheck,
     pub(crate) unblocker: Arc<Unblocker>,
     pub(crate) removals: &'a PendingRemovals,
+    pub(crate) confirmations: &'a Confirmations,
 }
 
 pub(crate) struct Attempts<'a> {
@@ -73,13 +95,14 @@ pub(crate) struct Attempts<'a> {
     pub(super) call: BlockingCall,
     /// Whether nil has become a correct reply.
     pub(super) is_waiting: bool,
+    poll: Option<Poll>,
     /// The receipt of the item in the client's reply.
     receipt: Option<ReceiptId>,
 }
 
 impl<'a> Attempts<'a> {
     pub(crate) fn new(session: RespSession<'a>, client: &'a mut ConnectedClient, call: BlockingCall) -> Attempts<'a> {
-        Attempts { session, client, call, is_waiting: false, receipt: None }
+        Attempts { session, client, call, is_waiting: false, poll: None, receipt: None }
     }
 
     pub(super) fn timeout(&self) -> Duration {
@@ -142,7 +165,10 @@ impl<'a> Attempts<'a> {
         }
         let call = self.wrap(command, receipt.as_ref().map_or(&[], |id| id));
         Ok(match self.send(call, hidden)?.status {
-            Status::NotFound => Outcome::Nothing,
+            Status::NotFound => {
+                self.is_waiting = true;
+                Outcome::Nothing
+            }
             Status::Conflict => Outcome::Ready,
             Status::NotLeader if self.is_waiting => Outcome::Failed,
             Status::Unknown if receipt.is_some() => Outcome::Failed,
@@ -195,6 +221,51 @@ impl<'a> Attempts<'a> {
     pub(super) fn may_be_ready(&self) -> bool {
         let probe = self.wrap(&PROBE, &[]);
         self.read_locally(|txn| !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))).unwrap_or(false)
+    }
+
+    /// Notes whether the command may do without a probe. Must precede [`Attempts::may_be_ready`], which checks the
+    /// arguments and the permissions.
+    pub(super) fn begin_poll(&mut self) {
+        let Awaited { timeout, keys, value_type, .. } = &self.call.awaited;
+        let node = self.client.node();
+        // The probe of XREADGROUP tells the leader that the consumer lives.
+        let is_pop = *value_type != ValueType::Stream && keys.len() <= AWAITED_KEYS_MAX;
+        let is_short = timeout.is_some_and(|timeout| POLL_TIMEOUTS.contains(&timeout));
+        // After writes, a drain must be able to answer nil at any time.
+        let is_poll = is_pop && is_short && !self.client.follows_writes && node.attached.get().is_some();
+        self.poll = is_poll.then(|| Poll { arrived: Instant::now(), users_version: node.users.version() });
+    }
+
+    /// Whether a command that has found nothing in this node's state may wait without a probe.
+    pub(super) fn may_skip_probe(&mut self) -> bool {
+        let Some(poll) = self.poll else { return false };
+        match self.session.confirmations.around(poll, || ask_leader(&self.client.host)) {
+            Some(confirmation) if poll.precedes(confirmation) => self.confirm_nil(),
+            Some(_) => true,
+            None => false,
+        }
+    }
+
+    /// Tries to make nil a correct reply without a probe. Returns whether nil is correct.
+    pub(super) fn confirm_nil(&mut self) -> bool {
+        let host = &self.client.host;
+        if !self.is_waiting
+            && let Some(poll) = self.poll
+            && let Some(confirmation) = self.session.confirmations.after(poll, || ask_leader(host))
+            && let Some(attached) = host.node.attached.get()
+        {
+            let keys: Vec<Box<[u8]>> = self.call.stored_keys().collect();
+            let keys: Vec<&[u8]> = keys.iter().map(|key| &**key).collect();
+            let users_version = || host.node.users.version();
+            self.is_waiting = poll.finds_nothing(confirmation, &attached.values.store, &keys, users_version);
+        }
+        self.is_waiting
+    }
+
+    /// Counts the items of the awaited key with this index, in this node's state. Returns 0 after any error.
+    pub(super) fn count_items(&self, key_index: usize) -> u64 {
+        let BlockingCall { call, awaited } = &self.call;
+        self.read_locally(|txn| awaited.count_items(txn, &call.args, key_index)).and_then(Result::ok).unwrap_or(0)
     }
 
     /// Replaces each `$` of an XREAD by the last id of its stream, read from this node's state once that is as recent

@@ -8,6 +8,9 @@
 //! 3. When it is due, it looks at this node's state, and attempts the command again if that shows something. While that
 //!    state is stale, and after a change of users, it probes.
 //!
+//! A *poll*, a pop with a short timeout, skips step 1 if this node's state shows nothing. Nil then becomes correct by a
+//! shared confirmation, at the timeout or after a second. If that fails, the poll probes after all.
+//!
 //! The timeout never interrupts an attempt.
 //!
 //! A client that disconnects while it waits pops nothing, unless 16 KiB or more of later requests hide the
@@ -17,12 +20,14 @@
 //! | file | contents |
 //! |---|---|
 //! | `attempt` | one attempt, and which of its replies reach the client |
+//! | `confirmations` | how polls share a request to the leader |
 //! | `sleep` | sleeping until the client is due, is unblocked or disconnects |
 //! | `sweeper` | the thread that redelivers items; see `src/commands/receipts.rs` |
 //! | `ages`, `removals` | which receipts are overdue; removing those of delivered items |
 
 mod ages;
 pub(super) mod attempt;
+pub(super) mod confirmations;
 pub(super) mod removals;
 pub(super) mod sleep;
 pub(super) mod sweeper;
@@ -39,7 +44,6 @@ use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::Closed;
-use crate::storage::files::reserved::database_key;
 use crate::watch::notifier::refresh;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -125,26 +129,17 @@ fn serve(
     if !attempts.resolve_last_ids()? {
         return Ok(Flow::Continue);
     }
-    let outcome = if attempts.may_be_ready() {
-        Outcome::Ready
+    attempts.begin_poll();
+    let may_be_ready = attempts.may_be_ready();
+    let outcome = if !may_be_ready && attempts.may_skip_probe() {
+        Outcome::Nothing
     } else {
-        let outcome = attempts.probe()?;
-        // A probe can last through a failover, so the item may be newer than the disconnection.
-        if outcome == Outcome::Ready && input.has_hung_up() {
-            return Ok(Flow::Close);
+        match first_attempt(attempts, input, may_be_ready)? {
+            None => return Ok(Flow::Close),
+            Some(Outcome::Answered) => return Ok(Flow::Continue),
+            Some(outcome) => outcome,
         }
-        outcome
     };
-    if outcome == Outcome::Ready
-        && let Some(ended) = delay_until(attempts, input, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP))
-    {
-        return Ok(ended);
-    }
-    let outcome = if outcome == Outcome::Ready { attempts.run()? } else { outcome };
-    if outcome == Outcome::Answered {
-        return Ok(Flow::Continue);
-    }
-    attempts.is_waiting = true;
     let sleeper = match sleeper {
         Some(sleeper) => sleeper,
         None => match Sleeper::new(attempts.client) {
@@ -156,6 +151,30 @@ fn serve(
         Some(last_reply) => Ok(attempts.reply(last_reply)),
         None => Ok(Flow::Close),
     }
+}
+
+/// Answers the command, or makes nil a correct reply. Returns `None` if the connection must close.
+fn first_attempt(
+    attempts: &mut Attempts<'_>,
+    input: &mut ReceiveBuffer,
+    may_be_ready: bool,
+) -> Result<Option<Outcome>, Closed> {
+    if !may_be_ready {
+        let outcome = attempts.probe()?;
+        if outcome != Outcome::Ready {
+            return Ok(Some(outcome));
+        }
+        // A probe can last through a failover, so the item may be newer than the disconnection.
+        if input.has_hung_up() {
+            return Ok(None);
+        }
+    }
+    if let Some(ended) = delay_until(attempts, input, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP)) {
+        return Ok((ended == Flow::Continue).then_some(Outcome::Answered));
+    }
+    let outcome = attempts.run()?;
+    attempts.is_waiting = true;
+    Ok(Some(outcome))
 }
 
 /// Waits, and returns what is left to reply, or `None` if the connection must close. `users` is the last change of a
@@ -179,15 +198,14 @@ fn wait(
     if !memory.try_grow(args.memory() + awaited.keys.len() * POSITION_BYTES) {
         return Ok(Some(Fault::overload(NO_MEMORY).into()));
     }
-    let keys = awaited.keys.clone().map(|at| database_key(args.database, &args[at]).into());
-    let ticket = match sleeper.waiter.enqueue(keys, awaited.value_type) {
+    let ticket = match sleeper.waiter.enqueue(attempts.call.stored_keys(), &attempts.call.queue_kind(), awaited.count) {
         Ok(ticket) => ticket,
         Err(fault) => return Ok(Some(fault.into())),
     };
     let blocked = Blocked::new(&host.node.shared.blocked_clients, Arc::clone(&attempts.session.unblocker), sleeper);
     let began = Instant::now();
     let mut check_at = began + PROBE_INTERVAL;
-    loop {
+    let imposed_reply = loop {
         attempts.client.listen_to_bell();
         let latest_users = host.node.users.last_change();
         // After a close, redis-py would repeat the writes of this pipeline. An early timeout does less harm.
@@ -203,11 +221,13 @@ fn wait(
         users = latest_users;
         if Instant::now() >= check_at {
             check_at = Instant::now() + PROBE_INTERVAL;
+            must_probe |= !attempts.confirm_nil();
             let now = refresh(&sleeper.watches);
             must_probe |= !sleeper.watches.is_fresh_at(now.saturating_sub(PROBE_INTERVAL.as_millis() as u64));
             if attempts.session.subscriptions.is_some() {
                 host.node.shared.channels.follow(host.leader());
             }
+            ticket.pass_stuck_waiters(Instant::now());
         }
         let is_due = ticket.take_due();
         let mut outcome = if is_due && attempts.may_be_ready() { Outcome::Ready } else { Outcome::Nothing };
@@ -221,7 +241,8 @@ fn wait(
             if input.has_hung_up() {
                 return Ok(None);
             }
-            outcome = attempts.run()?;
+            ticket.share_burst(|key_index| attempts.count_items(key_index));
+            outcome = ticket.attempt(Instant::now(), || attempts.run())?;
         }
         if outcome == Outcome::Answered {
             return Ok(Some(Reply::Silent));
@@ -229,21 +250,35 @@ fn wait(
         if outcome == Outcome::Failed && attempts.client.is_withdrawn() {
             return Ok(None);
         }
+        if is_due {
+            ticket.end_burst();
+        }
         must_probe = outcome == Outcome::Failed;
         let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };
         if !sleeper.sleep(input, &attempts.client.bell, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
             return Ok(None);
         }
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        if let Some(reply) = blocked.imposed_reply() {
-            return Ok(Some(reply));
+        let imposed_reply = blocked.imposed_reply();
+        if is_late || imposed_reply.is_some() {
+            break imposed_reply;
         }
-        if is_late {
-            // A worker that polls has no other pause.
-            if began.elapsed() >= QUIET_TIME && input.bytes().is_empty() && !input.socket().has_input() {
-                attempts.client.note_quiet_point();
-            }
-            return Ok(Some(Reply::NilArray));
+    };
+    ticket.leave(!must_probe);
+    drop(blocked);
+    if !attempts.confirm_nil() {
+        match first_attempt(attempts, input, false)? {
+            None => return Ok(None),
+            Some(Outcome::Answered) => return Ok(Some(Reply::Silent)),
+            Some(_) => {}
         }
     }
+    if imposed_reply.is_some() {
+        return Ok(imposed_reply);
+    }
+    // A worker that polls has no other pause.
+    if began.elapsed() >= QUIET_TIME && input.bytes().is_empty() && !input.socket().has_input() {
+        attempts.client.note_quiet_point();
+    }
+    Ok(Some(Reply::NilArray))
 }
