@@ -22,7 +22,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test compose-test recipes-test
+.PHONY: kubernetes-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -99,6 +99,9 @@ help-all:
 	@echo '  bench              the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
 	@echo '                     with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo '  bench-compare      ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
+	@echo '  bench-beside-redis compare with Redis 8, alone and with the same durability; downloads it from conda-forge'
+	@echo '  bench-waiters      the cost of idle consumers, a burst of jobs and empty polls, against the last release'
+	@echo '  bench-cold         reads outside the page cache, against the last release; ARGS="--only limited" needs root'
 	@echo '  bench-pairs        this build against the last release (or OLD=DIR), Redis and itself, in pairs: half a minute a row'
 	@echo '  bench-etcd         the etcd API against etcd: Put, Range, lists, and failover under kube-apiserver: four minutes'
 	@echo '  bench-coordination watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
@@ -223,6 +226,18 @@ PAIRS = --new $(or $(NEW),$(BIN)) --load $(or $(NEW),$(BIN))/load --scratch-in $
 bench-pairs: $(if $(NEW),,bench-build)
 	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && $(USE_REDIS) \
 	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
+
+bench-beside-redis: $(if $(NEW),,bench-build)
+	@redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH \
+	python3 -B tests/bench/beside_redis.py $(PAIRS) $(ARGS)
+
+bench-waiters: $(if $(NEW),,build)
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
+	python3 -B tests/bench/waiters.py --new $(or $(NEW),$(BIN)) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
+
+bench-cold: $(if $(NEW),,build)
+	@old=$(or $(OLD),$$($(BUILD_RELEASED))) && \
+	python3 -B tests/bench/cold_data.py --new $(or $(NEW),$(BIN)) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
 
 # The etcd server, and where the source of its Go client is installed.
 ETCD ?= etcd

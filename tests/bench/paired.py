@@ -75,15 +75,20 @@ class Target:
     least_ratio: float = 0
     below: float = math.inf
     at_most_base: bool = False
+    most_ratio: float = 0
 
     def __str__(self) -> str:
         if self.least_ratio:
             return f"ratio >= {self.least_ratio:g}"
+        if self.most_ratio:
+            return f"ratio <= {self.most_ratio:g}"
         if self.below < math.inf:
             return f"< {self.below:g}, <= base" if self.at_most_base else f"< {self.below:g}"
         return ""
 
     def is_met(self, ours: float, base: float, ratio: float) -> bool:
+        if self.most_ratio:
+            return ratio <= self.most_ratio
         return (not self.least_ratio or ratio >= self.least_ratio) and ours < self.below and (ours <= base or not self.at_most_base)
 
 

@@ -22,7 +22,6 @@ from stores import ApexKV, Redis, Store, call, slow_syncs
 
 LOG_BYTES = "log bytes : old"
 LOGGED_WRITES = 21
-SLOW_SYNC_MICROSECONDS = 2000
 # Long enough for several merges of ApexKV, and several rewrites of Redis.
 LONG_SECONDS = 8.0
 
@@ -32,7 +31,8 @@ class Setup:
     # "new", "twin" (another cluster of the new build), "old" or "redis".
     program: str
     nodes: int = 3
-    has_slow_syncs: bool = False
+    # Added to each sync.
+    sync_ms: int = 0
 
 
 NEW, TWIN, OLD = Setup("new"), Setup("twin"), Setup("old")
@@ -60,7 +60,7 @@ class Row:
 
     @property
     def ours(self) -> Setup:
-        return replace(NEW, has_slow_syncs=self.base.has_slow_syncs)
+        return replace(NEW, sync_ms=self.base.sync_ms)
 
 
 def all_rows() -> Iterator[Row]:
@@ -74,6 +74,11 @@ def all_rows() -> Iterator[Row]:
     for request, target in (("SET", 0.85), ("GET", 0.95), ("INCR", 0.85)):
         yield Row(f"follower {request} 64x1 : leader", "redis", request.lower(), 64, 1, NEW, target, at_follower=True)
     yield from against_redis()
+    for sync_ms in (0, 2, 10):
+        for request, connections in (("SET", 64), ("INCR", 64), ("LPUSH", 64), ("EVAL-SHA", 64), ("mixed", 64), ("mixed", 4)):
+            name = f"gate {request} {connections}x1 : old, {sync_ms} ms"
+            target = 1.3 if (request, connections, sync_ms) == ("mixed", 64, 2) else 0.97
+            yield Row(name, "redis", request.lower(), connections, 1, replace(OLD, sync_ms=sync_ms), target)
     for connections, depth in ((1, 1), (64, 1), (8, 64)):
         yield against_old("RESP", "INCR", connections, depth, 0.97)
     for request in ("SET", "GET", "INCR"):
@@ -91,7 +96,7 @@ def against_redis() -> Iterator[Row]:
     yield Row("EVALSHA 50x1 : Redis", "redis", "eval-sha", 50, 1, ONE_REDIS, 0.3)
     for request in ("SET", "GET"):
         yield Row(f"lone {request} 1x1 : Redis", "redis", request.lower(), 1, 1, ONE_REDIS)
-    for base, name, target in ((REPLICATED_REDIS, "Redis+2", 0.9), (replace(REPLICATED_REDIS, has_slow_syncs=True), "Redis+2, 2 ms", 1)):
+    for base, name, target in ((REPLICATED_REDIS, "Redis+2", 0.9), (replace(REPLICATED_REDIS, sync_ms=2), "Redis+2, 2 ms", 1)):
         for request in ("SET", "INCR", "LPUSH", "RPOP", "HSET", "ZADD"):
             yield Row(f"{request} 64x1 : {name}", "redis", request.lower(), 64, 1, base, target)
         for connections in (1, 64):
@@ -155,7 +160,7 @@ def measure(options: argparse.Namespace, row: Row, stores: Mapping[Setup, Store]
         store.settle()
         totals = {"cpu": cpu_seconds * 1e6, "leader": result["leader_cpu_seconds"] * 1e6, "switches": result["switches"]}
         costs = {figure: divide(total, result["succeeded"]) for figure, total in totals.items()}
-        return {"rate": result["succeeded"] / result["seconds"], "failed": result["failed"], **costs}
+        return {"rate": result["succeeded"] / result["seconds"], "failed": result["failed"], "p99": result["p99_seconds"] * 1e3, **costs}
 
     return in_pairs(row.name, (False, True), 1 if row.is_long else options.rounds, run)
 
@@ -171,6 +176,7 @@ def print_row(row: Row, pairs: list[tuple[Sample, Sample]]) -> None:
     new_cpu, base_cpu = (statistics.median(run["cpu"] for run in side) for side in sides)
     leader, base_leader = (statistics.median(run["leader"] for run in side) for side in sides)
     switches, base_switches = (statistics.median(run["switches"] for run in side) for side in sides)
+    p99, base_p99 = (statistics.median(run["p99"] for run in side) for side in sides)
     new_failed, base_failed = (sum(run["failed"] for run in side) for side in sides)
     rates, cpus = ([divide(ours[figure], theirs[figure]) for ours, theirs in pairs] for figure in ("rate", "cpu"))
     rate = statistics.median(rates)
@@ -181,7 +187,8 @@ def print_row(row: Row, pairs: list[tuple[Sample, Sample]]) -> None:
     print(
         f"| {row.name:<31} | {new:>8.0f} | {base:>8.0f} | {rate:>5.3f} | {low:.2f}-{high:.2f} "
         f"| {target:>5}{mark} | {new_cpu:>7.2f} | {base_cpu:>8.2f} | {cpu:>5.3f} "
-        f"| {leader:>5.1f}, {base_leader:>5.1f} | {switches:>4.1f}, {base_switches:>4.1f} | {new_failed}, {base_failed} |",
+        f"| {leader:>5.1f}, {base_leader:>5.1f} | {switches:>4.1f}, {base_switches:>4.1f} | {new_failed}, {base_failed} "
+        f"| {p99:.1f}, {base_p99:.1f} |",
         flush=True,
     )
 
@@ -211,13 +218,13 @@ def print_log_bytes(clusters: list[ApexKV]) -> None:
 
 
 def start_store(options: argparse.Namespace, scratch: Scratch, setup: Setup) -> Store:
-    environment = slow_syncs(scratch, SLOW_SYNC_MICROSECONDS) if setup.has_slow_syncs else {}
+    environment = slow_syncs(scratch, 1000 * setup.sync_ms) if setup.sync_ms else {}
     store: Store
     if setup.program == "redis":
         require_programs({"redis-server": "install it, or use --only"})
         store = Redis(scratch, setup.nodes - 1, environment)
     else:
-        server = (options.old if setup == OLD else options.new) / "apexkv"
+        server = (options.old if setup.program == "old" else options.new) / "apexkv"
         require_programs({str(server): "--old names the folder of a build"})
         store = ApexKV(scratch, options.new, setup.nodes, server=server, environment=environment)
     store.wait_ready()
@@ -262,8 +269,8 @@ def main() -> None:
     print(f"Redis+2: with two replicas. 2 ms: added to each sync of both sides. Long: one pair of {LONG_SECONDS:g}s for each start.")
     print("CPU: microseconds per request, of all servers together, and of the leaders. Switches: of threads, per request.\n")
     rates = "| new : base                      |    new/s |   base/s | ratio |  interval | target "
-    print(f"{rates}| new CPU | base CPU | ratio | leaders' CPU |   switches | failed |")
-    print("|---|" + "---:|" * 11, flush=True)
+    print(f"{rates}| new CPU | base CPU | ratio | leaders' CPU |   switches | failed | p99, ms |")
+    print("|---|" + "---:|" * 12, flush=True)
     for base in dict.fromkeys(row.base for row in rows):
         compare(options, [row for row in rows if row.base == base])
 

@@ -1,4 +1,5 @@
-// The loads of `make bench-etcd` and `make bench-compare`: Put, linearizable Range and paged lists. Results are one JSON object.
+// The loads of `make bench-etcd` and `make bench-compare`: Put, guarded Put, linearizable Range and paged lists.
+// Results are one JSON object.
 
 package main
 
@@ -70,6 +71,19 @@ func fill(leader string) {
 
 func put(client *clientv3.Client, key, value string) {
 	must(client.Put(ctx, key, value))
+}
+
+// Writes a lock's key, and returns a put with the compare of concurrency.Mutex.IsOwner.
+func guardedPut(leader string) func(client *clientv3.Client, key, value string) {
+	const lock = "guard"
+	holder := connect(leader)
+	must(holder.Delete(ctx, lock))
+	isOwner := clientv3.Compare(clientv3.CreateRevision(lock), "=", must(holder.Put(ctx, lock, "")).Header.Revision)
+	return func(client *clientv3.Client, key, value string) {
+		if !must(client.Txn(ctx).If(isOwner).Then(clientv3.OpPut(key, value)).Commit()).Succeeded {
+			log.Fatal("the holder of the lock could not write")
+		}
+	}
 }
 
 func get(client *clientv3.Client, key, value string) {

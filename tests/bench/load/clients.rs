@@ -40,6 +40,8 @@ pub(crate) enum Request {
     Zadd,
     /// Alternating SET and WAIT for one replica.
     SetWait,
+    /// SET, INCR, SET and LPUSH in turn.
+    Mixed,
     /// To the channel `load`. A message that reaches no subscriber counts as failed.
     Publish,
 }
@@ -79,8 +81,14 @@ pub(crate) fn encode_redis(out: &mut Vec<u8>, args: &[&[u8]]) -> Result<()> {
 
 impl Load {
     fn encode(&self, out: &mut Vec<u8>, number: u64, sha: &str) -> Result<()> {
+        if self.request == Request::Mixed {
+            let request = [Request::Set, Request::Incr, Request::Set, Request::Lpush][number as usize % 4];
+            return Load { request, ..*self }.encode(out, number, sha);
+        }
         let key = match self.request {
-            Request::Set | Request::Get | Request::SetNxPx | Request::Del => format!("value:{:010}", number % KEYS),
+            Request::Set | Request::Get | Request::SetNxPx | Request::Del | Request::Mixed => {
+                format!("value:{:010}", number % KEYS)
+            }
             Request::Incr | Request::EvalSha => format!("count:{:010}", number % KEYS),
             Request::IncrGet => format!("count:{:010}", number / 2 % KEYS),
             Request::GetSet | Request::SetWait => format!("value:{:010}", number / 2 % KEYS),
@@ -93,7 +101,7 @@ impl Load {
         if self.protocol == Protocol::Redis {
             return match self.request {
                 Request::SetWait if number % 2 == 1 => encode_redis(out, &[b"WAIT", b"1", b"0"]),
-                Request::Set | Request::SetWait => encode_redis(out, &[b"SET", key, VALUE]),
+                Request::Set | Request::SetWait | Request::Mixed => encode_redis(out, &[b"SET", key, VALUE]),
                 Request::Lpush => encode_redis(out, &[b"LPUSH", key, VALUE]),
                 Request::Rpop => encode_redis(out, &[b"RPOP", key]),
                 Request::Hset => encode_redis(out, &[b"HSET", b"hash", key, VALUE]),
@@ -172,6 +180,8 @@ impl Connection {
                 [b'$', digits @ ..] => {
                     (true, String::from_utf8_lossy(digits).trim_end().parse::<usize>().map_err(Error::other)? + 2)
                 }
+                // The two counts of WAITAOF.
+                b"*2\r\n" => return Ok(self.receive(protocol)? & self.receive(protocol)?),
                 _ => return Ok(true),
             }
         };
@@ -195,6 +205,8 @@ pub(crate) struct ReplyCounts {
     pub(crate) failed: u64,
     /// The longest time that one pipeline took.
     pub(crate) slowest: Duration,
+    /// The time of each pipeline.
+    pub(crate) latencies: Vec<Duration>,
 }
 
 impl Clients {
@@ -212,6 +224,22 @@ impl Clients {
     pub(crate) fn run(&mut self, count: u64, time: Duration) -> Result<ReplyCounts> {
         let Clients { load, connections, sha } = self;
         run_pipelines(connections, load.protocol, load.depth, count, time, |out, number| load.encode(out, number, sha))
+    }
+
+    /// Like [`Clients::run`], but each pipeline ends with a WAITAOF for the primary and one replica, which is not counted.
+    pub(crate) fn run_durably(&mut self, count: u64, time: Duration) -> Result<ReplyCounts> {
+        let Clients { load, connections, sha } = self;
+        let depth = load.depth + 1;
+        let count = (count / load.depth).saturating_mul(depth);
+        let mut replies = run_pipelines(connections, load.protocol, depth, count, time, |out, number| {
+            if number % depth == load.depth {
+                encode_redis(out, &[b"WAITAOF", b"1", b"1", b"0"])
+            } else {
+                load.encode(out, number - number / depth, sha)
+            }
+        })?;
+        replies.succeeded = replies.succeeded.saturating_sub(replies.latencies.len() as u64);
+        Ok(replies)
     }
 }
 
@@ -233,6 +261,7 @@ pub(crate) fn run_pipelines(
     }
     // The number of requests in flight on each connection, and when they were sent.
     let mut pipelines = vec![(0, Instant::now()); connections.len()];
+    let mut sent_any = vec![false; connections.len()];
     let mut ready: Vec<usize> = (0..connections.len()).collect();
     let mut events = Vec::with_capacity(connections.len());
     while !ready.is_empty() {
@@ -250,6 +279,10 @@ pub(crate) fn run_pipelines(
             if *in_flight > 0 {
                 continue;
             }
+            if sent_any[number] {
+                replies.latencies.push(sent_at.elapsed());
+            }
+            sent_any[number] = true;
             replies.slowest = replies.slowest.max(sent_at.elapsed());
             *sent_at = Instant::now();
             *in_flight = if keep_sending { depth.min(count - sent) } else { 0 };

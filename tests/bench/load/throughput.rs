@@ -20,6 +20,9 @@ pub(crate) struct Options {
     pids: Vec<u32>,
     #[arg(long, value_parser = seconds)]
     time: Duration,
+    /// End each pipeline with WAITAOF
+    #[arg(long)]
+    wait_aof: bool,
     #[command(flatten)]
     load: Load,
 }
@@ -45,6 +48,8 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
     let mut switches = 0;
     let mut succeeded = 0;
     let mut failed = 0;
+    let mut latencies = Vec::new();
+    let run = if options.wait_aof { Clients::run_durably } else { Clients::run };
     while time < options.time {
         if let Some(request) = preparation {
             let load = Load { protocol: Protocol::Redis, request, connections: 4, depth: 256 };
@@ -52,7 +57,7 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
         }
         let cpu_before = CpuTimes::of(&options.pids)?;
         let started = Instant::now();
-        let replies = clients.run(count, options.time - time)?;
+        let replies = run(&mut clients, count, options.time - time)?;
         time += started.elapsed();
         leader_cpu += CpuTimes::of(&options.pids[..1])?.since(&cpu_before);
         let cpu_after = CpuTimes::of(&options.pids)?;
@@ -60,11 +65,14 @@ pub(crate) fn measure(options: &Options) -> Result<Value> {
         switches += cpu_after.switches_since(&cpu_before);
         succeeded += replies.succeeded;
         failed += replies.failed;
+        latencies.extend(replies.latencies);
     }
     if options.load.request == Request::SetWait {
         succeeded /= 2;
     }
+    latencies.sort_unstable();
     Ok(json!({
+        "p99_seconds": latencies.get(latencies.len() * 99 / 100).map(Duration::as_secs_f64),
         "succeeded": succeeded,
         "failed": failed,
         "seconds": time.as_secs_f64(),

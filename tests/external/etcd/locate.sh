@@ -1,6 +1,7 @@
 #!/bin/sh
 # Prints the path of a program: locate.sh DIR PROGRAM. One that is not in PATH is installed into DIR, from conda-forge.
 set -eu
+program=${2:-}
 case ${2:-} in
     biome) package=biome=2.4.10 variable=BIOME ;;
     cargo-audit) package=cargo-audit=0.22.1 variable=CARGO_AUDIT ;;
@@ -10,7 +11,8 @@ case ${2:-} in
     kube-apiserver) package=kubernetes-server=1.34.3 variable=KUBE_APISERVER ;;
     kubectl) package=kubernetes-client=1.34.3 variable=KUBECTL ;;
     redis-server) package=redis-server=7.2.11 variable=REDIS_SERVER ;;
-    *) echo 'usage: locate.sh DIR biome|cargo-audit|docker-compose|etcdctl|helm|kube-apiserver|kubectl|redis-server' >&2 && exit 2 ;;
+    redis-8) package=redis-server=8.8.0 variable=REDIS_SERVER program=redis-server ;;
+    *) echo 'usage: locate.sh DIR biome|cargo-audit|docker-compose|etcdctl|helm|kube-apiserver|kubectl|redis-server|redis-8' >&2 && exit 2 ;;
 esac
 case $2 in
     # Each release has other rules.
@@ -35,11 +37,11 @@ install_package() {
     fi
 }
 
-if [ ! -x "$prefix/bin/$2" ]; then
+if [ ! -x "$prefix/bin/$program" ]; then
     echo "Installing $package into $prefix" >&2
     install_package "$1/installer" >&2 || {
-        echo "locate.sh: cannot install $package. Name its $2 with $variable=PATH, or install micromamba, or Python 3.10 with venv" >&2
+        echo "locate.sh: cannot install $package. Name its $program with $variable=PATH, or install micromamba, or Python 3.10 with venv" >&2
         exit 1
     }
 fi
-echo "$prefix/bin/$2"
+echo "$prefix/bin/$program"

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""Measures three nodes beside one Redis, and beside a Redis with the same durability: `make bench-beside-redis`.
+
+That Redis has two replicas, and each pipeline of writes ends with WAITAOF for the primary and one replica.
+"""
+
+import argparse
+import statistics
+from collections.abc import Mapping
+
+from paired import duration_text, new_parser, parse, run_load
+from processes import Failure, output, require_programs, run_main, scratch_in
+from rounds import Sample, interleave, select, table
+from stores import ApexKV, Redis, Store, slow_syncs, version
+
+OURS = "ApexKV"
+ALONE = "Redis alone"
+DURABLE = "Redis with WAITAOF"
+# 8x64 means 8 connections with pipelines of 64.
+ROWS = ["GET 1x1", "GET 64x1", "GET 8x64", "SET 1x1", "SET 64x1", "SET 8x64"]
+ROWS += [f"{command} 64x1" for command in ("INCR", "LPUSH", "RPOP", "HSET", "ZADD", "EVALSHA")]
+
+
+def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) -> list[str]:
+    command, shape = row.split()
+    connections, depth = shape.split("x")
+    request = "eval-sha" if command == "EVALSHA" else command.lower()
+
+    def run(store: Store) -> Sample:
+        leader = store.address(store.leader())
+        flags = ["--address", leader, "--leader", leader, "--pids", store.pids(), "--time", f"{options.seconds}s"]
+        flags += ["--protocol", "redis", "--request", request, "--connections", connections, "--depth", depth]
+        if store is stores[DURABLE] and command != "GET":
+            flags.append("--wait-aof")
+        result = run_load(options, "throughput", *flags)
+        if result["failed"]:
+            raise Failure(f"{result['failed']} requests have failed")
+        return {"rate": result["succeeded"] / result["seconds"], "p99": result["p99_seconds"] * 1e3}
+
+    samples = interleave(row, stores, options.rounds, run)
+    cells = [row]
+    for runs in samples.values():
+        rate = statistics.median(run["rate"] for run in runs)
+        cells.append(f"{float(f'{rate:.3g}'):,.0f}")
+        cells.append(f"{statistics.median(run['p99'] for run in runs):.1f}")
+    return cells
+
+
+def main() -> None:
+    parser = new_parser(__doc__, rounds=6, seconds=0.3)
+    parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
+    options = parse(parser)
+    require_programs({"redis-server": "make bench-beside-redis installs it"})
+    rows = select(ROWS, options.only)
+    print(f"Redis {version('redis-server')}. Medians of {options.rounds} rounds of {duration_text(options.seconds)}.")
+    for sync_ms in (0, 2):
+        with scratch_in(options.scratch_in) as scratch:
+            environment = slow_syncs(scratch, 1000 * sync_ms) if sync_ms else {}
+            stores = {
+                OURS: ApexKV(scratch, options.new, environment=environment),
+                DURABLE: Redis(scratch, 2, environment),
+                ALONE: Redis(scratch, 0, environment),
+            }
+            for store in stores.values():
+                store.wait_ready()
+                store.settle()
+            # Reads sync nothing.
+            cells = [measure(options, row, stores) for row in rows if not (sync_ms and row.startswith("GET"))]
+            file_system = output(["findmnt", "--noheadings", "--output", "FSTYPE", "--target", scratch.folder]).strip()
+            print(f"\nOn {file_system}, with {sync_ms} ms added to each sync:\n")
+            print(table(["per second", *(heading for name in stores for heading in (name, "p99, ms"))], cells), end="", flush=True)
+
+
+if __name__ == "__main__":
+    run_main(main)
