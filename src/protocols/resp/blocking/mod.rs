@@ -265,6 +265,9 @@ fn wait(
         }
     };
     ticket.leave(!must_probe);
+    if imposed_reply.is_some() {
+        return Ok(imposed_reply);
+    }
     drop(blocked);
     if !attempts.confirm_nil() {
         match first_attempt(attempts, input, false)? {
@@ -272,9 +275,6 @@ fn wait(
             Some(Outcome::Answered) => return Ok(Some(Reply::Silent)),
             Some(_) => {}
         }
-    }
-    if imposed_reply.is_some() {
-        return Ok(imposed_reply);
     }
     // A worker that polls has no other pause.
     if began.elapsed() >= QUIET_TIME && input.bytes().is_empty() && !input.socket().has_input() {
