@@ -3,6 +3,7 @@
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, ReplyTo};
 use crate::executor::job::JobOutcome;
+use crate::executor::loader::{Load, PageCache};
 use crate::executor::scheduler::Scheduler;
 use crate::executor::source::{BatchClock, BatchStart};
 use crate::executor::turn::{ExecutorCore, ExecutorHost};
@@ -16,8 +17,9 @@ use crate::storage::files::put_chain::PutChains;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
+use crate::storage::index::value_pages::ValuePages;
 use crate::storage::recovery::OpenedStorage;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
@@ -42,6 +44,19 @@ pub(crate) struct StillHost {
     pub(crate) is_batch_long: bool,
     pub(crate) start: Option<BatchStart>,
     pub(crate) submitted: Vec<BatchEntries>,
+    /// If set, the page cache holds only the values of these loads, once a test has finished them.
+    pub(crate) loads: Option<Rc<RefCell<Vec<Arc<Load>>>>>,
+}
+
+impl PageCache for StillHost {
+    fn holds(&self, pages: &ValuePages) -> bool {
+        let Some(loads) = &self.loads else { return true };
+        loads.borrow().iter().any(|load| load.is_done() && load.values.contains(pages))
+    }
+
+    fn start(&self, load: &Arc<Load>) {
+        self.loads.as_ref().expect("a value was cold").borrow_mut().push(Arc::clone(load));
+    }
 }
 
 impl BatchClock for StillHost {

@@ -3,8 +3,8 @@
 use crate::executor::job::{Job, JobOutcome};
 use crate::executor::numbered::NumberedRequest;
 use crate::executor::solo::SoloJob;
-use crate::keyspace::command::{Call, KeySpec};
-use crate::keyspace::multi::Multi;
+use crate::keyspace::command::{Call, KeySpec, flags};
+use crate::keyspace::multi::{Multi, QueuedCommand};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{ClientBatch, Event, Request, Slot};
 use crate::replica::outcome::{self, Outcome};
@@ -23,6 +23,7 @@ use crate::service::replies::reply::Reply;
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::slots::{Wait, WrittenEntry, fault};
 use crate::service::users::caller::Principal;
+use crate::storage::files::reserved::database_key;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -120,7 +121,12 @@ impl Job for ExecutorJob {
             ExecutorJob::Client(job) => job.run(txn, term),
             // Without a term, the applied state may lack writes that were acknowledged.
             ExecutorJob::Solo(job) if term == 0 || term != job.term => Err(Stop::Abort(Fault::NO_LEADER)),
-            ExecutorJob::Solo(job) => job.procedure.run(txn).map(|()| Reply::Silent),
+            ExecutorJob::Solo(job) => {
+                if let Some(key) = job.procedure.likely_key() {
+                    txn.admit_counters(key)?;
+                }
+                job.procedure.run(txn).map(|()| Reply::Silent)
+            }
         }
     }
 
@@ -135,6 +141,28 @@ impl Job for ExecutorJob {
         match self {
             ExecutorJob::Client(job) => job.likely_key(),
             ExecutorJob::Solo(job) => job.procedure.likely_key(),
+        }
+    }
+
+    fn for_each_key(&self, visit: &mut dyn FnMut(&[u8])) {
+        let ExecutorJob::Client(job) = self else { return };
+        let mut visit_call = |Call { command, args }: &Call<'_>| {
+            let mut visit_name = |name: &[u8]| visit(&database_key(args.database, name));
+            command.for_each_key(args, &mut visit_name);
+            if command.has(flags::SCRIPT) {
+                let key_count = args.get(2).and_then(|count| str::from_utf8(count).ok()?.parse().ok());
+                args.from(0).skip(3).take(key_count.unwrap_or(0)).for_each(visit_name);
+            }
+        };
+        match &job.work {
+            ClientWork::Call(call) => visit_call(call),
+            ClientWork::Multi(multi) => {
+                for command in &multi.commands {
+                    if let QueuedCommand::Call(call) = command {
+                        visit_call(call);
+                    }
+                }
+            }
         }
     }
 

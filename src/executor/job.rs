@@ -1,5 +1,6 @@
 //! The jobs that the scheduler runs, and their outcomes.
 
+use crate::executor::cold_jobs::ColdJob;
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
@@ -23,6 +24,9 @@ pub(crate) trait Job {
 
     /// Returns a key that the job will probably use. The job does not run while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
+
+    /// Visits the stored keys that the job names.
+    fn for_each_key(&self, _visit: &mut dyn FnMut(&[u8])) {}
 
     /// Whether the job is a put that may follow another put of the same key in one batch.
     fn may_follow(&self) -> bool {
@@ -93,6 +97,8 @@ pub(crate) struct ScheduledJob<J> {
     pub(super) torn_runs: u32,
     /// Set if the job must not run again, even after a conflict.
     pub(super) final_abort: Option<Box<FinalAbort>>,
+    /// Set once a run has ended at a cold value.
+    pub(super) cold: Option<Box<ColdJob>>,
 }
 
 /// The result of all further runs of a job in one term.
@@ -114,6 +120,7 @@ impl<J> ScheduledJob<J> {
             has_aborted: false,
             torn_runs: 0,
             final_abort: None,
+            cold: None,
         }
     }
 

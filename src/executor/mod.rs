@@ -20,15 +20,18 @@
 //! | `solo` | jobs that get an entry of their own, such as etcd's writes |
 //! | `turn`, `source` | the steps of an executor's turn, and the store as a batch sees it; no threads or clocks |
 //! | `inbox`, `thread` | an executor thread and its messages |
+//! | `cold_jobs`, `loader` | jobs that wait for values outside the page cache, and the thread that reads those |
 //! | `pace` | reports long work, and lets its replies out before the next batch |
 //! | `reservations`, `reserved_keys` | the keys that a command reserves after conflicts, and the writers that wait for them |
 
+mod cold_jobs;
 pub(crate) mod entries;
 #[cfg(any(test, fuzzing))]
 #[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
 pub(crate) mod fixture;
 pub(crate) mod inbox;
 pub(crate) mod job;
+pub(crate) mod loader;
 pub(crate) mod numbered;
 mod pace;
 mod ran;

@@ -135,6 +135,10 @@ impl KeyReservations {
         rows
     }
 
+    pub(super) fn has_row(&self, client: u64) -> bool {
+        self.rows.contains_key(&client)
+    }
+
     pub(super) fn reserve(&mut self, client: u64, row: KeyReservation) {
         self.is_barrier_due |= row.needs_barrier();
         self.has_changed |= self.rows.get(&client) != Some(&row);

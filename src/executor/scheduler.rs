@@ -1,6 +1,7 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
+use crate::executor::cold_jobs::start_load;
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::reply_bytes_max;
@@ -9,6 +10,7 @@ use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLI
 use crate::executor::reserved_keys::OtherExecutor;
 use crate::executor::source::{BatchSource, BatchStart};
 use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
+use crate::keyspace::cold_reads::ColdReads;
 use crate::keyspace::overlay::{Base, Overlay, OwnedMessage};
 use crate::keyspace::past_state::{ReadChecks, has_read_one_state};
 use crate::keyspace::txn::Stop;
@@ -143,7 +145,8 @@ pub(crate) struct Scheduler<J: Job> {
     queues: BTreeMap<u64, ClientQueue<J>>,
     /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
-    /// Clients that must read their replies first, or wait for a key that the other executor has reserved.
+    /// Clients that must read their replies first, wait for cold values, or wait for a key that
+    /// the other executor has reserved.
     parked: Vec<u64>,
     /// The client that runs first, once no group is in flight.
     starved: Option<u64>,
@@ -282,7 +285,9 @@ impl<J: Job> Scheduler<J> {
         if must_read_replies {
             queue.progress = Some(self.now);
         }
-        if must_read_replies || queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key, self.now)) {
+        let is_loading = queue.waiting.front().is_some_and(ScheduledJob::is_loading);
+        let is_reserved = queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key, self.now));
+        if must_read_replies || is_loading || is_reserved {
             self.parked.push(client);
             // No write must wait for a client that does not read, and the executors must not wait for each other.
             self.reservations.release(client);
@@ -313,6 +318,7 @@ impl<J: Job> Scheduler<J> {
             let mut has_listed = false;
             let mut has_torn_reads = false;
             let mut abort = None;
+            let mut cold_reads = ColdReads::default();
             let ran = match busy_key {
                 Some(key) => Err(key),
                 None => {
@@ -323,7 +329,15 @@ impl<J: Job> Scheduler<J> {
                     let mut base =
                         Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm, read_checks };
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
+                    // Other writers wait for a reserved key, so its run must come to an end.
+                    if group.is_some() || !self.reservations.has_row(client) {
+                        overlay.cold_reads.replace(task.cold_reads(group.is_some(), self.now));
+                    }
                     let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
+                    cold_reads = overlay.cold_reads.take();
+                    if cold_reads.has_ended_run() {
+                        result = Err(Stop::KeyBusy(Key::default()));
+                    }
                     if let Err(Stop::Abort(fault)) = &result
                         && !fault.lacks_leader()
                     {
@@ -350,6 +364,14 @@ impl<J: Job> Scheduler<J> {
             }
             let (result, effects) = match ran {
                 Ok(ran) => ran,
+                Err(_) if cold_reads.has_ended_run() => {
+                    start_load(&mut queue.waiting, cold_reads, node, self.now);
+                    queue.progress = Some(self.now);
+                    if group.is_none() {
+                        self.parked.push(client);
+                    }
+                    break;
+                }
                 // The listing begins the next batch.
                 Err(_) if has_listed && !is_first => continue,
                 // If the client already has commands in a group, it continues when that group is answered.

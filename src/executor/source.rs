@@ -1,5 +1,6 @@
 //! The applied state and the time, as one batch sees them.
 
+use crate::executor::loader::{Load, PageCache};
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::snapshot::load;
@@ -9,6 +10,8 @@ use crate::replica::time::LeaderTimeSample;
 use crate::service::replies::reply::StoredValue;
 use crate::service::replies::values::Values;
 use crate::storage::index::store::Store;
+use crate::storage::index::value_pages::ValuePages;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// A batch is closed after this long, so that its entries are submitted.
@@ -24,6 +27,11 @@ pub(crate) trait BatchSource: KeySource {
     /// Returns for how long the batch has run, if that is long.
     fn long_run_time(&self) -> Option<Duration> {
         None
+    }
+
+    /// See [`PageCache::start`].
+    fn start_load(&self, load: &Arc<Load>) {
+        load.finish();
     }
 
     /// Checks, against one state, that these keys have these versions, that no absent key was removed after
@@ -67,6 +75,7 @@ pub(crate) trait BatchClock {
 pub(crate) struct StoreSource<'a> {
     pub(crate) values: &'a Values,
     pub(crate) clock: &'a dyn BatchClock,
+    pub(crate) cache: &'a dyn PageCache,
     pub(crate) began: Instant,
 }
 
@@ -77,6 +86,10 @@ impl KeySource for StoreSource<'_> {
 
     fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         load(self.values, stored)
+    }
+
+    fn is_cached(&self, pages: &ValuePages) -> bool {
+        self.cache.holds(pages)
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
@@ -111,6 +124,10 @@ impl BatchSource for StoreSource<'_> {
 
     fn long_run_time(&self) -> Option<Duration> {
         self.clock.is_batch_long().then(|| self.run_time())
+    }
+
+    fn start_load(&self, load: &Arc<Load>) {
+        self.cache.start(load);
     }
 
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool {

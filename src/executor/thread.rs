@@ -1,9 +1,9 @@
-//! An executor thread: waits for messages, takes a turn, and answers the clients. If a command's value must be read
-//! from disk, only this thread waits.
+//! An executor thread: waits for messages, takes a turn, and answers the clients.
 
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::Finished;
+use crate::executor::loader::{Load, PageCache};
 use crate::executor::source::{BatchClock, BatchStart};
 use crate::executor::turn::{ExecutorCore, ExecutorHost};
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -13,7 +13,8 @@ use crate::service::replies::chunks::Streamer;
 use crate::service::replies::reply_queue::Outlet;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::{ExecutorKind, LONG_WORK};
-use std::sync::Arc;
+use crate::storage::index::value_pages::ValuePages;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 const IDLE: Duration = Duration::from_secs(3600);
@@ -22,6 +23,7 @@ pub(crate) struct ExecutorThread {
     /// The Raft thread answers through this sender, into the first lane of the inbox. Commands use the second lane.
     pub(crate) answers: Sender<Message>,
     pub(crate) raft: RaftInbox,
+    pub(crate) loader: Sender<Weak<Load>>,
     pub(crate) values: Values,
     pub(crate) outlet: Arc<Outlet>,
     pub(crate) streamer: Streamer,
@@ -112,6 +114,16 @@ impl BatchClock for ExecutorThread {
 
     fn is_batch_long(&self) -> bool {
         self.long_after.is_some_and(|budget| budget.is_used_up())
+    }
+}
+
+impl PageCache for ExecutorThread {
+    fn holds(&self, pages: &ValuePages) -> bool {
+        pages.are_cached()
+    }
+
+    fn start(&self, load: &Arc<Load>) {
+        self.loader.send(Arc::downgrade(load)).expect("the loader outlives its executor");
     }
 }
 

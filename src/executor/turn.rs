@@ -4,6 +4,7 @@
 use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
+use crate::executor::loader::PageCache;
 use crate::executor::pace::{BARRIER, BARRIER_TIME, BatchReport, NextStep, Pace};
 use crate::executor::reserved_keys::{OtherExecutor, ReservedKeys};
 use crate::executor::scheduler::{LateMessages, Scheduler};
@@ -25,7 +26,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 /// How often parked clients are tried again.
 const UNPARK_EVERY: Duration = Duration::from_millis(2);
 
-pub(crate) trait ExecutorHost: BatchClock {
+pub(crate) trait ExecutorHost: BatchClock + PageCache {
     /// Returns the term in which this node serves, or 0.
     fn serving(&self) -> u64;
 
@@ -143,7 +144,7 @@ impl ExecutorCore {
         self.scheduler.reservations.start_lapses(began);
         self.publish_reservations();
         self.pace.begin_batch(&self.shared, began);
-        let mut source = StoreSource { values: &self.values, clock: host, began };
+        let mut source = StoreSource { values: &self.values, clock: host, cache: host, began };
         let entries = self.scheduler.run(&mut source, start, &self.shared, finished);
         let (last_slot, _) = self.scheduler.progress();
         let record_bytes = entries.as_ref().map_or(0, |entries| entries.records.len());

@@ -25,6 +25,7 @@ use crate::connection::client::{Host, MemberServices};
 use crate::dispatch::node::{Attached, Backups, NodeContext};
 use crate::error::Result;
 use crate::executor::inbox::{Message, RaftInbox};
+use crate::executor::loader;
 use crate::executor::thread::{ExecutorThread, GatePassage};
 use crate::executor::turn::ExecutorCore;
 use crate::forward::forwarder::Forwarder;
@@ -39,7 +40,7 @@ use crate::peers::Peers;
 use crate::protocols::etcd;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::allocator;
-use crate::runtime::mailbox::two_lanes;
+use crate::runtime::mailbox::{two_lanes, unbounded};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
 use crate::runtime::threads::{join_thread, spawn};
@@ -242,15 +243,19 @@ impl Frontend {
             is_embedded,
         };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        for (name, kind, answers, inbox) in [
-            ("executor", ExecutorKind::Commands, answers, inbox),
-            ("etcd-executor", ExecutorKind::Solo, solo_answers, solo_inbox),
+        for (name, loader_name, kind, answers, inbox) in [
+            ("executor", "loader", ExecutorKind::Commands, answers, inbox),
+            ("etcd-executor", "etcd-loader", ExecutorKind::Solo, solo_answers, solo_inbox),
         ] {
             let shared = Arc::clone(&node.shared);
             let outlet = Arc::clone(&node.outlet);
             let streamer = shared.streamer(&values, &outlet.memory.output);
             let core = ExecutorCore::new(kind, shared, values.clone(), Arc::clone(&reserved), Instant::now());
+            let (loader, loads) = unbounded();
+            let waker = inbox.waker();
+            self.threads.push(spawn(loader_name, move || loader::run(&loads, &waker))?);
             let thread = ExecutorThread {
+                loader,
                 answers,
                 raft: raft.clone(),
                 values: values.clone(),

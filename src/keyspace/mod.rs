@@ -13,12 +13,13 @@
 //! `collection` is what hashes, lists, sets, sorted sets and streams are made of, and `database` maps the Redis
 //! databases to stored keys. `solo_entry` is the entry of a job that shares it with no other. `replies` copies or pins
 //! the values of a reply, and `balance` counts what a run adds and frees. `past_state` finds torn reads.
-//! `stored_scripts` keeps the scripts of SCRIPT LOAD.
+//! `stored_scripts` keeps the scripts of SCRIPT LOAD. `cold_reads` ends a run that would wait for the disk.
 
 pub(crate) mod args;
 mod balance;
 pub(crate) mod blind;
 pub(crate) mod cells;
+pub(crate) mod cold_reads;
 pub(crate) mod collection;
 pub(crate) mod command;
 pub(crate) mod cpu_budget;

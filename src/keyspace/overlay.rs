@@ -5,6 +5,7 @@
 use crate::keyspace::balance::{Balance, UsedKey};
 use crate::keyspace::blind::WriteSize;
 use crate::keyspace::cells::{Cell, CellState, Cells, Key, OpenCollection};
+use crate::keyspace::cold_reads::ColdReads;
 use crate::keyspace::database::{count_after, key_count};
 use crate::keyspace::element_changes::ElementChanges;
 use crate::keyspace::elements::delta::Delta;
@@ -31,7 +32,10 @@ use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
+use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
+use crate::storage::index::value_pages::ValuePages;
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +54,10 @@ pub(crate) trait KeySource {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop>;
 
     fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop>;
+
+    fn is_cached(&self, _pages: &ValuePages) -> bool {
+        true
+    }
 
     /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any
     /// exists.
@@ -146,6 +154,7 @@ pub(crate) struct Overlay<'a, 'b> {
     /// Whether the run reads the applied state itself, where an overdue key still exists.
     is_solo: bool,
     pub(crate) allows_optional_writes: bool,
+    pub(crate) cold_reads: RefCell<ColdReads>,
     effects: RunEffects,
     /// Only while space is short.
     balance: Option<Balance>,
@@ -175,6 +184,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             has_torn_reads: false,
             is_solo: false,
             allows_optional_writes: true,
+            cold_reads: RefCell::default(),
             effects: RunEffects::default(),
             balance: None,
         }
@@ -416,6 +426,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if cell.is_used {
             // It may bring the other keys of its group along.
             self.presence = None;
+            self.cold_reads.get_mut().note_dependence();
         } else if let Some(presence) = &mut self.presence {
             presence.note(cell);
         }
@@ -505,7 +516,7 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn head(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         let mut head = self.get(key)?;
         if let Some(entry @ KeyEntry { value: EntryValue::Stored(_), .. }) = &mut head {
-            load_inline(key, entry, |stored| self.base.source.load(stored))?;
+            load_inline(key, entry, |stored| self.load(stored))?;
             if let EntryValue::InMemory(bytes) = &entry.value {
                 self.meter.hold(bytes.len())?;
                 self.touch(key)?.state.entry = Some(entry.clone());
@@ -578,7 +589,13 @@ impl KeyspaceView for Overlay<'_, '_> {
     }
 
     fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
+        self.admit_read(&stored.key, &stored.located)?;
         self.base.source.load(stored)
+    }
+
+    fn admit_read(&self, key: &[u8], located: &Located) -> Result<(), Stop> {
+        let is_admitted = self.cold_reads.borrow_mut().admit(key, located, self.base.source);
+        if is_admitted { Ok(()) } else { Err(Stop::KeyBusy(key.into())) }
     }
 
     fn put(&mut self, key: &[u8], value: Option<NewValue>) -> Result<(), Stop> {

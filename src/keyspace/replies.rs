@@ -12,7 +12,7 @@ impl Txn<'_> {
     pub(crate) fn detach(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
         self.briefly(|txn| {
             txn.charge_items(0, reply.stored_bytes())?;
-            reply.into_owned(&mut |stored, shape| txn.copy(&stored, shape))
+            read_values(reply, |stored, shape| txn.copy(stored, shape))
         })
     }
 
@@ -21,7 +21,7 @@ impl Txn<'_> {
     pub(crate) fn keep(&mut self, reply: Reply<'_>) -> CommandResult<'static> {
         let reply = if reply.stored_bytes() > RECORDED_REPLY_BYTES_MAX {
             check_length(&reply)?;
-            reply.into_owned(&mut |stored, shape| self.pin(&stored, shape))?
+            read_values(reply, |stored, shape| self.pin(stored, shape))?
         } else {
             self.detach(reply)?
         };
@@ -49,9 +49,11 @@ impl Txn<'_> {
         self.charge(1 + (stored.located.verified_bytes() >> 10), 0)?;
         let pinned = match (self.view.values(), shape) {
             (Some(values), StoredShape::Fields) => {
+                self.view.admit_read(&stored.key, &stored.located)?;
                 pin_fields(values, stored).map(|(fields, _)| Reply::PinnedFields(fields))
             }
             (Some(values), StoredShape::Bytes) if stored.range.len() >= PINNED_BYTES_MIN => {
+                self.view.admit_read(&stored.key, &stored.located)?;
                 let checked = values.check(&stored.key, &stored.located, stored.range.clone());
                 checked.map(Reply::Pinned).map_err(|error| unreadable(&error))
             }
@@ -59,6 +61,22 @@ impl Txn<'_> {
         };
         pinned.map_err(Stop::Abort)
     }
+}
+
+/// Replaces each stored value of a reply. It continues after a cold value, so that all cold values are loaded together.
+fn read_values(
+    reply: Reply<'_>,
+    mut read: impl FnMut(&StoredValue<'_>, StoredShape) -> CommandResult<'static>,
+) -> CommandResult<'static> {
+    let mut busy = None;
+    let reply = reply.into_owned(&mut |stored, shape| match read(&stored, shape) {
+        Err(stop @ Stop::KeyBusy(_)) => {
+            busy = Some(stop);
+            Ok(Reply::Nil)
+        }
+        other => other,
+    });
+    busy.map_or(reply, Err)
 }
 
 /// Apart from stored values, no encoding is longer than the reply in memory.

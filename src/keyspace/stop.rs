@@ -11,7 +11,7 @@ pub(crate) enum Stop {
     /// An error reply for the whole transaction or script, which has no effect.
     Abort(Fault),
     /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is
-    /// answered.
+    /// answered. Also for a key whose value must first be loaded from the disk.
     KeyBusy(Arc<[u8]>),
     /// Only the overlay view can do this.
     NeedsExecutor,

@@ -20,6 +20,7 @@ use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, MAX_VALUE, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
+use crate::storage::index::state::Located;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
 use std::ops::Range;
@@ -77,6 +78,10 @@ pub(crate) trait KeyspaceView {
     }
     fn load(&self, _stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         Err(Stop::NeedsExecutor)
+    }
+    /// Fails with [`Stop::KeyBusy`] if the run must not wait for the disk to read this value.
+    fn admit_read(&self, _key: &[u8], _located: &Located) -> Result<(), Stop> {
+        Ok(())
     }
     fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
@@ -460,6 +465,14 @@ impl<'t> Txn<'t> {
                 self.view.load(&StoredValue { key, located: located.clone(), range: start as u32..end as u32 })
             }
             EntryValue::InMemory(bytes) => Ok(bytes[start..end].to_vec()),
+        }
+    }
+
+    /// For a solo job that will read the etcd counters of this key: see [`KeyspaceView::admit_read`].
+    pub(crate) fn admit_counters(&self, key: &[u8]) -> Result<(), Stop> {
+        match self.view.values().and_then(|values| values.store.lookup(key)) {
+            Some(located) if located.has_counters() => self.view.admit_read(key, &located),
+            _ => Ok(()),
         }
     }
 

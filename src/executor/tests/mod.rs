@@ -1,10 +1,12 @@
 //! Transactions that list keys or abort, while other entries are applied during and after their runs.
 
+mod cold_values;
 mod long_runs;
 mod torn_reads;
 
 use crate::executor::fixture::{StillHost, deadline_at, time};
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::loader::Load;
 use crate::executor::scheduler::Scheduler;
 use crate::executor::source::BatchStart;
 use crate::executor::source::StoreSource;
@@ -101,6 +103,8 @@ struct Leader {
     has_long_runs: bool,
     /// For how long the current batch has run.
     batch_ms: Rc<Cell<u64>>,
+    /// See [`StillHost::loads`].
+    loads: Option<Rc<RefCell<Vec<Arc<Load>>>>>,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     in_flight: Vec<(Slot, Option<Vec<u8>>)>,
     finished: Finished<Transaction>,
@@ -117,6 +121,7 @@ impl Leader {
             clients: 0,
             has_long_runs: false,
             batch_ms: Rc::default(),
+            loads: None,
             in_flight: Vec::new(),
             finished: Vec::new(),
         }
@@ -129,9 +134,13 @@ impl Leader {
 
     /// Runs batches until every transaction waits.
     fn run(&mut self) {
-        let clock =
-            &StillHost { is_batch_long: self.has_long_runs, now_ms: Rc::clone(&self.batch_ms), ..StillHost::default() };
-        let mut source = StoreSource { values: &self.values, began: time(0), clock };
+        let clock = &StillHost {
+            is_batch_long: self.has_long_runs,
+            now_ms: Rc::clone(&self.batch_ms),
+            loads: self.loads.clone(),
+            ..StillHost::default()
+        };
+        let mut source = StoreSource { values: &self.values, began: time(0), clock, cache: clock };
         let shared = SharedState::default();
         loop {
             self.batch_ms.set(0);

@@ -28,6 +28,7 @@
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, and in the largest entries |
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
+//! | `cold_values` | commands whose values are outside the page cache |
 //! | `workers` | what many blocked clients cost |
 //! | `role`, `cluster_mode` | `--redis-role`; `--redis-mode cluster` |
 //! | `handshakes` | what libraries send when they connect |
@@ -38,6 +39,7 @@ mod blocking;
 mod bulk;
 mod caching;
 mod cluster_mode;
+mod cold_values;
 mod collections;
 mod coordination;
 mod count;

@@ -8,6 +8,7 @@ use std::time::Instant;
 use apexkv::executor::entries::BatchEntries;
 use apexkv::executor::fixture::time;
 use apexkv::executor::inbox::{ExecutorJob, Message};
+use apexkv::executor::loader::{Load, PageCache};
 use apexkv::executor::reserved_keys::ReservedKeys;
 use apexkv::executor::source::{BatchClock, BatchStart};
 use apexkv::executor::turn::{ExecutorCore, ExecutorHost};
@@ -19,6 +20,7 @@ use apexkv::service::replies::values::Values;
 use apexkv::service::scripts::long_work::{ExecutorKind, LONG_WORK};
 use apexkv::service::session::SharedState;
 use apexkv::storage::index::store::Store;
+use apexkv::storage::index::value_pages::ValuePages;
 
 use crate::simulation::plan::Time;
 use crate::simulation::world::{ProcessEvent, World};
@@ -91,6 +93,17 @@ impl BatchClock for Host<'_> {
 
     fn is_batch_long(&self) -> bool {
         self.now() - self.began >= LONG_WORK
+    }
+}
+
+/// Values are cold at one instant in seven, which ends runs at any of their reads.
+impl PageCache for Host<'_> {
+    fn holds(&self, _: &ValuePages) -> bool {
+        !self.world.borrow().now.is_multiple_of(7)
+    }
+
+    fn start(&self, load: &Arc<Load>) {
+        load.finish();
     }
 }
 

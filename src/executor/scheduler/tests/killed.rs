@@ -60,7 +60,8 @@ impl Job for KilledScript {
 fn is_confirmed(numbered: Option<NumberedRequest>, outcomes: &[Outcome]) -> bool {
     let storage = fixture::open_with(1 << 20);
     let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-    let mut node = StoreSource { values: &values, began: time(0), clock: &StillHost::default() };
+    let mut node =
+        StoreSource { values: &values, began: time(0), clock: &StillHost::default(), cache: &StillHost::default() };
     let shared = SharedState::default();
     let start = BatchStart { term: TERM, level: 3, ..BatchStart::default() };
     let is_numbered = numbered.is_some();

@@ -31,7 +31,7 @@ pub(super) use write_back::write_back;
 use crate::runtime::memory;
 use crate::storage::disk::Mapping;
 use memmap2::{Advice, MmapOptions, MmapRaw};
-use read_ahead::{MappedPages, ReadAhead, RecentMisses};
+use read_ahead::{MappedPages, ReadAhead, RecentMisses, request_in_steps};
 use sigbus::{MappingEntry, register};
 use std::{cell::RefCell, fmt, fs::File, io, ops::Range, path::Path, sync::Arc};
 
@@ -92,6 +92,27 @@ impl Mapping for FileMapping {
         let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(start), length) };
         READ_AHEAD.with_borrow_mut(|thread| thread.before_read(self, start..start + length, &RECENT_MISSES));
         visit(bytes);
+    }
+
+    fn is_cached(&self, offset: u64, length: usize) -> bool {
+        const PAGES_PER_CALL: usize = 256;
+        // SAFETY: the call has no preconditions.
+        let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+        let step_bytes = PAGES_PER_CALL * page_bytes;
+        let first_page = offset as usize / page_bytes * page_bytes;
+        let end = self.length.min(offset as usize + length);
+        (first_page..end).step_by(step_bytes).all(|start| {
+            let bytes = step_bytes.min(end - start);
+            // After an error, the pages count as cached.
+            let mut pages = [1; PAGES_PER_CALL];
+            // SAFETY: the range lies inside the map, and `pages` has a byte for each page of the range.
+            unsafe { libc::mincore(self.map.as_mut_ptr().add(start).cast(), bytes, pages.as_mut_ptr()) };
+            pages[..bytes.div_ceil(page_bytes)].iter().all(|flags| flags & 1 == 1)
+        })
+    }
+
+    fn start_read(&self, offset: u64, length: usize) {
+        request_in_steps(self, offset as usize..offset as usize + length);
     }
 
     #[cfg(target_arch = "x86_64")]

@@ -123,7 +123,7 @@ impl ReadAhead {
     }
 }
 
-fn request_in_steps(file: &impl MappedPages, range: Range<usize>) {
+pub(super) fn request_in_steps(file: &impl MappedPages, range: Range<usize>) {
     let start = range.start / PAGE_BYTES * PAGE_BYTES;
     let end = range.end.min(file.addresses().len());
     for step in (start..end).step_by(REQUEST_BYTES_MAX) {

@@ -45,6 +45,24 @@ fn a_map_has_no_advice_that_would_let_a_merge_evict_hot_values() {
     assert!(flags.is_some_and(|flags| !flags.contains(" rr") && !flags.contains(" sr")), "{flags:?}");
 }
 
+/// The pages of a hole are not cached on any file system.
+#[test]
+fn a_range_is_cached_only_if_all_its_pages_are() {
+    const READ: usize = 3 << 20;
+    const LENGTH: usize = (256 << 20) + 100;
+    let (_directory, path, file) = scratch(READ);
+    let writable = File::options().write(true).open(&path).expect("a scratch file can be opened");
+    writable.set_len(LENGTH as u64).expect("a scratch file can grow");
+    let map = map(&file, &path).expect("a file can be mapped");
+    read(&map, 0, READ);
+    assert!(map.is_cached(1, READ - 1));
+    let last = LENGTH as u64 - 1;
+    assert!(!map.is_cached(last, 1));
+    read(&map, last, 1);
+    assert!(map.is_cached(last, 1));
+    assert!(!map.is_cached(1, LENGTH - 1));
+}
+
 /// Some file systems read nothing, and some read large blocks. So the measure is `pread`.
 #[test]
 fn scattered_cold_reads_take_no_more_from_the_disk_than_pread() {

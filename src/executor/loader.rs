@@ -1,0 +1,78 @@
+//! Reads cold values into the page cache, on a thread of its own, while the executor runs other clients' commands.
+
+use crate::runtime::mailbox::{Receiver, Waker};
+use crate::storage::index::value_pages::ValuePages;
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+
+/// The disk gets the reads of so many values of a load at once. Then the other loads have their turn.
+const VALUES_PER_TURN: usize = 32;
+/// The turns of so many loads overlap.
+const OVERLAPPING_LOADS: usize = 32;
+
+/// The page cache, as an executor sees it.
+pub(crate) trait PageCache {
+    fn holds(&self, pages: &ValuePages) -> bool;
+
+    /// Starts a load. It is given up when nobody waits for it any more.
+    fn start(&self, load: &Arc<Load>);
+}
+
+/// The values that one job waits for.
+#[derive(Debug)]
+pub(crate) struct Load {
+    pub(super) values: Vec<ValuePages>,
+    is_done: AtomicBool,
+}
+
+impl Load {
+    pub(super) fn new(values: Vec<ValuePages>) -> Arc<Load> {
+        Arc::new(Load { values, is_done: AtomicBool::new(false) })
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.is_done.load(SeqCst)
+    }
+
+    pub(crate) fn finish(&self) {
+        self.is_done.store(true, SeqCst);
+    }
+
+    fn turn_from(&self, position: usize) -> &[ValuePages] {
+        &self.values[position..self.values.len().min(position + VALUES_PER_TURN)]
+    }
+}
+
+/// Runs until the executor has dropped its sender.
+pub(crate) fn run(inbox: &Receiver<Weak<Load>>, executor: &Waker) {
+    for first in inbox.iter() {
+        let mut queue = VecDeque::from([(first, 0)]);
+        while !queue.is_empty() {
+            queue.extend(inbox.try_iter().map(|load| (load, 0)));
+            take_turns(&mut queue, executor);
+        }
+    }
+}
+
+/// Advances the first loads. The queue has each load with the position of its next value.
+fn take_turns(queue: &mut VecDeque<(Weak<Load>, usize)>, executor: &Waker) {
+    let first_loads = queue.drain(..queue.len().min(OVERLAPPING_LOADS));
+    let turns: Vec<_> = first_loads.filter_map(|(load, position)| Some((load.upgrade()?, position))).collect();
+    // The first value is read at once, with read-ahead if it continues a scan.
+    for pages in turns.iter().flat_map(|(load, position)| load.turn_from(*position)).skip(1) {
+        pages.start_read();
+    }
+    for (load, position) in turns {
+        for pages in load.turn_from(position) {
+            pages.read();
+        }
+        let next = position + VALUES_PER_TURN;
+        if next < load.values.len() {
+            queue.push_back((Arc::downgrade(&load), next));
+        } else {
+            load.finish();
+            executor.wake();
+        }
+    }
+}
