@@ -37,6 +37,9 @@ const THREAD_KERNEL_BYTES: u64 = 28 << 10;
 /// The unsent bytes in a client's socket, before [scaling](scaled). The kernel adds up to one segment to them.
 const SOCKET_UNSENT_BYTES: u64 = 512 << 10;
 const SOCKET_SEGMENT_BYTES: u64 = 64 << 10;
+/// No process fills its memory faster.
+const GROWTH_PER_MS_MAX: i64 = 64 << 20;
+const VALIDITY_MS_MAX: i64 = 100;
 /// Stands for memory that is not limited, or cannot be measured. Sums of it do not overflow.
 const UNLIMITED: i64 = i64::MAX / 4;
 
@@ -176,13 +179,18 @@ fn measure(status: Option<&File>) {
     MEASURED_MS.store(coarse_ms(), Relaxed);
 }
 
-/// Returns the bytes that `claim` may take, or a negative number if the process is beyond that. The measurement is a
-/// few milliseconds old at most. Never waits.
+/// Returns for how many milliseconds a measurement of so many unused bytes serves. Near a limit, each tick of the clock
+/// needs a new one.
+fn validity_ms(unused_bytes: i64) -> i64 {
+    ((unused_bytes - MARGIN_MAX as i64) / GROWTH_PER_MS_MAX).clamp(0, VALIDITY_MS_MAX)
+}
+
+/// Returns the bytes that `claim` may take, or a negative number if the process is beyond that. Never waits.
 pub(crate) fn balance(claim: Claim) -> i64 {
     if !IS_ENFORCED.load(Relaxed) {
         return UNLIMITED;
     }
-    if MEASURED_MS.load(Relaxed) != coarse_ms()
+    if coarse_ms() - MEASURED_MS.load(Relaxed) > validity_ms(UNUSED_BYTES.load(Relaxed))
         && let Some(status) = STATUS.try_lock()
     {
         measure(status.as_ref());

@@ -152,6 +152,8 @@ def repeat_polls(selector: selectors.BaseSelector, least: int) -> int:
 def poll_cost(cluster: ApexKV) -> float:
     workers = [Worker(cluster.ports[number % len(cluster.ports)], POLL) for number in range(POLLERS)]
     with working(cluster, workers, POLL_SECONDS) as selector:
+        # The first reply of a connection allocates its buffers.
+        repeat_polls(selector, POLLERS)
         before = cpu_milliseconds(cluster)
         polls = repeat_polls(selector, 2 * POLLERS)
         return (cpu_milliseconds(cluster) - before) / polls

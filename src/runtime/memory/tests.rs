@@ -12,3 +12,8 @@ fn each_limit_is_compared_with_its_own_size() {
     assert_eq!(used.distance_to(MemorySizes { resident: 60 << 10, ..machine }), -40 << 10);
     assert_eq!(MemorySizes::parse("VmSize:\t 900 kB\n"), None);
 }
+
+#[test]
+fn only_a_node_with_much_unused_memory_measures_seldom() {
+    assert_eq!([-1, 256 << 20, 512 << 20, 2 << 30, UNLIMITED].map(validity_ms), [0, 0, 0, 24, 100]);
+}
