@@ -154,10 +154,13 @@ impl<'a> Gatekeeper<'a> {
     /// Opens the gate if that is due. Returns for how long requests stay in the Raft thread's inbox at most, or `None`
     /// if the thread may take them.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Duration> {
-        if let GateState::Closed(gather) = self.state
-            && (now >= gather.until || self.gate.arrivals.load(SeqCst) >= gather.count)
-        {
-            self.open(now);
+        // After each change, the arrivals are read again: the wanted one may have passed without a wake-up.
+        while let GateState::Closed(current) = self.state {
+            match self.gatherer.poll(self.gate.arrivals.load(SeqCst), now) {
+                Some(gather) if gather == current => break,
+                Some(gather) => self.close(gather),
+                None => self.open(now),
+            }
         }
         if matches!(self.state, GateState::Opening(_)) && !self.gate.awaits_any() {
             self.state = GateState::Open;
@@ -180,10 +183,7 @@ impl<'a> Gatekeeper<'a> {
         let taken = std::mem::take(&mut self.taken);
         let queued = self.gate.arrivals.load(SeqCst);
         match self.gatherer.after(Turn { taken, queued, submitted, answered }, now) {
-            Some(gather) => {
-                self.state = GateState::Closed(gather);
-                self.gate.close(gather);
-            }
+            Some(gather) => self.close(gather),
             None => self.open(now),
         }
     }
@@ -193,6 +193,11 @@ impl<'a> Gatekeeper<'a> {
         self.open(now);
         self.gatherer = Gatherer::default();
         self.taken = 0;
+    }
+
+    fn close(&mut self, gather: Gather) {
+        self.state = GateState::Closed(gather);
+        self.gate.close(gather);
     }
 
     fn open(&mut self, now: Instant) {

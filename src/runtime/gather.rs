@@ -24,6 +24,8 @@ const COMMIT_SAMPLES: usize = 5;
 const RETURN_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The share of the answered clients that is waited for.
 const RETURN_PERCENT: usize = 90;
+/// The last tenth of the clients gets this part of the commit time in addition. Each of them saves a whole commit.
+const STRAGGLER_WAIT_PART: u32 = 10;
 /// The score of [`Gatherer::doubt`] at which gathering pauses. A wait that ends with a burst takes one away, and any
 /// other adds one.
 const DOUBT_MAX: u32 = 4;
@@ -62,7 +64,9 @@ enum Phase {
         since: Instant,
         commit_time: Duration,
         queued: usize,
-        count: usize,
+        gather: Gather,
+        /// The answered clients that `gather` does not count yet.
+        stragglers: usize,
     },
 }
 
@@ -101,14 +105,12 @@ impl Gatherer {
         self.count_in_flight(turn, now);
         self.phase = match self.phase {
             Phase::Committing { since, requests } if self.in_flight == 0 && turn.taken == 0 => {
-                let count = turn.queued + requests * RETURN_PERCENT / 100;
-                Phase::Returning { since: now, commit_time: now - since, queued: turn.queued, count }
+                let awaited = requests * RETURN_PERCENT / 100;
+                let gather = Gather { count: turn.queued + awaited, until: now + RETURN_WAIT_MAX };
+                let stragglers = requests - awaited;
+                Phase::Returning { since: now, commit_time: now - since, queued: turn.queued, gather, stragglers }
             }
-            Phase::Committing { since, .. } | Phase::Returning { since, .. }
-                if turn.taken == 0 && now < since + self.wait_max() =>
-            {
-                self.phase
-            }
+            _ if turn.taken == 0 && self.gather().is_some_and(|gather| now < gather.until) => self.phase,
             Phase::Returning { since, commit_time, queued, .. } => {
                 // Requests that do not depend on replies arrive at the same rate before and after them.
                 let returned = (turn.taken + turn.queued).saturating_sub(queued) as u128;
@@ -124,10 +126,25 @@ impl Gatherer {
             Phase::Open if turn.taken == 0 => Phase::Open,
             Phase::Open => self.begin(now),
         };
+        self.gather()
+    }
+
+    /// Returns what the requests still wait for, now that `queued` of them are in the inbox.
+    pub(crate) fn poll(&mut self, queued: usize, now: Instant) -> Option<Gather> {
+        if let Phase::Returning { commit_time, gather, stragglers, .. } = &mut self.phase
+            && queued >= gather.count
+        {
+            gather.count += std::mem::take(stragglers);
+            gather.until = gather.until.min(now + *commit_time / STRAGGLER_WAIT_PART);
+        }
+        self.gather().filter(|gather| queued < gather.count && now < gather.until)
+    }
+
+    fn gather(&self) -> Option<Gather> {
         match self.phase {
             Phase::Open => None,
-            Phase::Committing { since, .. } => Some(Gather { count: usize::MAX, until: since + self.wait_max() }),
-            Phase::Returning { since, count, .. } => Some(Gather { count, until: since + self.wait_max() }),
+            Phase::Committing { since, .. } => Some(Gather { count: usize::MAX, until: since + self.commit_wait }),
+            Phase::Returning { gather, .. } => Some(gather),
         }
     }
 
@@ -164,10 +181,6 @@ impl Gatherer {
         } else {
             (3 * median).clamp(COMMIT_WAIT_MIN, COMMIT_WAIT_MAX)
         };
-    }
-
-    fn wait_max(&self) -> Duration {
-        if matches!(self.phase, Phase::Returning { .. }) { RETURN_WAIT_MAX } else { self.commit_wait }
     }
 
     fn begin(&mut self, now: Instant) -> Phase {

@@ -90,3 +90,30 @@ fn a_handover_opens_the_gate() {
     keeper.end_turn(0, 1, 1, now);
     assert_eq!(keeper.poll(now), None);
 }
+
+#[test]
+fn the_last_client_is_awaited_for_a_tenth_of_the_commit_time() {
+    const TENTH: Duration = Duration::from_micros(300);
+    for does_return in [true, false] {
+        let gate = Gate::default();
+        let inboxes = inboxes(&gate);
+        let mut now = Instant::now();
+        let mut keeper = Gatekeeper::new(&gate, inboxes[0].waker());
+        keeper.end_turn(CLIENTS, 1, 0, now);
+        now += 10 * TENTH;
+        keeper.end_turn(0, 1, 1, now);
+        for _ in 1..CLIENTS {
+            gate.count_request();
+        }
+        assert_eq!((woken(&inboxes)[0], keeper.poll(now)), (true, Some(TENTH)));
+        now += TENTH / 2;
+        keeper.end_turn(0, 1, 1, now);
+        assert_eq!(keeper.poll(now), Some(TENTH / 2));
+        if does_return {
+            gate.count_request();
+        } else {
+            now += TENTH / 2;
+        }
+        assert_eq!((woken(&inboxes)[0], keeper.poll(now)), (does_return, None));
+    }
+}

@@ -42,8 +42,9 @@ fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
         }
         let time = start + Duration::from_micros(now);
         let committed = commit.take_if(|(done, _)| *done <= now);
-        let is_due = gather.is_some_and(|gather| time >= gather.until);
-        let count = if is_due || gather.is_none_or(|gather| inbox.len() >= gather.count) { inbox.len() } else { 0 };
+        let is_open = gatherer.poll(inbox.len(), time).is_none();
+        let is_due = is_open && gather.is_some();
+        let count = if is_open { inbox.len() } else { 0 };
         if committed.is_none() && count == 0 && !is_due {
             continue;
         }
@@ -89,6 +90,12 @@ fn many_waiting_clients_share_fewer_commits() {
             "{clients}: {with:?} and {without:?}"
         );
     }
+}
+
+#[test]
+fn all_clients_share_each_slow_commit() {
+    let Totals { requests, commits, .. } = run(Load::Closed(64), 2_500, true);
+    assert!(requests >= 63 * commits, "{requests} requests in {commits} commits");
 }
 
 #[test]
