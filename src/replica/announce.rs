@@ -46,6 +46,10 @@ pub(crate) struct CommitAnnouncer {
     /// The length of the last burst, and what is left of it.
     burst: u32,
     immediate_left: u32,
+    /// Whether writes are being gathered. Their append, or the end of the gathering, comes within a few milliseconds.
+    pub(crate) expects_append: bool,
+    /// Whether the followers wait for that append, and so need no timer.
+    is_postponed: bool,
 }
 
 impl CommitAnnouncer {
@@ -78,11 +82,12 @@ impl CommitAnnouncer {
             follower.since = now;
         }
         let wait = if self.streak >= STREAK { LONG_WAIT_MS } else { WAIT_MS };
-        if is_idle && self.immediate_left > 0 {
+        self.is_postponed = is_idle && self.expects_append;
+        if is_idle && self.immediate_left > 0 && !self.is_postponed {
             self.immediate_left -= 1;
         } else {
             let due_at = *follower.due_at.get_or_insert(now + wait);
-            if now < due_at {
+            if now < due_at || self.is_postponed {
                 return false;
             }
             if now >= self.vain_at + WAIT_MS {
@@ -106,6 +111,9 @@ impl CommitAnnouncer {
 
     /// Milliseconds until the next heartbeat is due.
     pub(crate) fn ms_to_deadline(&self, now: u64) -> u64 {
+        if self.is_postponed && self.expects_append {
+            return u64::MAX;
+        }
         self.followers
             .values()
             .filter_map(|follower| follower.due_at)

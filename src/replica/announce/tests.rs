@@ -64,3 +64,17 @@ fn a_client_that_slows_down_loses_the_long_wait() {
     let waits: Vec<u64> = (1_001..=1_006).map(|index| write(index, LONG_WAIT_MS - 1)).collect();
     assert_eq!(waits, [LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, LONG_WAIT_MS, WAIT_MS]);
 }
+
+#[test]
+fn an_announcement_waits_for_gathered_writes_but_not_for_their_commit() {
+    for is_idle in [true, false] {
+        let mut announcer = CommitAnnouncer { expects_append: true, immediate_left: 8, ..CommitAnnouncer::default() };
+        assert!(!announcer.is_due(PEER, 1, true, 0) && !announcer.is_due(PEER, 1, true, WAIT_MS));
+        assert_eq!(announcer.ms_to_deadline(WAIT_MS), u64::MAX);
+        if is_idle {
+            announcer.expects_append = false;
+            assert_eq!(announcer.ms_to_deadline(WAIT_MS), 0);
+        }
+        assert!(announcer.is_due(PEER, 1, is_idle, WAIT_MS));
+    }
+}

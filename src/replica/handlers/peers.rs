@@ -49,6 +49,11 @@ impl<C: Clone> Replica<C> {
         large_bytes + small_bytes > self.limits.stage_bytes && self.applier.applied() < self.node.commit()
     }
 
+    /// Reports whether the gate holds the next writes.
+    pub(crate) fn set_gathering(&mut self, is_gathering: bool) {
+        self.announcer.expects_append = is_gathering;
+    }
+
     /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it.
     /// Reads use the leader's applied state, so a follower that is ahead of it could send a watcher an event that the
     /// next read contradicts.
