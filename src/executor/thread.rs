@@ -13,7 +13,8 @@ use crate::service::replies::chunks::Streamer;
 use crate::service::replies::reply_queue::Outlet;
 use crate::service::replies::values::Values;
 use crate::service::scripts::long_work::{ExecutorKind, LONG_WORK};
-use crate::storage::index::value_pages::ValuePages;
+use crate::storage::index::value_pages::{CachedPages, ValuePages};
+use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,7 @@ pub(crate) struct ExecutorThread {
     pub(crate) answers: Sender<Message>,
     pub(crate) raft: RaftInbox,
     pub(crate) loader: Sender<Weak<Load>>,
+    pub(crate) cached_pages: RefCell<CachedPages>,
     pub(crate) values: Values,
     pub(crate) outlet: Arc<Outlet>,
     pub(crate) streamer: Streamer,
@@ -119,7 +121,7 @@ impl BatchClock for ExecutorThread {
 
 impl PageCache for ExecutorThread {
     fn holds(&self, pages: &ValuePages) -> bool {
-        pages.are_cached()
+        self.cached_pages.borrow_mut().hold(pages)
     }
 
     fn start(&self, load: &Arc<Load>) {
@@ -141,6 +143,7 @@ impl ExecutorHost for ExecutorThread {
         if self.outlet.memory.output.is_exhausted() {
             return None;
         }
+        self.cached_pages.get_mut().forget_old(Instant::now());
         self.long_after = Some(CpuBudget::new(LONG_WORK));
         Some(BatchStart::read(&self.raft.read_index, &self.values.store, || self.values.time.moment()))
     }

@@ -256,6 +256,7 @@ impl Frontend {
             self.threads.push(spawn(loader_name, move || loader::run(&loads, &waker))?);
             let thread = ExecutorThread {
                 loader,
+                cached_pages: Default::default(),
                 answers,
                 raft: raft.clone(),
                 values: values.clone(),

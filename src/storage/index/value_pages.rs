@@ -3,14 +3,20 @@
 use crate::storage::files::record;
 use crate::storage::files::segment::Segment;
 use crate::storage::index::state::Located;
+use ahash::RandomState;
 use smallvec::{SmallVec, smallvec};
+use std::collections::HashSet;
 use std::hint::black_box;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// The smallest size of a page.
 const PAGE_BYTES: usize = 4 << 10;
 /// A disk reads this much in about the time of one page.
 const SHORT_BYTES_MAX: usize = 128 << 10;
+/// The kernel seldom evicts a page so soon after a read.
+const REMEMBERED_TIME: Duration = Duration::from_secs(1);
+const REMEMBERED_PAGES_MAX: usize = 8_192;
 
 /// It pins the file.
 #[derive(Debug)]
@@ -53,7 +59,7 @@ impl ValuePages {
         self.bytes() <= SHORT_BYTES_MAX
     }
 
-    pub(crate) fn are_cached(&self) -> bool {
+    fn are_cached(&self) -> bool {
         self.ranges.iter().all(|(offset, length)| self.segment.is_cached(*offset, *length))
     }
 
@@ -75,5 +81,38 @@ impl ValuePages {
                 }
             });
         }
+    }
+}
+
+/// The pages that were just found in the page cache. Asking the kernel takes longer than reading a short value.
+#[derive(Debug, Default)]
+pub(crate) struct CachedPages {
+    /// The file's id, and the page's number.
+    pages: HashSet<(u32, u64), RandomState>,
+    since: Option<Instant>,
+}
+
+impl CachedPages {
+    pub(crate) fn forget_old(&mut self, now: Instant) {
+        if self.since.is_none_or(|since| now >= since + REMEMBERED_TIME) {
+            self.pages.clear();
+            self.since = Some(now);
+        }
+    }
+
+    /// Whether the whole value is in the page cache.
+    pub(crate) fn hold(&mut self, value: &ValuePages) -> bool {
+        let page_bytes = PAGE_BYTES as u64;
+        let numbers =
+            |&(offset, length): &(u64, usize)| offset / page_bytes..(offset + length as u64).div_ceil(page_bytes);
+        let pages = value.ranges.iter().flat_map(numbers).map(|number| (value.segment.id(), number));
+        if pages.clone().all(|page| self.pages.contains(&page)) {
+            return true;
+        }
+        let is_cached = value.are_cached();
+        if is_cached && value.is_short() && self.pages.len() < REMEMBERED_PAGES_MAX {
+            self.pages.extend(pages);
+        }
+        is_cached
     }
 }
