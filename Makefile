@@ -228,7 +228,10 @@ bench-pairs: $(if $(NEW),,bench-build)
 	python3 -B tests/bench/pairs.py $(PAIRS) --old "$$old" $(ARGS)
 
 bench-beside-redis: $(if $(NEW),,bench-build)
-	@redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH \
+	@command -v npm >/dev/null || { echo 'make: the rows of BullMQ need Node.js and npm' >&2; exit 1; }
+	@mkdir -p $(BUILD)/queues && cp tests/external/queues/package.json $(BUILD)/queues && \
+	npm install --prefix $(BUILD)/queues --silent --ignore-scripts --no-audit --no-fund
+	@redis=$(or $(REDIS_SERVER),$$($(LOCATE) redis-8)) && PATH=$$(dirname "$$redis"):$$PATH NODE_PATH=$(abspath $(BUILD))/queues/node_modules \
 	python3 -B tests/bench/beside_redis.py $(PAIRS) $(ARGS)
 
 bench-waiters: $(if $(NEW),,build)

@@ -5,8 +5,10 @@ That Redis has two replicas, and each pipeline of writes ends with WAITAOF for t
 """
 
 import argparse
+import json
 import statistics
 from collections.abc import Mapping
+from pathlib import Path
 
 from paired import duration_text, new_parser, parse, run_load
 from processes import Failure, output, require_programs, run_main, scratch_in
@@ -19,6 +21,26 @@ DURABLE = "Redis with WAITAOF"
 # 8x64 means 8 connections with pipelines of 64.
 ROWS = ["GET 1x1", "GET 64x1", "GET 8x64", "SET 1x1", "SET 64x1", "SET 8x64"]
 ROWS += [f"{command} 64x1" for command in ("INCR", "LPUSH", "RPOP", "HSET", "ZADD", "EVALSHA")]
+BULLMQ = "BullMQ"
+BULLMQ_PROGRAM = Path(__file__).parents[1] / "external/queues/bullmq_app.js"
+BULLMQ_JOBS = 3_000
+
+
+def rate_text(runs: list[Sample], figure: str) -> str:
+    rate = statistics.median(run[figure] for run in runs)
+    return f"{float(f'{rate:.3g}'):,.0f}"
+
+
+def measure_bullmq(options: argparse.Namespace, stores: Mapping[str, Store]) -> list[list[str]]:
+    """The library cannot send WAITAOF, so that column stays empty."""
+    figures = ("added", "processed")
+
+    def run(store: Store) -> Sample:
+        rates = json.loads(output(["node", BULLMQ_PROGRAM, "speed", store.ports[store.leader()], BULLMQ_JOBS], warns=True))
+        return dict(zip(figures, rates, strict=True))
+
+    samples = interleave(BULLMQ, {name: stores[name] for name in (OURS, ALONE)}, options.rounds, run)
+    return [[f"{BULLMQ} jobs {figure}", rate_text(samples[OURS], figure), "", rate_text(samples[ALONE], figure)] for figure in figures]
 
 
 def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) -> list[str]:
@@ -40,9 +62,8 @@ def measure(options: argparse.Namespace, row: str, stores: Mapping[str, Store]) 
     samples = interleave(row, stores, options.rounds, run)
     cells = [row]
     for runs in samples.values():
-        rate = statistics.median(run["rate"] for run in runs)
-        cells.append(f"{float(f'{rate:.3g}'):,.0f}")
-        cells.append(f"{statistics.median(run['p99'] for run in runs):.1f}")
+        p99 = statistics.median(run["p99"] for run in runs)
+        cells.append(f"{rate_text(runs, 'rate')} ({p99:.1f})")
     return cells
 
 
@@ -51,8 +72,9 @@ def main() -> None:
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
     options = parse(parser)
     require_programs({"redis-server": "make bench-beside-redis installs it"})
-    rows = select(ROWS, options.only)
+    rows = select([*ROWS, BULLMQ], options.only)
     print(f"Redis {version('redis-server')}. Medians of {options.rounds} rounds of {duration_text(options.seconds)}.")
+    print("In parentheses: the p99 of a pipeline, in milliseconds.")
     for sync_ms in (0, 2):
         with scratch_in(options.scratch_in) as scratch:
             environment = slow_syncs(scratch, 1000 * sync_ms) if sync_ms else {}
@@ -65,10 +87,12 @@ def main() -> None:
                 store.wait_ready()
                 store.settle()
             # Reads sync nothing.
-            cells = [measure(options, row, stores) for row in rows if not (sync_ms and row.startswith("GET"))]
+            cells = [measure(options, row, stores) for row in ROWS if row in rows and not (sync_ms and row.startswith("GET"))]
+            if BULLMQ in rows:
+                cells += measure_bullmq(options, stores)
             file_system = output(["findmnt", "--noheadings", "--output", "FSTYPE", "--target", scratch.folder]).strip()
             print(f"\nOn {file_system}, with {sync_ms} ms added to each sync:\n")
-            print(table(["per second", *(heading for name in stores for heading in (name, "p99, ms"))], cells), end="", flush=True)
+            print(table(["per second", *stores], cells), end="", flush=True)
 
 
 if __name__ == "__main__":

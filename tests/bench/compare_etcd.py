@@ -150,6 +150,7 @@ def all_rows(options: argparse.Namespace) -> dict[str, Row]:
         "Put, distinct keys": Row(small, rate("put", options.keys), options.rounds, RATE),
         "Put, one key": Row(small, rate("put", 1), options.rounds, RATE),
         "Put, guarded by one lock": Row(small, rate("guarded-put", options.keys), options.rounds, {**RATE, "p99": "p99, ms"}),
+        "compare-and-set, one key": Row(small, rate("cas", 1), options.rounds, RATE),
         "list in pages of 500": Row(large, partial(paged_list, options, 500), options.lists, LIST),
         "list in pages of 10,000": Row(large, partial(paged_list, options, 10_000), options.lists, LIST),
         "start with 1 GiB of history": Row(partial(write_history, options), restart_follower, options.lists, START),

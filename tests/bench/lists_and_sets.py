@@ -29,6 +29,8 @@ JOB_BYTES = 1_000
 SMALL = 1_000
 # The least speed of a command on a large collection, relative to a small one.
 GROWTH_TARGET = Target(least_ratio=0.7)
+# Random members miss the CPU's cache.
+SORTED_GROWTH_TARGET = Target(least_ratio=0.5)
 
 
 @dataclass(frozen=True)
@@ -115,7 +117,7 @@ def growth(collection: Collection, options: argparse.Namespace, scratch: Scratch
     pairs = in_pairs(collection.elements, (large, small), options.rounds, measure)
     sizes = f"{options.elements} elements : {SMALL}"
     for command, name in enumerate(("LPUSH", "RPOP") if collection is LIST else ("ZADD", "ZRANK")):
-        print_figure(f"{name}/s, {sizes}", GROWTH_TARGET, pairs, command, "rate")
+        print_figure(f"{name}/s, {sizes}", GROWTH_TARGET if collection is LIST else SORTED_GROWTH_TARGET, pairs, command, "rate")
     # There is only one large collection to delete. The small one goes first, before the garbage collector gets busy.
     of_small = run(options, small, "delete")
     of_large = run(options, large, "delete")

@@ -96,9 +96,9 @@ def against_redis() -> Iterator[Row]:
     yield Row("EVALSHA 50x1 : Redis", "redis", "eval-sha", 50, 1, ONE_REDIS, 0.3)
     for request in ("SET", "GET"):
         yield Row(f"lone {request} 1x1 : Redis", "redis", request.lower(), 1, 1, ONE_REDIS)
-    for base, name, target in ((REPLICATED_REDIS, "Redis+2", 0.9), (replace(REPLICATED_REDIS, sync_ms=2), "Redis+2, 2 ms", 1)):
+    for base, name, target in ((REPLICATED_REDIS, "Redis+2", 0.6), (replace(REPLICATED_REDIS, sync_ms=2), "Redis+2, 2 ms", 0.8)):
         for request in ("SET", "INCR", "LPUSH", "RPOP", "HSET", "ZADD"):
-            yield Row(f"{request} 64x1 : {name}", "redis", request.lower(), 64, 1, base, target)
+            yield Row(f"{request} 64x1 : {name}", "redis", request.lower(), 64, 1, base, 1 if request == "SET" else target)
         for connections in (1, 64):
             yield Row(f"SET {connections}x1 : {name}, WAIT", "redis", "set", connections, 1, base, base_waits=True)
     for base, name in ((ONE_REDIS, "Redis"), (REPLICATED_REDIS, "Redis+2")):

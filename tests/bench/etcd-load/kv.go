@@ -1,4 +1,4 @@
-// The loads of `make bench-etcd` and `make bench-compare`: Put, guarded Put, linearizable Range and paged lists.
+// The loads of `make bench-etcd` and `make bench-compare`: Put, guarded Put, compare-and-set, linearizable Range and paged lists.
 // Results are one JSON object.
 
 package main
@@ -83,6 +83,19 @@ func guardedPut(leader string) func(client *clientv3.Client, key, value string) 
 		if !must(client.Txn(ctx).If(isOwner).Then(clientv3.OpPut(key, value)).Commit()).Succeeded {
 			log.Fatal("the holder of the lock could not write")
 		}
+	}
+}
+
+// Changes a key as an optimistic lock does, and repeats that until no other client was faster.
+func compareAndSet(client *clientv3.Client, key, value string) {
+	seen := must(client.Get(ctx, key)).Kvs[0].ModRevision
+	for {
+		isUnchanged := clientv3.Compare(clientv3.ModRevision(key), "=", seen)
+		reply := must(client.Txn(ctx).If(isUnchanged).Then(clientv3.OpPut(key, value)).Else(clientv3.OpGet(key)).Commit())
+		if reply.Succeeded {
+			return
+		}
+		seen = reply.Responses[0].GetResponseRange().Kvs[0].ModRevision
 	}
 }
 

@@ -28,11 +28,11 @@ var (
 	duration    = flag.Duration("time", time.Second, "how long to measure")
 	pause       = flag.Duration("pause", 0, "latency: pause before each write")
 	valueBytes  = flag.Int("value-bytes", 0, "size of the values")
-	connections = flag.Int("connections", 1, "fan-out, memory, lock, put, guarded-put, range: number of connections")
+	connections = flag.Int("connections", 1, "fan-out, memory, lock, put, guarded-put, cas, range: number of connections")
 	watches     = flag.Int("watches", 1, "fan-out, memory: watches on each connection")
 	window      = flag.Int("window", 1, "fan-out: maximum number of writes that some watcher has not received")
-	clients     = flag.Int("clients", 1, "put, guarded-put, range: clients, which share the connections")
-	keys        = flag.Int("keys", 1, "fill, put, guarded-put, range, list: number of keys")
+	clients     = flag.Int("clients", 1, "put, guarded-put, cas, range: clients, which share the connections")
+	keys        = flag.Int("keys", 1, "fill, put, guarded-put, cas, range, list: number of keys")
 	pageKeys    = flag.Int64("page-keys", 500, "list: keys in a page")
 )
 
@@ -251,11 +251,13 @@ func main() {
 		rate(nodes[leader], put)
 	case "guarded-put":
 		rate(nodes[leader], guardedPut(nodes[leader]))
+	case "cas":
+		rate(nodes[leader], compareAndSet)
 	case "range":
 		rate(nodes[leader], get)
 	case "list":
 		list(nodes[leader])
 	default:
-		log.Fatal("name one of latency, fan-out, lock, memory, fill, put, guarded-put, range and list")
+		log.Fatal("name one of latency, fan-out, lock, memory, fill, put, guarded-put, cas, range and list")
 	}
 }
