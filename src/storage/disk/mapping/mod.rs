@@ -4,6 +4,7 @@
 //! |---|---|
 //! | this one | the maps, which [`super::real`] creates |
 //! | `read_ahead` | decides which pages a read requests before it faults on them |
+//! | `mincore` | asks which pages are in the page cache |
 //! | `sigbus` | the handler that reports an unreadable page and restarts the process |
 //! | `restart` | re-executes the binary |
 //! | `fiemap` | asks the file system whether a file shares blocks with another |
@@ -17,6 +18,7 @@
 #![allow(unsafe_code)]
 
 mod fiemap;
+mod mincore;
 mod read_ahead;
 mod restart;
 mod sigbus;
@@ -52,6 +54,7 @@ struct FileMapping {
 pub(in crate::storage) fn map(file: &File, path: &Path) -> io::Result<Arc<dyn Mapping>> {
     let length = usize::try_from(file.metadata()?.len()).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
     let map = MmapOptions::new().len(length).map_raw_read_only(file)?;
+    mincore::prepare();
     let entry = register(map.as_ptr() as usize, length, path);
     Ok(Arc::new(FileMapping { map, length, entry }))
 }
@@ -95,20 +98,7 @@ impl Mapping for FileMapping {
     }
 
     fn is_cached(&self, offset: u64, length: usize) -> bool {
-        const PAGES_PER_CALL: usize = 256;
-        // SAFETY: the call has no preconditions.
-        let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
-        let step_bytes = PAGES_PER_CALL * page_bytes;
-        let first_page = offset as usize / page_bytes * page_bytes;
-        let end = self.length.min(offset as usize + length);
-        (first_page..end).step_by(step_bytes).all(|start| {
-            let bytes = step_bytes.min(end - start);
-            // After an error, the pages count as cached.
-            let mut pages = [1; PAGES_PER_CALL];
-            // SAFETY: the range lies inside the map, and `pages` has a byte for each page of the range.
-            unsafe { libc::mincore(self.map.as_mut_ptr().add(start).cast(), bytes, pages.as_mut_ptr()) };
-            pages[..bytes.div_ceil(page_bytes)].iter().all(|flags| flags & 1 == 1)
-        })
+        mincore::is_cached(&self.map, offset as usize..offset as usize + length)
     }
 
     fn start_read(&self, offset: u64, length: usize) {

@@ -63,6 +63,35 @@ fn a_range_is_cached_only_if_all_its_pages_are() {
     assert!(!map.is_cached(1, LENGTH - 1));
 }
 
+/// Has the calling thread and its children get `action` for each mincore.
+fn filter_mincore(action: u32) {
+    let step = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
+    let mut steps = [
+        step(libc::BPF_LD | libc::BPF_ABS, 0, 0),
+        step(libc::BPF_JMP | libc::BPF_JEQ, 1, libc::SYS_mincore as u32),
+        step(libc::BPF_RET, 0, action),
+        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
+    ];
+    let program = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
+    rustix::thread::set_no_new_privs(true).expect("a thread can give up privileges");
+    let mode = libc::c_ulong::from(libc::SECCOMP_MODE_FILTER);
+    // SAFETY: the kernel copies the program, which is valid.
+    assert_eq!(unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const program) }, 0);
+}
+
+#[test]
+fn a_seccomp_filter_that_forbids_mincore_ends_no_node() {
+    let actions = [libc::SECCOMP_RET_ALLOW, libc::SECCOMP_RET_ERRNO | 1, libc::SECCOMP_RET_KILL_PROCESS];
+    let results = actions.map(|action| {
+        let filtered = std::thread::spawn(move || {
+            filter_mincore(action);
+            mincore::is_allowed()
+        });
+        filtered.join().expect("the filter is installed")
+    });
+    assert_eq!(results, [true, false, false]);
+}
+
 /// Some file systems read nothing, and some read large blocks. So the measure is `pread`.
 #[test]
 fn scattered_cold_reads_take_no_more_from_the_disk_than_pread() {
