@@ -1,14 +1,14 @@
 //! Jobs whose run has ended at a cold value. Their clients are parked until the values are loaded.
 
 use crate::executor::job::{Job, ScheduledJob};
-use crate::executor::loader::Load;
+use crate::executor::loader::{Load, LoadBudget};
 use crate::executor::source::BatchSource;
 use crate::keyspace::cold_reads::ColdReads;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// This long after its first load, a job reads from the disk itself. Its values may not fit into the page cache.
+/// This long after its first load, a job gets no further load. Its values may not fit into the page cache.
 const LOADING_TIME_MAX: Duration = Duration::from_secs(1);
 /// A job's first load also takes up to so many keys that the job and the rest of its pipeline name.
 const ANTICIPATED_KEYS_MAX: usize = 1_024;
@@ -25,12 +25,12 @@ impl<J> ScheduledJob<J> {
     }
 
     /// Returns how the next run treats cold values. The job `follows` its client's commands in the same batch.
-    pub(super) fn cold_reads(&self, follows: bool, now: Instant) -> ColdReads {
+    pub(super) fn cold_reads(&self, follows: bool, budget: &LoadBudget, now: Instant) -> ColdReads {
         if self.cold.as_ref().is_some_and(|cold| now >= cold.since + LOADING_TIME_MAX) {
             return ColdReads::default();
         }
-        let mut reads = ColdReads::ending_run();
-        if follows || self.cold.is_some() {
+        let mut reads = ColdReads::ending_run(self.cold.is_some(), budget.room());
+        if follows {
             reads.note_dependence();
         }
         reads
@@ -42,6 +42,7 @@ pub(super) fn start_load<J: Job>(
     pipeline: &mut VecDeque<ScheduledJob<J>>,
     mut reads: ColdReads,
     node: &dyn BatchSource,
+    budget: &LoadBudget,
     now: Instant,
 ) {
     let since = pipeline[0].cold.as_ref().map(|cold| cold.since);
@@ -56,7 +57,7 @@ pub(super) fn start_load<J: Job>(
             });
         }
     }
-    let load = Load::new(reads.into_missing());
+    let load = Load::new(reads.into_missing(), budget);
     node.start_load(&load);
     pipeline[0].cold = Some(Box::new(ColdJob { since: since.unwrap_or(now), load }));
 }

@@ -121,12 +121,7 @@ impl Job for ExecutorJob {
             ExecutorJob::Client(job) => job.run(txn, term),
             // Without a term, the applied state may lack writes that were acknowledged.
             ExecutorJob::Solo(job) if term == 0 || term != job.term => Err(Stop::Abort(Fault::NO_LEADER)),
-            ExecutorJob::Solo(job) => {
-                if let Some(key) = job.procedure.likely_key() {
-                    txn.admit_counters(key)?;
-                }
-                job.procedure.run(txn).map(|()| Reply::Silent)
-            }
+            ExecutorJob::Solo(job) => job.procedure.run(txn).map(|()| Reply::Silent),
         }
     }
 
@@ -147,6 +142,9 @@ impl Job for ExecutorJob {
     fn for_each_key(&self, visit: &mut dyn FnMut(&[u8])) {
         let ExecutorJob::Client(job) = self else { return };
         let mut visit_call = |Call { command, args }: &Call<'_>| {
+            if command.has(flags::BLIND) {
+                return;
+            }
             let mut visit_name = |name: &[u8]| visit(&database_key(args.database, name));
             command.for_each_key(args, &mut visit_name);
             if command.has(flags::SCRIPT) {

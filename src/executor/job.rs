@@ -25,7 +25,7 @@ pub(crate) trait Job {
     /// Returns a key that the job will probably use. The job does not run while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
 
-    /// Visits the stored keys that the job names.
+    /// Visits the stored keys that the job names and may read.
     fn for_each_key(&self, _visit: &mut dyn FnMut(&[u8])) {}
 
     /// Whether the job is a put that may follow another put of the same key in one batch.

@@ -3,13 +3,18 @@
 use crate::runtime::mailbox::{Receiver, Waker};
 use crate::storage::index::value_pages::ValuePages;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 
 /// The disk gets the reads of so many values of a load at once. Then the other loads have their turn.
-const VALUES_PER_TURN: usize = 32;
+const VALUES_PER_TURN: usize = 8;
 /// The turns of so many loads overlap.
 const OVERLAPPING_LOADS: usize = 32;
+/// A sync of the log may wait behind so many requested bytes.
+const REQUESTED_BYTES_MAX: usize = 1 << 20;
+/// Beyond this sum, each load gets only one value. The loads must not evict each other on a small node, and a slow
+/// disk must finish them within a request's timeout.
+const LOADING_BYTES_MAX: usize = 8 << 20;
 
 /// The page cache, as an executor sees it.
 pub(crate) trait PageCache {
@@ -19,24 +24,44 @@ pub(crate) trait PageCache {
     fn start(&self, load: &Arc<Load>);
 }
 
+/// The bytes of an executor's unfinished loads.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LoadBudget(Arc<AtomicUsize>);
+
+impl LoadBudget {
+    pub(super) fn room(&self) -> usize {
+        LOADING_BYTES_MAX.saturating_sub(self.0.load(SeqCst))
+    }
+}
+
 /// The values that one job waits for.
 #[derive(Debug)]
 pub(crate) struct Load {
     pub(super) values: Vec<ValuePages>,
-    is_done: AtomicBool,
+    /// Its part of the budget, until it is done.
+    bytes: AtomicUsize,
+    budget: LoadBudget,
+}
+
+impl Drop for Load {
+    fn drop(&mut self) {
+        self.finish();
+    }
 }
 
 impl Load {
-    pub(super) fn new(values: Vec<ValuePages>) -> Arc<Load> {
-        Arc::new(Load { values, is_done: AtomicBool::new(false) })
+    pub(super) fn new(values: Vec<ValuePages>, budget: &LoadBudget) -> Arc<Load> {
+        let bytes = values.iter().map(ValuePages::bytes).sum();
+        budget.0.fetch_add(bytes, SeqCst);
+        Arc::new(Load { values, bytes: AtomicUsize::new(bytes), budget: budget.clone() })
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.is_done.load(SeqCst)
+        self.bytes.load(SeqCst) == 0
     }
 
     pub(crate) fn finish(&self) {
-        self.is_done.store(true, SeqCst);
+        self.budget.0.fetch_sub(self.bytes.swap(0, SeqCst), SeqCst);
     }
 
     fn turn_from(&self, position: usize) -> &[ValuePages] {
@@ -59,8 +84,13 @@ pub(crate) fn run(inbox: &Receiver<Weak<Load>>, executor: &Waker) {
 fn take_turns(queue: &mut VecDeque<(Weak<Load>, usize)>, executor: &Waker) {
     let first_loads = queue.drain(..queue.len().min(OVERLAPPING_LOADS));
     let turns: Vec<_> = first_loads.filter_map(|(load, position)| Some((load.upgrade()?, position))).collect();
+    let mut requested_bytes = 0;
     // The first value is read at once, with read-ahead if it continues a scan.
     for pages in turns.iter().flat_map(|(load, position)| load.turn_from(*position)).skip(1) {
+        requested_bytes += pages.bytes();
+        if requested_bytes > REQUESTED_BYTES_MAX {
+            break;
+        }
         pages.start_read();
     }
     for (load, position) in turns {

@@ -4,6 +4,7 @@
 use crate::executor::cold_jobs::start_load;
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
+use crate::executor::loader::LoadBudget;
 use crate::executor::numbered::reply_bytes_max;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
@@ -148,6 +149,7 @@ pub(crate) struct Scheduler<J: Job> {
     /// Clients that must read their replies first, wait for cold values, or wait for a key that
     /// the other executor has reserved.
     parked: Vec<u64>,
+    load_budget: LoadBudget,
     /// The client that runs first, once no group is in flight.
     starved: Option<u64>,
     open: BTreeMap<Slot, CommandGroup<J>>,
@@ -180,6 +182,7 @@ impl<J: Job> Scheduler<J> {
             queues: BTreeMap::new(),
             turns: VecDeque::new(),
             parked: Vec::new(),
+            load_budget: LoadBudget::default(),
             starved: None,
             open: BTreeMap::new(),
             busy: HashMap::default(),
@@ -206,8 +209,8 @@ impl<J: Job> Scheduler<J> {
         (self.last_slot, answered)
     }
 
-    /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`]
-    /// periodically.
+    /// Whether any client is parked. Only a finished load wakes the executor, so the caller must call
+    /// [`Scheduler::unpark`] periodically.
     pub(crate) fn has_parked(&self) -> bool {
         !self.parked.is_empty()
     }
@@ -331,7 +334,7 @@ impl<J: Job> Scheduler<J> {
                     let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
                     // Other writers wait for a reserved key, so its run must come to an end.
                     if group.is_some() || !self.reservations.has_row(client) {
-                        overlay.cold_reads.replace(task.cold_reads(group.is_some(), self.now));
+                        overlay.cold_reads.replace(task.cold_reads(group.is_some(), &self.load_budget, self.now));
                     }
                     let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
                     cold_reads = overlay.cold_reads.take();
@@ -365,7 +368,7 @@ impl<J: Job> Scheduler<J> {
             let (result, effects) = match ran {
                 Ok(ran) => ran,
                 Err(_) if cold_reads.has_ended_run() => {
-                    start_load(&mut queue.waiting, cold_reads, node, self.now);
+                    start_load(&mut queue.waiting, cold_reads, node, &self.load_budget, self.now);
                     queue.progress = Some(self.now);
                     if group.is_none() {
                         self.parked.push(client);

@@ -152,7 +152,9 @@ impl ExecutorHost for ExecutorThread {
         entries.writers.sort_unstable();
         entries.writers.dedup();
         self.raft.gate.count_executed(entries.writers.len());
-        self.passage.is_writing = !entries.requests.is_empty();
+        if !entries.requests.is_empty() || !entries.confirmations.is_empty() {
+            self.passage.is_writing = !entries.requests.is_empty();
+        }
         let (writes, reads) = entries.into_requests(ReplyTo::Evaluator(self.answers.clone()));
         if let Some(writes) = writes {
             self.raft.submit(writes);

@@ -2,7 +2,6 @@
 //! commands of the executor. So the run usually ends without effect, and is repeated once its values are loaded.
 
 use crate::keyspace::overlay::KeySource;
-use crate::runtime::memory;
 use crate::storage::index::state::Located;
 use crate::storage::index::value_pages::ValuePages;
 use std::time::Duration;
@@ -12,22 +11,25 @@ use std::time::Duration;
 const DEPENDENT_READS_TIME: Duration = Duration::from_millis(2);
 /// From this time of its batch on, a run is too costly to repeat. No run begins in the second half of this time.
 const REPEATED_TIME_MAX: Duration = Duration::from_millis(20);
-/// The values of one load must not evict each other.
-const LOAD_BYTES_MAX: u64 = 128 << 20;
 
 /// The cold values of one run. By default, the run waits for the disk.
 #[derive(Debug, Default)]
 pub(crate) struct ColdReads {
     may_end_run: bool,
-    /// Whether the run continues an earlier run, or the work of other commands in its batch.
+    /// Whether the run continues the work of other commands in its batch.
     is_dependent: bool,
+    /// Whether the run repeats an earlier run, and has met no cold value yet.
+    is_catching_up: bool,
+    /// Until this time of the batch, a repeated run reads short values itself.
+    reads_until: Duration,
     missing: Vec<ValuePages>,
-    missing_bytes: u64,
+    /// How many more bytes may be collected. The first value always is.
+    room: usize,
 }
 
 impl ColdReads {
-    pub(crate) fn ending_run() -> ColdReads {
-        ColdReads { may_end_run: true, ..ColdReads::default() }
+    pub(crate) fn ending_run(is_repetition: bool, room: usize) -> ColdReads {
+        ColdReads { may_end_run: true, is_catching_up: is_repetition, room, ..ColdReads::default() }
     }
 
     pub(crate) fn note_dependence(&mut self) {
@@ -44,16 +46,24 @@ impl ColdReads {
             return true;
         }
         let pages = ValuePages::of(key, located);
-        if !self.has_ended_run() {
-            let batch_time = source.run_time();
-            self.may_end_run = batch_time < REPEATED_TIME_MAX;
-            let is_cheap = self.is_dependent && batch_time < DEPENDENT_READS_TIME && pages.is_short();
-            if is_cheap || !self.may_end_run {
-                return true;
-            }
+        if self.has_ended_run() {
+            self.collect(pages, source);
+            return false;
         }
-        self.collect(pages, source);
-        !self.has_ended_run()
+        let batch_time = source.run_time();
+        self.may_end_run = batch_time < REPEATED_TIME_MAX;
+        let shares_commit = self.is_dependent && batch_time < DEPENDENT_READS_TIME && pages.is_short();
+        if !self.may_end_run || shares_commit || source.is_cached(&pages) {
+            return true;
+        }
+        if std::mem::take(&mut self.is_catching_up) {
+            self.reads_until = batch_time + DEPENDENT_READS_TIME;
+        }
+        if batch_time < self.reads_until && pages.is_short() {
+            return true;
+        }
+        self.add(pages);
+        false
     }
 
     /// Adds the value of a key that the next runs will probably read, so that the disk gets the reads together.
@@ -67,10 +77,14 @@ impl ColdReads {
     }
 
     fn collect(&mut self, pages: ValuePages, source: &dyn KeySource) {
-        if self.missing_bytes < memory::scaled(LOAD_BYTES_MAX) && !source.is_cached(&pages) {
-            self.missing_bytes += pages.bytes() as u64;
-            self.missing.push(pages);
+        if pages.bytes() <= self.room && !source.is_cached(&pages) {
+            self.add(pages);
         }
+    }
+
+    fn add(&mut self, pages: ValuePages) {
+        self.room = self.room.saturating_sub(pages.bytes());
+        self.missing.push(pages);
     }
 
     pub(crate) fn into_missing(self) -> Vec<ValuePages> {

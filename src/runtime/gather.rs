@@ -24,7 +24,7 @@ const COMMIT_SAMPLES: usize = 5;
 const RETURN_WAIT_MAX: Duration = Duration::from_millis(2);
 /// The share of the answered clients that is waited for.
 const RETURN_PERCENT: usize = 90;
-/// The last tenth of the clients gets this part of the commit time in addition. Each of them saves a whole commit.
+/// The last tenth of the clients is then awaited for at most this part of the commit time. Each saves a whole commit.
 const STRAGGLER_WAIT_PART: u32 = 10;
 /// The score of [`Gatherer::doubt`] at which gathering pauses. A wait that ends with a burst takes one away, and any
 /// other adds one.

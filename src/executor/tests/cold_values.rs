@@ -69,21 +69,44 @@ fn a_command_that_ignores_the_refused_read_still_runs_again() {
     assert_eq!(leader.results(), [Some(2)]);
 }
 
+/// Returns the number of values in a reply with these keys.
+fn reply_with(txn: &mut Txn<'_>, keys: &[&[u8]]) -> Result<u64, Stop> {
+    let mut items = Vec::new();
+    for &key in keys {
+        let Some(EntryValue::Stored(located)) = txn.get(key)?.map(|entry| entry.value) else { return Ok(0) };
+        items.push(Reply::Stored(StoredValue { key: key.into(), located, range: 0..1 }));
+    }
+    let Reply::Array(items) = txn.keep(Reply::Array(items))? else { return Ok(0) };
+    Ok(items.iter().filter(|item| matches!(item, Reply::Bytes(_))).count() as u64)
+}
+
 #[test]
-fn the_values_of_a_reply_are_loaded_together() {
+fn the_values_of_a_reply_are_loaded_together_within_one_budget_for_all_clients() {
     let mut leader = cold_leader();
-    leader.add(|txn| {
-        let mut items = Vec::new();
-        for key in [b"a", b"b", b"c"] {
-            let Some(EntryValue::Stored(located)) = txn.get(key)?.map(|entry| entry.value) else { return Ok(0) };
-            items.push(Reply::Stored(StoredValue { key: key.into(), located, range: 0..1 }));
+    for key in [&b"a"[..], b"b"] {
+        for _ in 0..3 {
+            leader.add(move |txn| reply_with(txn, &[key; 1_500]));
         }
-        let Reply::Array(items) = txn.keep(Reply::Array(items))? else { return Ok(0) };
-        Ok(items.iter().filter(|item| matches!(item, Reply::Bytes(_))).count() as u64)
+        leader.run();
+        assert_eq!(leader.finish_loads(), [1_500, 548, 1]);
+        assert_eq!(leader.results(), [Some(1_500); 3]);
+    }
+}
+
+#[test]
+fn a_repeated_run_advances_by_more_than_one_value_however_long_it_took_to_catch_up() {
+    let mut leader = cold_leader();
+    let clock = Rc::clone(&leader.batch_ms);
+    leader.add(move |txn| {
+        append(txn, b"a")?;
+        clock.set(5);
+        append(txn, b"b")?;
+        clock.set(6);
+        append(txn, b"c")
     });
     leader.run();
-    assert_eq!(leader.finish_loads(), [3]);
-    assert_eq!(leader.results(), [Some(3)]);
+    assert_eq!(leader.finish_loads(), [1]);
+    assert_eq!(leader.results(), [Some(2)]);
 }
 
 #[test]

@@ -159,6 +159,23 @@ impl<F> WriteProcedure<F> {
     }
 }
 
+/// Ends the run if a key that the request compares, or puts on success, must first be loaded from the disk.
+fn admit_counters(txn: &Txn<'_>, request: &Request) -> Result<(), Stop> {
+    match request {
+        Request::RequestPut(put) => txn.admit_counters(&put.key)?,
+        Request::RequestTxn(transaction) => {
+            for compare in &transaction.compare {
+                txn.admit_counters(&compare.key)?;
+            }
+            for part in transaction.success.iter().filter_map(|op| op.request.as_ref()) {
+                admit_counters(txn, part)?;
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
 /// Proposes the entry of a decided request, if it needs one.
 fn propose(
     txn: &mut Txn<'_>,
@@ -190,6 +207,9 @@ fn propose(
 
 impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WriteProcedure<F> {
     fn run(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
+        if let WriteRequest::Keys(request) = &*self.request {
+            admit_counters(txn, request)?;
+        }
         *self.decision.lock() = match crash::blaming(&|| self.fingerprint, || self.attempt(txn)) {
             Err(Stop::Abort(exceeded)) => Err(Status::new(Code::InvalidArgument, exceeded.text)),
             attempted => attempted?,
