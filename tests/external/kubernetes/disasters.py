@@ -95,6 +95,11 @@ def fill_memory(release: Release) -> int:
     return int(client.dbsize())
 
 
+def restoring_container(release: Release) -> str:
+    path = '{.status.initContainerStatuses[?(@.name=="restore")].containerID}'
+    return release.sh(f"kubectl get pod apexkv-copy-restore -o jsonpath='{path}'").strip().removeprefix("containerd://")
+
+
 def small_pods(release: Release) -> None:
     """A full cluster in pods of 256 MiB replaces a volume, and is restored in spite of interruptions."""
     release.install(f"{GENERATE},archiver.enabled=true", WAIT)
@@ -109,17 +114,20 @@ def small_pods(release: Release) -> None:
 
     copy = Release(release.namespace, "apexkv-copy")
     values = f"{GENERATE},restore.existingClaim=apexkv-archiver"
-    # So little processor time leaves time to interrupt the restore.
+    # So little processor time leaves time to freeze the restore.
     slow = f"{values},resources.limits.cpu=100m"
-    copy.expect_refusal("a restore that outlasts Helm", lambda: copy.install(slow, "--timeout=20s"), "pre-install")
+    helm = copy.start(copy.install_command(slow, "--timeout=20s"))
+    container = copy.wait("the restore", lambda: restoring_container(copy))
+    partial = copy.volume("data-apexkv-copy-0") / "restoring"
+    copy.wait("a part of the data", lambda: sum(file.stat().st_size for file in partial.rglob("*")) > MIB)
+    copy.sh(f"ctr --namespace=k8s.io tasks kill --all --signal SIGSTOP {container}")
+    copy.expect_refusal("a restore that outlasts Helm", lambda: copy.finish(helm), "pre-install")
     restorer = copy.get("pod apexkv-copy-restore")["metadata"]["uid"]
     copy.sh("kubectl delete job apexkv-copy-setup --cascade=foreground")
     helm = copy.start(copy.install_command(slow))
     copy.wait_for_log("job/apexkv-copy-setup", "Waiting for")
     copy.expect("the repeated command waits for the same pod", copy.get("pod apexkv-copy-restore")["metadata"]["uid"], restorer)
-    partial = copy.volume("data-apexkv-copy-0") / "restoring"
-    copy.wait("a part of the data", lambda: sum(file.stat().st_size for file in partial.rglob("*")) > MIB)
-    copy.sh("kubectl delete pod apexkv-copy-restore")
+    copy.sh("kubectl delete pod apexkv-copy-restore --grace-period=1")
     copy.expect_refusal("an interrupted restore", lambda: copy.finish(helm), "repeat the command")
     copy.expect_refusal("a start on the partial data", copy.install, "has not ended")
     copy.install(values, WAIT)
