@@ -1,23 +1,16 @@
 //! Jobs whose run has ended at a cold value. Their clients are parked until the values are loaded.
 
-use crate::executor::job::{Job, ScheduledJob};
+use crate::executor::job::{ColdJob, Job, ScheduledJob};
 use crate::executor::loader::{Load, LoadBudget};
 use crate::executor::source::BatchSource;
 use crate::keyspace::cold_reads::ColdReads;
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// This long after its first load, a job gets no further load. Its values may not fit into the page cache.
 const LOADING_TIME_MAX: Duration = Duration::from_secs(1);
 /// A job's first load also takes up to so many keys that the job and the rest of its pipeline name.
 const ANTICIPATED_KEYS_MAX: usize = 1_024;
-
-#[derive(Debug)]
-pub(super) struct ColdJob {
-    since: Instant,
-    load: Arc<Load>,
-}
 
 impl<J> ScheduledJob<J> {
     pub(super) fn is_loading(&self) -> bool {

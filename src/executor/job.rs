@@ -1,6 +1,6 @@
 //! The jobs that the scheduler runs, and their outcomes.
 
-use crate::executor::cold_jobs::ColdJob;
+use crate::executor::loader::Load;
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
@@ -11,6 +11,8 @@ use crate::service::cluster::node_view::NodeView;
 use crate::service::fault::Fault;
 use crate::service::replies::slots::fault;
 use crate::service::scripts::running_script::Killers;
+use std::sync::Arc;
+use std::time::Instant;
 
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
 pub(crate) trait Job {
@@ -99,6 +101,13 @@ pub(crate) struct ScheduledJob<J> {
     pub(super) final_abort: Option<Box<FinalAbort>>,
     /// Set once a run has ended at a cold value.
     pub(super) cold: Option<Box<ColdJob>>,
+}
+
+/// When a job's first load began, and its last load.
+#[derive(Debug)]
+pub(super) struct ColdJob {
+    pub(super) since: Instant,
+    pub(super) load: Arc<Load>,
 }
 
 /// The result of all further runs of a job in one term.

@@ -1,7 +1,7 @@
 //! Decides whether a run waits for a *cold* value, which is outside the page cache. Such a wait would hold up all other
 //! commands of the executor. So the run usually ends without effect, and is repeated once its values are loaded.
 
-use crate::keyspace::overlay::KeySource;
+use crate::keyspace::key_source::KeySource;
 use crate::storage::index::state::Located;
 use crate::storage::index::value_pages::ValuePages;
 use std::time::Duration;

@@ -28,6 +28,7 @@ mod element_changes;
 pub(crate) mod elements;
 mod entry;
 pub(crate) mod guards;
+mod key_source;
 pub(crate) mod meter;
 pub(crate) mod multi;
 pub(crate) mod overlay;
