@@ -149,7 +149,9 @@ impl Job for ExecutorJob {
             command.for_each_key(args, &mut visit_name);
             if command.has(flags::SCRIPT) {
                 let key_count = args.get(2).and_then(|count| str::from_utf8(count).ok()?.parse().ok());
-                args.from(0).skip(3).take(key_count.unwrap_or(0)).for_each(visit_name);
+                for name in args.from(0).skip(3).take(key_count.unwrap_or(0)) {
+                    visit_name(name);
+                }
             }
         };
         match &job.work {
