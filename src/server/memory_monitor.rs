@@ -92,11 +92,27 @@ struct CapacityEstimator {
     /// The size of the index when the present shortage began. New keys reuse the memory of deleted keys even if the
     /// system does not get it back, so this stays the capacity until memory is free again.
     size_at_shortage: Option<i64>,
+    /// The size of the index when new keys were last found not to fit into the gaps of deleted keys.
+    size_at_misfit: Option<i64>,
+    /// The sample with the smallest index since the shortage began, or since the last misfit.
+    smallest: Sample,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Sample {
+    index: i64,
+    free: i64,
 }
 
 impl CapacityEstimator {
     fn new(margin: i64) -> CapacityEstimator {
-        CapacityEstimator { margin, recent: VecDeque::new(), size_at_shortage: None }
+        CapacityEstimator {
+            margin,
+            recent: VecDeque::new(),
+            size_at_shortage: None,
+            size_at_misfit: None,
+            smallest: Sample::default(),
+        }
     }
 
     /// Takes the size of the index and the memory that is free for it. Returns the capacity.
@@ -106,18 +122,35 @@ impl CapacityEstimator {
         }
         self.recent.push_back(index + free);
         let estimate = self.recent.iter().copied().max().unwrap_or(index);
+        if self.size_at_shortage.is_none() || index <= self.smallest.index {
+            self.smallest = Sample { index, free };
+        }
         if free > self.margin / 8 {
             self.size_at_shortage = None;
         } else if estimate <= index && self.size_at_shortage.is_none() {
             self.size_at_shortage = Some(index);
         }
-        let mut capacity = self.size_at_shortage.unwrap_or(estimate);
-        if index > estimate + self.margin / 4 {
-            // The new keys do not fit into the gaps of the deleted keys.
-            capacity = capacity.min(index);
-        }
+        let ceiling = self.ceiling(Sample { index, free: estimate - index });
+        let capacity = self.size_at_shortage.unwrap_or(estimate).min(ceiling.unwrap_or(i64::MAX));
         // Whatever else fills the memory, a nearly empty node takes writes.
         capacity.max(self.margin / 8) as u64
+    }
+
+    /// Stops the index if its growth takes the process far into the margin. A process that is there for another reason,
+    /// such as a fragmented heap, may still replace deleted keys.
+    fn ceiling(&mut self, lasting: Sample) -> Option<i64> {
+        let step = self.margin / 16;
+        let overdraft = -lasting.free;
+        let index_growth = lasting.index - self.smallest.index;
+        let memory_growth = self.smallest.free - lasting.free;
+        if overdraft <= self.margin / 4 {
+            self.size_at_misfit = None;
+        } else if index_growth > step && memory_growth > step {
+            self.size_at_misfit = Some(lasting.index.min(self.size_at_misfit.unwrap_or(i64::MAX)));
+            self.smallest = lasting;
+        }
+        let endangers_clients = overdraft > self.margin / 2 - step;
+        if endangers_clients { Some(lasting.index) } else { self.size_at_misfit }
     }
 }
 

@@ -37,4 +37,16 @@ fn keys_that_cannot_reuse_the_memory_of_deleted_keys_are_stopped() {
     assert_eq!(lasting(&mut estimator, 140, 0), 140);
     assert_eq!(lasting(&mut estimator, 70, 0), 140);
     assert_eq!(estimator.sample(87, -17), 87);
+    assert_eq!(lasting(&mut estimator, 60, -17), 87, "the capacity does not follow deletes or evictions");
+    assert_eq!(estimator.sample(66, -23), 66);
+    assert_eq!(lasting(&mut estimator, 50, -29), 50, "nothing may grow near the claim of clients");
+}
+
+#[test]
+fn deletes_make_room_in_a_fragmented_heap() {
+    let mut estimator = CapacityEstimator::new(64);
+    assert_eq!(lasting(&mut estimator, 140, 0), 140);
+    assert_eq!(lasting(&mut estimator, 140, -14), 140);
+    assert_eq!(lasting(&mut estimator, 115, -18), 140);
+    assert_eq!(lasting(&mut estimator, 135, -19), 140);
 }
