@@ -7,6 +7,7 @@ use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
+use crate::storage::files::event_list::EventClass;
 
 pub(super) static TABLE: &[Command] = &[Command::new("bitop", -4, KeySpec::Custom(visit_keys), WRITE, bitop)];
 
@@ -110,9 +111,10 @@ fn bitop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         }
     }
     if length == 0 {
-        txn.remove(&args[2])?;
+        txn.delete(&args[2])?;
     } else {
         txn.put(&args[2], result, 0)?;
+        txn.notify(EventClass::String, "set", &args[2]);
     }
     Ok(Reply::count(length))
 }

@@ -12,6 +12,7 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
+use crate::storage::files::event_list::EventClass;
 use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
 use std::ops::{Range, RangeInclusive};
@@ -122,17 +123,18 @@ fn check_change(txn: &mut Txn<'_>, key: &[u8], length: usize) -> Result<(), Stop
     Ok(())
 }
 
-/// Performs an action on a field of a key, and returns its reply. As in Redis, the string grows even for a change that
-/// fails.
-fn perform_on_key(txn: &mut Txn<'_>, key: &[u8], field: Field, action: Action) -> CommandResult<'static> {
+/// Performs an action on a field of a key, and returns its reply and whether the key has changed. As in Redis, the
+/// string grows even for a change that fails.
+fn perform_on_key(txn: &mut Txn<'_>, key: &[u8], field: Field, action: Action) -> Result<(Reply<'static>, bool), Stop> {
     let before = read(txn, key, field.bytes())?;
     let mut bytes = before.clone();
     bytes.resize(field.bytes().len(), 0);
     let reply = perform(&mut bytes, Field { offset: field.offset % 8, ..field }, action);
-    if bytes != before && !matches!(action, Action::Get) {
+    let is_changed = bytes != before && !matches!(action, Action::Get);
+    if is_changed {
         txn.write_at(key, field.bytes().start, &bytes)?;
     }
-    Ok(reply)
+    Ok((reply, is_changed))
 }
 
 /// Returns these bytes of a key's value, as far as it has them.
@@ -142,7 +144,8 @@ fn read(txn: &mut Txn<'_>, key: &[u8], bytes: Range<usize>) -> Result<Vec<u8>, S
 }
 
 fn getbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    perform_on_key(txn, &args[1], Field::bit(&args[2])?, Action::Get)
+    let (reply, _) = perform_on_key(txn, &args[1], Field::bit(&args[2])?, Action::Get)?;
+    Ok(reply)
 }
 
 fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -150,7 +153,11 @@ fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let new =
         parse_integer(&args[3]).filter(|bit| matches!(bit, 0 | 1)).ok_or("bit is not an integer or out of range")?;
     check_change(txn, &args[1], field.bytes().end)?;
-    perform_on_key(txn, &args[1], field, Action::Set(new, Overflow::Wrap))
+    let (reply, is_changed) = perform_on_key(txn, &args[1], field, Action::Set(new, Overflow::Wrap))?;
+    if is_changed {
+        txn.notify(EventClass::String, "setbit", &args[1]);
+    }
+    Ok(reply)
 }
 
 /// Parses the optional `BYTE` or `BIT` at the end of a command into the bits of that unit.
@@ -303,9 +310,15 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
             check_change(txn, &args[1], length)?;
             // As a transaction, it reads a long plain string only once.
             let txn = &mut txn.nested();
+            let mut has_changed = false;
             for (field, action) in actions {
                 txn.charge(1, 0)?;
-                replies.push(perform_on_key(txn, &args[1], field, action)?);
+                let (reply, is_changed) = perform_on_key(txn, &args[1], field, action)?;
+                has_changed |= is_changed;
+                replies.push(reply);
+            }
+            if has_changed {
+                txn.notify(EventClass::String, "setbit", &args[1]);
             }
         }
         None => {

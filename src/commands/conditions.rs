@@ -70,7 +70,7 @@ fn digest<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn remove_if(txn: &mut Txn<'_>, key: &[u8], holds: bool) -> CommandResult<'static> {
     if holds {
-        txn.remove(key)?;
+        txn.delete(key)?;
     }
     Ok(Reply::Int(holds.into()))
 }

@@ -6,6 +6,7 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
+use crate::storage::files::event_list::EventClass;
 use crate::storage::files::expiry_field::{is_evictable, mark_evictable, unmark_evictable};
 use apexkv_client::protocol::TXN_LIFE_MAX;
 use apexkv_client::user::Need;
@@ -67,11 +68,10 @@ impl Expiry {
     pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<(), Stop> {
         let is_cache_entry =
             is_evictable(entry.expires_at) || (txn.completes_mset && !txn.is_watching && !entry.kind.is_collection());
-        match self.resolve(Some(entry), txn) {
-            Some(expires_at) if is_cache_entry => txn.move_value(key, entry, key, mark_evictable(expires_at)),
-            Some(expires_at) => txn.move_value(key, entry, key, expires_at),
-            None => txn.remove(key),
-        }
+        let Some(field) = self.resolve(Some(entry), txn) else { return txn.delete(key) };
+        txn.move_value(key, entry, key, if is_cache_entry { mark_evictable(field) } else { field })?;
+        txn.notify(EventClass::Generic, if field == 0 { "persist" } else { "expire" }, key);
+        Ok(())
     }
 }
 

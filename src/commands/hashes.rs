@@ -73,6 +73,7 @@ fn set_fields(txn: &mut Txn<'_>, args: &Args<'_>, command: &str) -> Result<usize
             added += 1;
         }
     }
+    hash.collection.notify(txn, "hset");
     Ok(added)
 }
 
@@ -83,6 +84,7 @@ fn hsetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Ok(Reply::Int(0));
     }
     let is_added = hash.put(txn, &key, &args[2], &args[3])?;
+    hash.collection.notify(txn, "hset");
     Ok(Reply::Int(is_added.into()))
 }
 
@@ -90,6 +92,7 @@ fn hsetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 fn increment<T: ToString>(
     txn: &mut Txn<'_>,
     args: &Args<'_>,
+    event: &'static str,
     add: impl FnOnce(&[u8]) -> Result<T, &'static str>,
 ) -> Result<T, Stop> {
     let hash = open(txn, args)?;
@@ -97,6 +100,7 @@ fn increment<T: ToString>(
     let value = hash.get(txn, key.bytes())?.map(|field| field.payload(txn)).transpose()?;
     let sum = add(value.as_deref().unwrap_or(b"0"))?;
     hash.put(txn, &key, &args[2], sum.to_string().as_bytes())?;
+    hash.collection.notify(txn, event);
     Ok(sum)
 }
 
@@ -106,7 +110,7 @@ fn hincrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         let number = parse_integer(value).ok_or("hash value is not an integer")?;
         number.checked_add(by).ok_or("increment or decrement would overflow")
     };
-    increment(txn, args, add).map(Reply::Int)
+    increment(txn, args, "hincrby", add).map(Reply::Int)
 }
 
 fn hincrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -121,7 +125,7 @@ fn hincrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> 
         })?;
         value.checked_add(by).map(digits).ok_or(INFINITE)
     };
-    increment(txn, args, add).map(Reply::bytes)
+    increment(txn, args, "hincrbyfloat", add).map(Reply::bytes)
 }
 
 fn hget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -161,7 +165,10 @@ fn hgetdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             continue;
         };
         replies.push(field.payload_reply(txn)?);
-        hash.remove_all(txn, std::iter::once(name))?;
+        hash.remove(txn, &MemberKey::new(name))?;
+    }
+    if replies.iter().any(|reply| !matches!(reply, Reply::Nil)) {
+        hash.collection.notify_removal(txn, "hdel")?;
     }
     Ok(Reply::Array(replies))
 }

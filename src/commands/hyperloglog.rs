@@ -7,6 +7,7 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
+use crate::storage::files::event_list::EventClass;
 use apexkv_client::user::Need;
 
 pub(super) static TABLE: &[Command] = &[
@@ -260,6 +261,7 @@ fn pfadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     if has_changed {
         txn.put(key, sketch.encode(), entry.map_or(0, |entry| entry.expires_at))?;
+        txn.notify(EventClass::String, "pfadd", key);
     }
     Ok(Reply::Int(has_changed.into()))
 }
@@ -297,6 +299,7 @@ fn pfcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 fn pfmerge<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (union, expires_at) = union(txn, args)?;
     txn.put(&args[1], union.encode(), expires_at)?;
+    txn.notify(EventClass::String, "pfadd", &args[1]);
     Ok(Reply::OK)
 }
 

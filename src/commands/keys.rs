@@ -13,6 +13,7 @@ use crate::service::limits::{KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_M
 use crate::service::reads::cursors::ScanPosition;
 use crate::service::reads::glob::{Glob, literal_prefix};
 use crate::service::replies::reply::{Reply, WriteResult};
+use crate::storage::files::event_list::EventClass;
 use crate::storage::files::expiry_field::unmark_evictable;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
@@ -62,9 +63,17 @@ pub(super) fn type_of<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
     Ok(Reply::simple(txn.get_any(&args[1])?.map_or("none", |entry| entry.kind.value_type.name())))
 }
 
+fn notify_rename(txn: &mut Txn<'_>, args: &Args<'_>) {
+    if args[1] != args[2] {
+        txn.notify(EventClass::Generic, "rename_from", &args[1]);
+        txn.notify(EventClass::Generic, "rename_to", &args[2]);
+    }
+}
+
 pub(super) fn rename<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let entry = txn.get_any(&args[1])?.ok_or(NO_SUCH_KEY)?;
     txn.move_value(&args[1], &entry, &args[2], entry.expires_at)?;
+    notify_rename(txn, args);
     Ok(Reply::OK)
 }
 
@@ -74,6 +83,7 @@ pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
         return Ok(Reply::Int(0));
     }
     txn.move_value(&args[1], &entry, &args[2], unmark_evictable(entry.expires_at))?;
+    notify_rename(txn, args);
     Ok(Reply::Int(1))
 }
 
@@ -90,6 +100,8 @@ pub(super) fn move_key<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
         return Ok(Reply::Int(0));
     }
     txn.move_value(key, &entry, key, entry.expires_at)?;
+    txn.in_database(entry.database).notify(EventClass::Generic, "move_from", key);
+    txn.notify(EventClass::Generic, "move_to", key);
     Ok(Reply::Int(1))
 }
 
@@ -113,6 +125,7 @@ pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
         return Ok(Reply::Int(0));
     }
     txn.copy_value(&args[1], &entry, &args[2])?;
+    txn.notify(EventClass::Generic, "copy_to", &args[2]);
     Ok(Reply::Int(1))
 }
 

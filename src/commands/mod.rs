@@ -11,6 +11,7 @@
 //!         return Ok(Reply::Int(0));
 //!     }
 //!     txn.move_value(&args[1], &entry, &args[2], unmark_evictable(entry.expires_at))?;
+//!     notify_rename(txn, args);
 //!     Ok(Reply::Int(1))
 //! }
 //! ```

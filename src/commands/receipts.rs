@@ -152,7 +152,9 @@ fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     };
     if reason_to_drop.is_none() {
         let end = if is_left { End::First } else { End::Last };
-        List::open(txn, key)?.push(txn, end, [item.to_vec()])?;
+        let list = List::open(txn, key)?;
+        list.push(txn, end, [item.to_vec()])?;
+        list.notify_push(txn, end);
         let restores_ttl = found.is_none() && expires_at > 0;
         if let Some(entry) = txn.get_any(key)?
             && restores_ttl

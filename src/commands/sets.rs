@@ -37,9 +37,11 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("sunion", -2, KeySpec::All, READ, |txn, args| combine(txn, args, union)),
     Command::new("sinter", -2, KeySpec::All, READ, |txn, args| combine(txn, args, intersection)),
     Command::new("sdiff", -2, KeySpec::All, READ, |txn, args| combine(txn, args, Members::difference)),
-    Command::new("sunionstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, union)),
-    Command::new("sinterstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, intersection)),
-    Command::new("sdiffstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, Members::difference)),
+    Command::new("sunionstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, union, "sunionstore")),
+    Command::new("sinterstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, intersection, "sinterstore")),
+    Command::new("sdiffstore", -3, KeySpec::All, WRITE, |txn, args| {
+        store(txn, args, Members::difference, "sdiffstore")
+    }),
     Command::new("sintercard", -3, COUNTED_KEYS, READ, sintercard),
 ];
 
@@ -97,6 +99,9 @@ fn sadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             added += 1;
         }
     }
+    if added > 0 {
+        set.collection.notify(txn, "sadd");
+    }
     Ok(Reply::count(added))
 }
 
@@ -109,7 +114,11 @@ fn smove<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let destination = open(txn, &args[2])?;
     let is_moved = source.collection.remove(txn, MemberKey::new(name).bytes())?;
     if is_moved {
-        add(&destination, txn, name)?;
+        source.collection.notify_removal(txn, "srem")?;
+        let is_new = add(&destination, txn, name)?;
+        if is_new {
+            destination.collection.notify(txn, "sadd");
+        }
     }
     Ok(Reply::Int(is_moved.into()))
 }
@@ -138,6 +147,9 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         for member in &members {
             set.collection.remove(txn, member.key())?;
         }
+    }
+    if !names.is_empty() {
+        set.collection.notify_removal(txn, "spop")?;
     }
     Ok(if count.is_some() { Reply::Set(names) } else { names.pop().unwrap_or(Reply::Nil) })
 }
@@ -190,11 +202,11 @@ fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> Comma
 }
 
 /// SUNIONSTORE, SINTERSTORE and SDIFFSTORE.
-fn store(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> CommandResult<'static> {
+fn store(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation, event: &'static str) -> CommandResult<'static> {
     let sets = open_all(txn, args.from(2))?;
     let members = operation(txn, &sets.iter().collect::<Vec<_>>())?;
     let elements: Vec<_> = members.into_iter().map(|member| member.0).collect();
-    txn.create(&args[1], ValueType::Set)?.put_all(txn, &elements)?;
+    txn.store_result(&args[1], event, |txn| txn.create(&args[1], ValueType::Set)?.put_all(txn, &elements))?;
     Ok(Reply::count(elements.len()))
 }
 

@@ -11,10 +11,12 @@ use crate::service::pubsub::REPLICATION_SETTING;
 use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
 use crate::service::replies::reply::{PENDING_VERSION, Reply};
 use crate::service::replies::values::Values;
+use crate::service::session::SharedState;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
+use std::sync::atomic::Ordering::Relaxed;
 
 pub(crate) struct ClusterSetting {
     pub(crate) name: &'static str,
@@ -32,6 +34,14 @@ pub(crate) static POP_REDELIVERY: ClusterSetting =
 /// Which keyspace notifications are published, in Redis's letters; see `src/watch/keyspace_events.rs`.
 static KEYSPACE_EVENTS: ClusterSetting =
     ClusterSetting { name: EVENTS_SETTING, default: "", normalize: event_classes, needs: Feature::Settings };
+
+/// Whether notifications have the names of Redis, or those of releases up to 0.3.0.
+static EVENT_NAMES: ClusterSetting = ClusterSetting {
+    name: "keyspace-event-names",
+    default: "types",
+    normalize: event_names,
+    needs: Feature::EventLists,
+};
 
 /// Whether messages travel in the log; see `src/service/pubsub/path.rs`.
 static PUBSUB_REPLICATION: ClusterSetting =
@@ -59,6 +69,7 @@ pub(crate) static ALL: &[&ClusterSetting] = &[
     &EVICTION_POLICY,
     &EVICTION_PREFIXES,
     &FLUSH_REQUIRES_ADMIN,
+    &EVENT_NAMES,
     &KEYSPACE_EVENTS,
     &POP_REDELIVERY,
     &PUBSUB_REPLICATION,
@@ -76,10 +87,10 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static ClusterSetting> {
 impl ClusterSetting {
     /// Returns the value in this node's applied state, which may lag behind the leader's. Costs one lookup. A corrupt
     /// value is reported, and counts as the default.
-    pub(crate) fn applied(&self, values: Option<&Values>) -> Cow<'static, str> {
+    pub(crate) fn applied(&self, values: Option<&Values>, shared: &SharedState) -> Cow<'static, str> {
         match values.and_then(|values| self.stored(values)) {
             Some(value) => Cow::Owned(value),
-            None => Cow::Borrowed(self.default),
+            None => Cow::Borrowed(self.default_in(shared)),
         }
     }
 
@@ -89,7 +100,15 @@ impl ClusterSetting {
         let key = setting_key(self.name);
         match system.get(&key)? {
             Some(entry) => system.value(&key, &entry),
-            None => Ok(self.default.into()),
+            None => Ok(self.default_in(system.shared).into()),
+        }
+    }
+
+    fn default_in(&self, shared: &SharedState) -> &'static str {
+        if self.name == EVENT_NAMES.name && shared.defaults_to_redis_events.load(Relaxed) {
+            "redis"
+        } else {
+            self.default
         }
     }
 
@@ -113,9 +132,16 @@ pub(crate) fn unknown_setting(name: &str) -> Fault {
     format!("Unknown option or number of arguments for CONFIG SET - '{name}'").into()
 }
 
+fn one_of(words: [&str; 2], value: &[u8]) -> Option<String> {
+    words.into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value)).map(str::to_owned)
+}
+
 fn yes_or_no(value: &[u8]) -> Result<String, &'static str> {
-    let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
-    word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
+    one_of(["yes", "no"], value).ok_or("argument must be 'yes' or 'no'")
+}
+
+fn event_names(value: &[u8]) -> Result<String, &'static str> {
+    one_of(["redis", "types"], value).ok_or("argument must be 'redis' or 'types'")
 }
 
 fn event_classes(value: &[u8]) -> Result<String, &'static str> {

@@ -107,9 +107,10 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
     txn.charge_items(0, items.len() * size_of::<Reply<'_>>())?;
     match options.destination {
         Some(key) => {
-            let list = List(txn.create(key, ValueType::List)?);
-            let len =
-                list.push(txn, End::Last, items.into_iter().map(Option::unwrap_or_default).collect::<Vec<_>>())?;
+            let items = items.into_iter().map(Option::unwrap_or_default);
+            let len = txn.store_result(key, "sortstore", |txn| {
+                List(txn.create(key, ValueType::List)?).push(txn, End::Last, items)
+            })?;
             Ok(Reply::Int(len as i64))
         }
         None => Ok(Reply::Array(

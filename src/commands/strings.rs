@@ -10,6 +10,7 @@ use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::OPERATIONS_MAX;
 use crate::service::replies::reply::{Reply, WriteResult};
+use crate::storage::files::event_list::EventClass;
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -150,9 +151,16 @@ pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
     }
     let has_condition = must_exist.is_some() || condition.is_some() || returns_old;
     let expires_at = expiry.map_or(Some(0), |expiry| expiry.resolve_for_set(old.as_ref(), has_condition, txn));
+    let may_set = must_exist != Some(old.is_none());
     let old_value = if returns_old { Some(value_or_nil(txn, key, old)?) } else { None };
     let write = set_operation(key, value, expires_at);
     let reply = match must_exist {
+        // A write would announce the old TTL as a new one.
+        _ if expiry == Some(Expiry::Keep) && may_set => {
+            txn.put(key, value.to_vec(), expires_at.unwrap_or(0))?;
+            txn.notify(EventClass::String, "set", key);
+            Reply::OK
+        }
         None => txn.write(&[write], ok_or_nil)?,
         Some(false) if matches!(write, Operation::Set { .. }) => {
             txn.write(&[Operation::CompareAndSet { key, expected: 0, value }], ok_or_nil)?
@@ -236,8 +244,14 @@ pub(super) fn msetex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         let key = &args[at];
         let old = if expiry == Some(Expiry::Keep) { txn.get_any(key)? } else { None };
         match expiry.unwrap_or(Expiry::Never).resolve_for_set(old.as_ref(), must_exist.is_some(), txn) {
-            Some(expires_at) => txn.put(key, args[at + 1].to_vec(), expires_at)?,
-            None => txn.remove(key)?,
+            Some(expires_at) => {
+                txn.put(key, args[at + 1].to_vec(), expires_at)?;
+                if expiry.is_some_and(|expiry| expiry != Expiry::Keep) {
+                    txn.notify(EventClass::Generic, "expire", key);
+                }
+                txn.notify(EventClass::String, "set", key);
+            }
+            None => txn.delete(key)?,
         }
     }
     Ok(Reply::Int(1))
@@ -246,12 +260,13 @@ pub(super) fn msetex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 pub(super) fn getset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let old = get(txn, args)?;
     txn.put(&args[1], args[2].to_vec(), 0)?;
+    txn.notify(EventClass::String, "set", &args[1]);
     Ok(old)
 }
 
 pub(super) fn getdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let old = get(txn, args)?;
-    txn.remove(&args[1])?;
+    txn.delete(&args[1])?;
     Ok(old)
 }
 
@@ -267,6 +282,8 @@ pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
     let value = txn.reply(&args[1], entry.clone())?;
     if expiry.resolve(Some(&entry), txn) != Some(entry.expires_at) {
         expiry.apply(txn, &args[1], &entry)?;
+    } else if matches!(expiry, Expiry::In(_) | Expiry::At(_)) {
+        txn.notify(EventClass::Generic, "expire", &args[1]);
     }
     Ok(value)
 }
@@ -277,6 +294,7 @@ pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         return Err(TOO_LONG.into());
     }
     txn.write_at(&args[1], length - args[2].len(), &args[2])?;
+    txn.notify(EventClass::String, "append", &args[1]);
     Ok(Reply::count(length))
 }
 
@@ -294,6 +312,7 @@ pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
     }
     let length = end.max(old_length);
     txn.write_at(key, offset, part)?;
+    txn.notify(EventClass::String, "setrange", key);
     Ok(Reply::count(length))
 }
 
@@ -305,6 +324,7 @@ pub(super) fn add(txn: &mut Txn<'_>, key: &[u8], by: i64) -> CommandResult<'stat
     };
     let sum = number.checked_add(by).ok_or("increment or decrement would overflow")?;
     txn.put(key, sum.to_string().into_bytes(), expires_at)?;
+    txn.notify(EventClass::String, "incrby", key);
     Ok(Reply::Int(sum))
 }
 
@@ -322,6 +342,7 @@ pub(super) fn incrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandR
     let (value, expires_at) = value_and_expiry(txn, &args[1])?.unwrap_or_else(|| (b"0".to_vec(), 0));
     let sum = digits(decimal(&value)?.checked_add(by).ok_or(INFINITE)?);
     txn.put(&args[1], sum.clone().into_bytes(), expires_at)?;
+    txn.notify(EventClass::String, "incrbyfloat", &args[1]);
     Ok(Reply::bytes(sum))
 }
 

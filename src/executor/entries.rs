@@ -7,6 +7,9 @@ use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{ClientBatch, Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
+use crate::service::limits::entry_bytes_max;
+use crate::service::pubsub::keyspace::EventSettings;
+use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::record::{
@@ -54,6 +57,13 @@ impl BatchEntries {
     }
 }
 
+pub(super) fn warn_of_lost_events() {
+    log::warn!(
+        target: "notifications_lost",
+        "keyspace notifications are lost: a transaction has too many, or the disk is full"
+    );
+}
+
 /// The read set and write set of one group.
 #[derive(Debug, Default)]
 pub(super) struct Footprint<'a> {
@@ -68,6 +78,9 @@ pub(super) struct Footprint<'a> {
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
     pub(super) messages: Vec<OwnedMessage>,
+    pub(super) events: Vec<u8>,
+    /// Whether the entry lists `events`. Even an empty list keeps the leader from deriving other events.
+    lists_events: bool,
     /// The replies to its forwarded requests.
     pub(super) origins: Vec<OriginReplies>,
 }
@@ -90,6 +103,18 @@ impl Footprint<'_> {
         self.listed = prefixes.iter().map(|prefix| [LISTED, prefix].concat()).collect();
     }
 
+    /// Has the entry list the events of its commands, after those of the overdue keys that the commands have met.
+    pub(super) fn list_events(&mut self, settings: EventSettings) {
+        self.lists_events = self.solo.is_none();
+        if settings.has(EventClass::Expired as u8) {
+            let mut expired = Vec::new();
+            for cell in self.cells.iter().filter(|cell| cell.is_expired && cell.writes()) {
+                KeyEvent::new(EventClass::Expired, "expired", &cell.key).append_to(&mut expired);
+            }
+            self.events.splice(..0, expired);
+        }
+    }
+
     /// Whether it writes a key whose lease is gone. It then fails until that key has expired.
     pub(super) fn awaits_expiry(&self, store: &Store) -> bool {
         let is_gone = |lease: &[u8]| store.lookup(lease).is_none();
@@ -98,7 +123,10 @@ impl Footprint<'_> {
     }
 
     pub(super) fn writes(&self) -> bool {
-        self.solo.is_some() || !self.messages.is_empty() || self.cells.iter().any(|cell| cell.writes())
+        self.solo.is_some()
+            || !self.messages.is_empty()
+            || !self.events.is_empty()
+            || self.cells.iter().any(|cell| cell.writes())
     }
 
     pub(super) fn is_timed(&self) -> bool {
@@ -138,6 +166,9 @@ impl Footprint<'_> {
         for message in &self.messages {
             fits = fits && append_op(records, start, &message_op(message));
         }
+        if self.lists_events {
+            fits = fits && self.append_events(records, start);
+        }
         for origin in &self.origins {
             fits = fits && origin.append_to(records, start);
         }
@@ -151,6 +182,15 @@ impl Footprint<'_> {
             space_use.note_in(&mut records[start..]);
         }
         fits
+    }
+
+    /// Events must not count against the limits of a command.
+    fn append_events(&self, records: &mut Vec<u8>, start: usize) -> bool {
+        let fits = self.events.is_empty() || records.len() - start + self.events.len() <= entry_bytes_max();
+        if !fits {
+            warn_of_lost_events();
+        }
+        append_op(records, start, &Op::Events(if fits { &self.events } else { &[] }))
     }
 
     fn encode_changes(&self, records: &mut Vec<u8>, applied: u64, level: u32) -> bool {
@@ -170,7 +210,7 @@ impl Footprint<'_> {
             states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
         let origin_bytes: usize = self.origins.iter().map(OriginReplies::bytes).sum();
         let message_bytes: usize = self.messages.iter().map(|message| message_op(message).bytes()).sum();
-        let appended_bytes = message_bytes + origin_bytes;
+        let appended_bytes = message_bytes + self.events.len() + origin_bytes;
         let has_several_parts = self.cells.len() > 1 || !self.deltas.is_empty() || appended_bytes > 0;
         if has_bulk_records
             && sets_string

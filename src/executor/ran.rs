@@ -1,5 +1,6 @@
 //! One run of a job: the result, the reply that the log records, and the outcome for the client.
 
+use crate::executor::entries::warn_of_lost_events;
 use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::{Overlay, RunEffects};
@@ -156,6 +157,9 @@ impl<J: Job> RanCommand<J> {
             && let Some(killers) = task.final_abort.and_then(|abort| abort.killers)
         {
             killers.confirm();
+        }
+        if has_succeeded && self.effects.has_lost_events {
+            warn_of_lost_events();
         }
         let lacks_leader = match outcome {
             Outcome::NotLeader { .. } => true,

@@ -9,7 +9,7 @@ use crate::executor::numbered::reply_bytes_max;
 use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
-use crate::executor::source::{BatchSource, BatchStart};
+use crate::executor::source::{BatchSource, BatchStart, listed_events};
 use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
 use crate::keyspace::cold_reads::ColdReads;
 use crate::keyspace::overlay::{Base, Overlay, OwnedMessage};
@@ -264,6 +264,7 @@ impl<J: Job> Scheduler<J> {
             self.turns.push_front(client);
         }
         let mut batch = BatchState::new(start.level);
+        batch.cells.events = listed_events(node, start, shared);
         while (self.bytes as u64) < memory::scaled(IN_FLIGHT_BYTES_MAX)
             && !batch.is_full(node)
             && let Some(client) = self.turns.pop_front()
@@ -460,6 +461,9 @@ impl<J: Job> Scheduler<J> {
             self.last_slot += 1;
             let slot = self.last_slot;
             footprint.set_listed(&cells.listed);
+            if let Some(settings) = cells.events {
+                footprint.list_events(settings);
+            }
             let needs_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
             let has_torn_reads = commands.iter().any(|command| command.has_torn_reads);
             // A listing is validated here even if it gets an entry, so that the Raft thread has little left to search.
@@ -802,6 +806,7 @@ fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) ->
             groups.entry(root).or_insert_with(|| GroupDraft { commands: Vec::new(), footprint: Footprint::default() });
         group.footprint.rely_on(&permissions);
         group.footprint.messages.append(&mut command.effects.logged_messages);
+        group.footprint.events.append(&mut command.effects.events);
         group.commands.push(command);
     }
     for (number, cell) in cells.all.iter().enumerate().filter(|(_, cell)| cell.is_used) {

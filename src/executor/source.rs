@@ -7,12 +7,16 @@ use crate::keyspace::snapshot::load;
 use crate::keyspace::txn::{KeyEntry, Stop};
 use crate::replica::reads::ReadIndexQueue;
 use crate::replica::time::ClockSample;
+use crate::service::pubsub::keyspace::EventSettings;
 use crate::service::replies::reply::StoredValue;
 use crate::service::replies::values::Values;
+use crate::service::session::SharedState;
 use crate::storage::files::expiry_field::ExpiryTime;
+use crate::storage::files::feature::Feature;
 use crate::storage::index::store::Store;
 use crate::storage::index::value_pages::ValuePages;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// A batch is closed after this long, so that its entries are submitted.
@@ -65,6 +69,12 @@ impl BatchStart {
             raft.overdue().filter(|(of_term, _)| *of_term == time.leader.term).map_or(0, |(_, overdue)| overdue);
         BatchStart { term, applied, time, expired_at: time.expiry_time(overdue), level: raft.level() }
     }
+}
+
+/// Returns the settings for notifications, if the entries of a batch must list their events.
+pub(super) fn listed_events(node: &dyn BatchSource, start: BatchStart, shared: &SharedState) -> Option<EventSettings> {
+    let settings = EventSettings::read(node.values()?, shared.defaults_to_redis_events.load(Relaxed));
+    (settings.has_redis_names && Feature::EventLists.is_available_at(start.level)).then_some(settings)
 }
 
 pub(crate) trait BatchClock {

@@ -73,7 +73,8 @@ impl Messenger {
     }
 
     /// For the Raft thread, with the entries that it has applied.
-    pub(crate) fn deliver(&self, entries: Vec<MessageEntry>) {
+    pub(crate) fn deliver(&self, mut entries: Vec<MessageEntry>) {
+        entries.retain(|entry| entry.has_messages);
         if !entries.is_empty() && self.shared.channels.has_subscriptions() {
             self.undelivered.lock().push(entries);
         } else if !self.shared.caches.is_behind(&self.store) {

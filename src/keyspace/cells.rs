@@ -4,6 +4,7 @@
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
+use crate::service::pubsub::keyspace::EventSettings;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Op, Operation, TypedPut};
@@ -169,6 +170,8 @@ pub(crate) struct Cells {
     pub(crate) level: u32,
     /// Whether messages go into the entries; `None` until a command publishes.
     pub(crate) logs_messages: Option<bool>,
+    /// `None` unless the entries list their keyspace events.
+    pub(crate) events: Option<EventSettings>,
 }
 
 impl Cells {

@@ -21,11 +21,12 @@ use crate::keyspace::txn::{
 use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
 use crate::service::fault::FaultKind;
-use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX};
+use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
 use crate::service::pubsub::{ChannelMessage, MessagePath};
 use crate::service::replies::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::replies::values::Values;
 use crate::service::session::{CollectionIds, SharedState};
+use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::expiry_field::ExpiryTime;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
@@ -48,6 +49,8 @@ const MESSAGE_OVERHEAD: usize = 112;
 const DELIVERY_OVERHEAD: usize = 16;
 /// Stored strings are cached in at most this part of the memory that a run has left.
 const CACHE_PART: usize = 8;
+/// The events of a run take at most this part of an entry.
+const EVENTS_PART: usize = 4;
 
 type SharedBytes = Arc<Vec<u8>>;
 /// How many overdue keys, and bytes of them, a transaction looks at before it lists. It may list the others.
@@ -79,7 +82,7 @@ pub(crate) fn message_op((channel, payload): &OwnedMessage) -> Op<'_> {
 pub(crate) struct RunEffects {
     /// A cell of its group. Without one, the result depends on no state and needs no confirmation.
     pub(crate) cell: Option<usize>,
-    /// Whether its entry changes a key or holds a message.
+    /// Whether its entry changes a key, or holds a message or an event.
     pub(crate) changes: bool,
     pub(crate) runs_again: bool,
     /// See [`KeyspaceView::begin_optional_write`].
@@ -87,6 +90,9 @@ pub(crate) struct RunEffects {
     /// The messages for the feed, and those for its entry. One of the two is empty.
     pub(crate) messages: Vec<OwnedMessage>,
     pub(crate) logged_messages: Vec<OwnedMessage>,
+    /// The list of its keyspace events, and whether the later events are missing from the list.
+    pub(crate) events: Vec<u8>,
+    pub(crate) has_lost_events: bool,
 }
 
 impl RunEffects {
@@ -238,7 +244,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             }
         }
         let mut size = self.elements.size;
-        size.bytes += self.logged_bytes as isize;
+        size.bytes += (self.logged_bytes + self.effects.events.len()) as isize;
         self.effects.cell = self.touched.first().map(|(cell, _)| *cell);
         if self.effects.cell.is_some()
             && let Err(shared) = self.cells.join(&self.touched, size, self.earlier)
@@ -361,7 +367,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     fn check_size(&self) -> Result<(), Stop> {
         let cells = || self.touched.iter().map(|(cell, _)| &self.cells.all[*cell]);
-        if self.base.can_confirm && self.logged_bytes == 0 && !cells().any(Cell::writes) {
+        if self.base.can_confirm && !self.effects.changes && !cells().any(Cell::writes) {
             return Ok(());
         }
         let mut size = self.size_without_keys();
@@ -669,11 +675,21 @@ impl KeyspaceView for Overlay<'_, '_> {
             }
         }
         for operation in operations {
+            let key = operation.key();
             match operation.change() {
                 Some(Change::Stored { value, life }) => {
-                    self.put(operation.key(), Some(NewValue::string(value.to_vec(), life)))?
+                    self.put(key, Some(NewValue::string(value.to_vec(), life)))?;
+                    self.notify(KeyEvent::new(EventClass::String, "set", key));
+                    if life > 0 && lease_in(life).is_none() {
+                        self.notify(KeyEvent::new(EventClass::Generic, "expire", key));
+                    }
                 }
-                Some(Change::Removed) => self.put(operation.key(), None)?,
+                Some(Change::Removed) => {
+                    if self.lists_events() && self.get(key)?.is_some() {
+                        self.notify(KeyEvent::new(EventClass::Generic, "del", key));
+                    }
+                    self.put(key, None)?;
+                }
                 None => {}
             }
         }
@@ -756,6 +772,25 @@ impl KeyspaceView for Overlay<'_, '_> {
             self.effects.messages.push(message);
         }
         Ok(receivers)
+    }
+
+    fn lists_events(&self) -> bool {
+        self.cells.events.is_some()
+    }
+
+    fn notify(&mut self, event: KeyEvent<'_>) {
+        let is_wanted = self.cells.events.is_some_and(|settings| settings.has(event.class));
+        if !is_wanted || self.effects.has_lost_events || split_database(event.key).is_none() {
+            return;
+        }
+        // Events must not make a command fail.
+        let bytes_max = (entry_bytes_max() / EVENTS_PART).min(self.meter.memory_left());
+        if self.begin_optional_write() && self.effects.events.len() + event.bytes() <= bytes_max {
+            event.append_to(&mut self.effects.events);
+            self.effects.changes = true;
+        } else {
+            self.effects.has_lost_events = true;
+        }
     }
 
     fn was_changed_in_batch(&self, key: &[u8]) -> bool {

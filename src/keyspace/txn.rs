@@ -16,6 +16,7 @@ use crate::service::replies::reply::{PENDING_VERSION, Reply, StoredValue, WriteR
 use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::values::Values;
 use crate::service::session::{CollectionIds, SharedState};
+use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, MAX_VALUE, Op, Operation};
@@ -157,6 +158,11 @@ pub(crate) trait KeyspaceView {
         Ok(())
     }
     fn note_delivery(&mut self) {}
+    /// Whether `notify` may have an effect.
+    fn lists_events(&self) -> bool {
+        false
+    }
+    fn notify(&mut self, _event: KeyEvent<'_>) {}
     /// Announces a write that the command can do without, and returns whether to make the write. If the entry is
     /// refused for lack of space, the command runs again and gets false.
     fn begin_optional_write(&mut self) -> bool {
@@ -523,8 +529,24 @@ impl<'t> Txn<'t> {
         self.view.put(&self.stored_key(key)?, None)
     }
 
+    /// Like [`Txn::remove`], with the event `del` if the key exists.
+    pub(crate) fn delete(&mut self, key: &[u8]) -> Result<(), Stop> {
+        if self.view.lists_events() && self.exists_to_change(key)? {
+            self.notify(EventClass::Generic, "del", key);
+        }
+        self.remove(key)
+    }
+
+    /// Sends a keyspace event for a key that the command has used, once the transaction has taken effect.
+    pub(crate) fn notify(&mut self, class: EventClass, name: &'static str, key: &[u8]) {
+        // A command that changes nothing may have run without the permission.
+        if self.view.lists_events() && self.permissions.include(Need::Write(key)) {
+            self.view.notify(KeyEvent::new(class, name, &database_key(self.database, key)));
+        }
+    }
+
     /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and
-    /// its conditions are checked when it is applied.
+    /// its conditions are checked when it is applied. It sends the events `set`, `expire` and `del` itself.
     pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.submit(AtomicWrite { operations, session: self.session, counts: false, is_bulk: false, reply })
     }

@@ -4,7 +4,8 @@
 //! without a condition marks its TTL as evictable, and the marked key with the nearest deadline goes first.
 
 use crate::raft::EntryId;
-use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::files::event_list::{EventClass, KeyEvent};
+use crate::storage::files::record::{Op, Operation, encode_ops};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::prefixes::covers;
 use std::sync::Arc;
@@ -39,8 +40,12 @@ impl EvictionRules {
     pub(super) fn record(&self, victims: &[(Box<[u8]>, u64)]) -> Vec<u8> {
         let checks = self.settings.iter().map(|(key, version)| Operation::Check { key, version: *version });
         let removals = victims.iter().map(|(key, version)| Operation::End { key, version: *version });
+        let mut events = Vec::new();
+        KeyEvent::new(EventClass::Evicted, "evicted", &[]).append_to(&mut events);
+        let mut ops: Vec<_> = checks.chain(removals).map(Op::from).collect();
+        ops.push(Op::Events(&events));
         let mut record = Vec::new();
-        encode_operations(&mut record, &checks.chain(removals).collect::<Vec<_>>());
+        encode_ops(&mut record, &ops);
         record
     }
 }

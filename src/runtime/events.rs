@@ -80,7 +80,7 @@ const ADDED: &[(&str, &str)] = &[
     ("founded_file", "this member could not create the file of --founded-file"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),
-    ("notifications_lost", "the leader could not publish keyspace notifications as fast as keys changed"),
+    ("notifications_lost", "the leader has dropped keyspace notifications for lack of time or space"),
     ("problem", "something refuses requests, or soon will; see `problems` in STATUS"),
     ("problem_ended", "such a problem is over"),
     ("read_leases", "read leases were turned on or off"),

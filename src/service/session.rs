@@ -61,6 +61,8 @@ pub(crate) struct SharedState {
     pub(crate) bans: Arc<Bans>,
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,
+    /// Whether `keyspace-event-names` is `redis` unless it was set. The id of the cluster decides.
+    pub(crate) defaults_to_redis_events: AtomicBool,
     pub(crate) caches: Arc<Caches>,
     pub(crate) polls: ConsumerPolls,
     /// `None` without a client port.

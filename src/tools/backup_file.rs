@@ -20,6 +20,7 @@ use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::disk::Disk;
 use crate::storage::disk::real::{nearest_existing, unnamed_file};
+use crate::storage::files::cluster_id;
 use crate::storage::files::data_file::only_op;
 use crate::storage::files::record::{self, Change, Op};
 use crate::storage::files::reserved::EPOCH;
@@ -170,7 +171,13 @@ impl VerifiedBackup {
             hash.finalize().first_chunk().copied().map_or(1, u128::from_le_bytes).max(1)
         };
         let member = |id: &String| InitialMember { id: id.clone(), uuid: derive_id("member", id) };
-        BootstrapRecord { cluster: derive_id("cluster", ""), members: members.iter().map(member).collect() }
+        let mut cluster = derive_id("cluster", "");
+        let marked = cluster_id::marked(cluster, self.level());
+        // The restored cluster keeps the names of its keyspace events.
+        if [self.contents.header.cluster, marked].into_iter().all(cluster_id::defaults_to_redis_events) {
+            cluster = marked;
+        }
+        BootstrapRecord { cluster, members: members.iter().map(member).collect() }
     }
 
     /// Creates the data directory of the member `id`, with the keys that are wanted. See

@@ -138,7 +138,7 @@ pub(super) fn with_key<'a>(op: Op<'a>, key: &'a [u8]) -> Op<'a> {
     match op {
         Op::Plain(plain) => operation(key, plain.change().expect("a backup holds no mere condition")).into(),
         Op::Typed(put) => Op::Typed(TypedPut { key, ..put }),
-        Op::RangeCount { .. } | Op::Origin { .. } | Op::Message { .. } => {
+        Op::RangeCount { .. } | Op::Origin { .. } | Op::Message { .. } | Op::Events(_) => {
             unreachable!("a backup holds no mere condition")
         }
     }

@@ -21,7 +21,7 @@
 //! | `short_space` | which commands of job queues count as those of producers |
 //! | `stored_scripts` | what SCRIPT stores and removes, and the limits |
 //! | `tools` | COMMAND, OBJECT, MEMORY, CLIENT and CONFIG |
-//! | `etcd/`, `import/` | recordings that `tests/cluster/recorded.rs` replays |
+//! | `etcd/`, `events/`, `import/` | recordings that `tests/cluster` replays |
 
 mod budgets;
 mod collections;

@@ -29,6 +29,7 @@ use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
+use crate::storage::files::event_list::EventClass;
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::protocol::TXN_LIFE_MAX;
 
@@ -125,8 +126,11 @@ fn restore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         txn.charge_items(1, 0)
     })?;
     match expiry.resolve(None, txn) {
-        Some(expires_at) => store(txn, key, value, expires_at)?,
-        None => txn.remove(key)?,
+        Some(expires_at) => {
+            store(txn, key, value, expires_at)?;
+            txn.notify(EventClass::Generic, "restore", key);
+        }
+        None => txn.delete(key)?,
     }
     Ok(Reply::OK)
 }

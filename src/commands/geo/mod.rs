@@ -172,7 +172,8 @@ fn search<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, form: Form) -> CommandResul
     hits.truncate(query.count.unwrap_or(usize::MAX));
     if let Some(destination) = query.destination {
         let members: Vec<Scored> = hits.into_iter().map(|hit| hit.stored(&query)).collect();
-        SortedSet::store(txn, destination, &members)?;
+        let event = if form == Form::SearchStore { "geosearchstore" } else { "georadiusstore" };
+        txn.store_result(destination, event, |txn| SortedSet::store(txn, destination, &members))?;
         return Ok(Reply::count(members.len()));
     }
     if query.has_details() {

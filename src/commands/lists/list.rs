@@ -36,6 +36,14 @@ impl<'a> List<'a> {
         Ok(len)
     }
 
+    pub(crate) fn notify_push(&self, txn: &mut Txn<'_>, end: End) {
+        self.0.notify(txn, if end == End::First { "lpush" } else { "rpush" });
+    }
+
+    pub(super) fn notify_pop(&self, txn: &mut Txn<'_>, end: End) -> Result<(), Stop> {
+        self.0.notify_removal(txn, if end == End::First { "lpop" } else { "rpop" })
+    }
+
     /// Returns the item at one end.
     pub(crate) fn outermost(&self, txn: &mut Txn<'_>, end: End) -> Result<Option<Element>, Stop> {
         let rank = if end == End::First { 0 } else { self.0.len(txn)?.saturating_sub(1) };
@@ -45,6 +53,7 @@ impl<'a> List<'a> {
     pub(crate) fn pop(&self, txn: &mut Txn<'_>, end: End) -> Result<Option<Element>, Stop> {
         let Some(item) = self.outermost(txn, end)? else { return Ok(None) };
         self.0.remove(txn, item.key())?;
+        self.notify_pop(txn, end)?;
         Ok(Some(item))
     }
 
@@ -57,6 +66,9 @@ impl<'a> List<'a> {
         let ranks = end.slice(0..len, 0..count);
         let items = self.0.range(txn, ranks.clone())?;
         self.0.remove_ranges(txn, &[ranks])?;
+        if count > 0 {
+            self.notify_pop(txn, end)?;
+        }
         Ok(Some(end.order(items)))
     }
 

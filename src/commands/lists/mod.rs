@@ -64,6 +64,7 @@ fn items_reply(items: Vec<Element>) -> Reply<'static> {
 fn push(txn: &mut Txn<'_>, args: &Args<'_>, end: End) -> CommandResult<'static> {
     let list = List::open(txn, &args[1])?;
     let len = list.push(txn, end, args.from(2).map(<[u8]>::to_vec))?;
+    list.notify_push(txn, end);
     Ok(Reply::Int(len as i64))
 }
 
@@ -139,6 +140,8 @@ fn move_item(txn: &mut Txn<'_>, args: &Args<'_>, from: End, to: End) -> CommandR
     let value = item.value(txn)?;
     source.0.remove(txn, item.key())?;
     destination.push(txn, to, [value.clone()])?;
+    destination.notify_push(txn, to);
+    source.notify_pop(txn, from)?;
     Ok(Reply::Bytes(value.into()))
 }
 
@@ -149,6 +152,7 @@ fn lset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     let item = list.at(txn, integer(&args[2])?)?.ok_or("index out of range")?;
     list.0.put(txn, item.key(), args[3].to_vec())?;
+    list.0.notify(txn, "lset");
     Ok(Reply::OK)
 }
 
@@ -161,6 +165,7 @@ fn linsert<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     };
     let rank = if side == End::Last { pivot + 1 } else { pivot };
     list.insert(txn, rank, args[4].to_vec())?;
+    list.0.notify(txn, "linsert");
     Ok(Reply::Int(len as i64 + 1))
 }
 
@@ -174,6 +179,9 @@ fn lrem<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let consecutive = ranks.chunk_by(|one, next| one + 1 == *next);
     let runs: Vec<Range<u64>> = consecutive.map(|run| run[0]..run[0] + run.len() as u64).collect();
     list.0.remove_ranges(txn, &runs)?;
+    if !ranks.is_empty() {
+        list.0.notify_removal(txn, "lrem")?;
+    }
     Ok(Reply::count(ranks.len()))
 }
 
@@ -183,6 +191,9 @@ fn ltrim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let len = list.0.len(txn)?;
     let kept = indexes.ranks(len);
     list.0.remove_ranges(txn, &[0..kept.start, kept.end..len])?;
+    if len > 0 {
+        list.0.notify_removal(txn, "ltrim")?;
+    }
     Ok(Reply::OK)
 }
 

@@ -226,7 +226,12 @@ impl<'a> Members<'a> {
         self.collection.put(txn, key.bytes(), member_value(name, payload))
     }
 
-    /// Removes members of a hash or a set, and returns how many existed.
+    /// Removes a member of a hash or a set, and returns whether it existed.
+    pub(super) fn remove(&self, txn: &mut Txn<'_>, key: &MemberKey) -> Result<bool, Stop> {
+        self.collection.remove(txn, key.bytes())
+    }
+
+    /// HDEL and SREM. Returns how many of the members existed.
     pub(super) fn remove_all<'n>(
         &self,
         txn: &mut Txn<'_>,
@@ -234,10 +239,13 @@ impl<'a> Members<'a> {
     ) -> Result<usize, Stop> {
         let mut removed = 0;
         for name in names {
-            let existed = self.collection.remove(txn, MemberKey::new(name).bytes())?;
+            let existed = self.remove(txn, &MemberKey::new(name))?;
             if existed {
                 removed += 1;
             }
+        }
+        if removed > 0 {
+            self.collection.notify_removal(txn, if self.value_type == ValueType::Hash { "hdel" } else { "srem" })?;
         }
         Ok(removed)
     }

@@ -115,7 +115,12 @@ pub(super) fn combine(
         Operation::Difference => difference(txn, &inputs[0], &sets)?,
     };
     if output == Output::Store {
-        SortedSet::store(txn, &args[1], &result)?;
+        let event = match operation {
+            Operation::Union => "zunionstore",
+            Operation::Intersection => "zinterstore",
+            Operation::Difference => "zdiffstore",
+        };
+        txn.store_result(&args[1], event, |txn| SortedSet::store(txn, &args[1], &result))?;
         return Ok(Reply::count(result.len()));
     }
     result.sort_unstable_by(Scored::compare);

@@ -176,6 +176,7 @@ pub(super) fn add_members<'m>(
     let set = SortedSet::open(txn, key)?;
     let mut count = 0;
     let mut last = None;
+    let mut has_changed = false;
     for (given, name) in members {
         let key = MemberKey::new(name);
         let before = set.score(txn, &key)?;
@@ -185,10 +186,14 @@ pub(super) fn add_members<'m>(
             && last != before
         {
             set.set(txn, &key, name, before, score)?;
+            has_changed = true;
             if before.is_none() || options.counts_changes {
                 count += 1;
             }
         }
+    }
+    if has_changed {
+        set.0.collection.notify(txn, if options.increments { "zincr" } else { "zadd" });
     }
     Ok(if options.increments { last.map_or(Reply::Nil, Reply::Double) } else { Reply::count(count) })
 }
@@ -202,11 +207,19 @@ fn zrem<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             removed += 1;
         }
     }
+    if removed > 0 {
+        set.0.collection.notify_removal(txn, "zrem")?;
+    }
     Ok(Reply::Int(removed))
 }
 
 fn pop_from(txn: &mut Txn<'_>, key: &[u8], end: End, count: u64) -> Result<Vec<Scored>, Stop> {
-    SortedSet::open(txn, key)?.ranked(txn)?.pop(txn, end, count)
+    let set = SortedSet::open(txn, key)?;
+    let members = set.ranked(txn)?.pop(txn, end, count)?;
+    if !members.is_empty() {
+        set.0.collection.notify_removal(txn, if end == End::First { "zpopmin" } else { "zpopmax" })?;
+    }
+    Ok(members)
 }
 
 /// ZPOPMIN and ZPOPMAX.

@@ -163,7 +163,7 @@ pub(super) fn read(txn: &mut Txn<'_>, args: &Args<'_>, fixed: Option<(By, End)>)
 
 pub(super) fn zrangestore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let members = Query::parse(args, 2, None, false)?.run(txn, |set, txn, ranks| set.range(txn, ranks))?;
-    SortedSet::store(txn, &args[1], &members)?;
+    txn.store_result(&args[1], "zrangestore", |txn| SortedSet::store(txn, &args[1], &members))?;
     Ok(Reply::count(members.len()))
 }
 
@@ -180,8 +180,16 @@ pub(super) fn count(txn: &mut Txn<'_>, args: &Args<'_>, by: By) -> CommandResult
 pub(super) fn remove(txn: &mut Txn<'_>, args: &Args<'_>, by: By) -> CommandResult<'static> {
     let bounds = Bounds::parse(args, 2, by, End::First)?;
     let set = SortedSet::open(txn, &args[1])?;
-    let set = set.ranked(txn)?;
-    let ranks = bounds.ranks(txn, &set)?;
-    set.remove(txn, ranks.clone())?;
+    let ranked = set.ranked(txn)?;
+    let ranks = bounds.ranks(txn, &ranked)?;
+    ranked.remove(txn, ranks.clone())?;
+    if !ranks.is_empty() {
+        let event = match by {
+            By::Rank => "zremrangebyrank",
+            By::Score => "zremrangebyscore",
+            By::Name => "zremrangebylex",
+        };
+        set.0.collection.notify_removal(txn, event)?;
+    }
     Ok(Reply::Int((ranks.end - ranks.start) as i64))
 }

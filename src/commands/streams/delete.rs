@@ -64,6 +64,7 @@ fn remove_all(
     if counters != stream.counters {
         stream.counters = counters;
         stream.save(txn)?;
+        stream.collection.notify(txn, "xdel");
     }
     Ok(removals)
 }

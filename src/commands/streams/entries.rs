@@ -135,6 +135,9 @@ impl Options {
         }
         let removed = Remover::new(txn, stream, self.policy.unwrap_or_default())?.trim(txn, candidates, count)?;
         stream.counters.length -= removed;
+        if removed > 0 {
+            stream.collection.notify(txn, "xtrim");
+        }
         Ok(removed)
     }
 }
@@ -170,6 +173,7 @@ pub(super) fn xadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     let Counters { last_id, entries_added, length, .. } = stream.counters;
     let id = id.after(last_id, now_ms())?;
     stream.collection.put(txn, &id_key(ENTRIES, id), encode_fields(fields))?;
+    stream.collection.notify(txn, "xadd");
     stream.counters =
         Counters { last_id: id, entries_added: entries_added.wrapping_add(1), length: length + 1, ..stream.counters };
     options.trim(txn, &mut stream)?;
@@ -225,6 +229,7 @@ pub(super) fn xsetid<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     if stream.counters != before {
         stream.save(txn)?;
     }
+    stream.collection.notify(txn, "xsetid");
     Ok(Reply::OK)
 }
 

@@ -148,6 +148,7 @@ impl<'a> Group<'a> {
         let is_new = self.collection().put(txn, &key, consumer.encode())?;
         if is_new {
             txn.note_delivery();
+            self.collection().notify(txn, "xgroup-createconsumer");
         }
         Ok(())
     }
@@ -158,7 +159,10 @@ impl<'a> Group<'a> {
         for element in &elements {
             self.release(txn, id_in(element.key())?, consumer)?;
         }
-        self.collection().remove(txn, &self.label.consumer_key(consumer))?;
+        let existed = self.collection().remove(txn, &self.label.consumer_key(consumer))?;
+        if existed {
+            self.collection().notify(txn, "xgroup-delconsumer");
+        }
         Ok(elements.len())
     }
 

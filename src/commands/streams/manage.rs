@@ -62,6 +62,7 @@ pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
                 stream.save(txn)?;
             }
             Group::create(txn, &stream, &args[3], Position { last_delivered, entries_read })?;
+            stream.collection.notify(txn, "xgroup-create");
             Ok(Reply::OK)
         }
         "SETID" => {
@@ -71,11 +72,13 @@ pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             }
             let last_delivered = if args.is(4, "$") { last_id } else { StreamId::parse_bound(&args[4], 0)? };
             group.move_to(txn, Position { last_delivered, entries_read })?;
+            stream.collection.notify(txn, "xgroup-setid");
             Ok(Reply::OK)
         }
         "DESTROY" => {
             let Some(group) = group else { return Ok(Reply::Int(0)) };
             group.destroy(txn)?;
+            stream.collection.notify(txn, "xgroup-destroy");
             Ok(Reply::Int(1))
         }
         "CREATECONSUMER" => {

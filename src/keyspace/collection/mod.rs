@@ -9,6 +9,7 @@
 //! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
 //! `window` reads either outside a transaction.
 
+mod events;
 mod inline;
 pub(crate) mod window;
 

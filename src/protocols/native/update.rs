@@ -9,6 +9,7 @@ use crate::protocols::native::commands::{KEY, VALUE, in_session};
 use crate::replica::outcome::ComputeError;
 use crate::service::fault::Fault;
 use crate::service::replies::reply::{PENDING_VERSION, Reply};
+use crate::storage::files::event_list::EventClass;
 use apexkv_client::protocol::{Status, TXN_LIFE_MAX};
 use apexkv_client::user::Need;
 
@@ -82,6 +83,7 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             let length = offset + bytes.len();
             check_length(length)?;
             txn.write_at(key, offset, bytes)?;
+            txn.notify(EventClass::String, "append", key);
             return finish(txn, Some(length as i64));
         }
         UpdateOp::Set(bytes) => (bytes.to_vec(), None),
@@ -94,11 +96,13 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
             }
             check_length(entry.len())?;
             txn.move_value(key, entry, key, expires_at)?;
+            txn.notify(EventClass::Generic, if ttl == 0 { "persist" } else { "expire" }, key);
             return finish(txn, None);
         }
     };
     check_length(value.len())?;
     txn.put(key, value, expires_at)?;
+    txn.notify(EventClass::String, if number.is_some() { "incrby" } else { "set" }, key);
     finish(txn, number)
 }
 

@@ -45,9 +45,9 @@ const ENCODINGS: [(&[&str], i64); 12] = [
 const HELP: [&str; 5] = [
     "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
     "GET <pattern> ...: the settings with matching names.",
-    "SET <name> <value> ...: changes evict-prefixes, flush-requires-admin, maxmemory-policy, notify-keyspace-events, \
-     pop-redelivery or pubsub-replication for the cluster, and slowlog-log-slower-than for this node. \
-     The server's flags set everything else.",
+    "SET <name> <value> ...: changes evict-prefixes, flush-requires-admin, keyspace-event-names, maxmemory-policy, \
+     notify-keyspace-events, pop-redelivery or pubsub-replication for the cluster, and slowlog-log-slower-than for \
+     this node. The server's flags set everything else.",
     "RESETSTAT: restarts the counters of INFO on this node.",
     "HELP: prints this.",
 ];
@@ -94,7 +94,7 @@ fn get(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Reply<'stat
         let value = changed.get(names[0]).unwrap_or(&default).to_string();
         names.iter().map(move |name| (*name, Cow::from(value.clone())))
     });
-    let cluster = settings::ALL.iter().map(|setting| (setting.name, setting.applied(context.values)));
+    let cluster = settings::ALL.iter().map(|setting| (setting.name, setting.applied(context.values, context.shared)));
     let mut all: Vec<_> = fixed(&context.shared.limits)
         .into_iter()
         .chain([(SLOW_THRESHOLD, context.shared.slow_commands.threshold_us.load(Relaxed).to_string().into())])
@@ -128,7 +128,7 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
                 return Err(set_failed(&name, "duplicate parameter").into());
             } else if state.transaction.queue.is_none() {
                 for_leader.push((setting.name, value));
-            } else if value != setting.applied(context.values) {
+            } else if value != setting.applied(context.values, context.shared) {
                 return Err(set_failed(&name, "a transaction cannot change a cluster setting").into());
             }
             continue;

@@ -118,7 +118,7 @@ fn memory(context: &Context<'_>) -> String {
     ];
     let lines = sizes
         .map(|(name, bytes)| format!("{name}:{bytes}\r\n{name}_human:{:.2}M\r\n", bytes as f64 / f64::from(1 << 20)));
-    format!("{}maxmemory_policy:{}\r\n", lines.concat(), EVICTION_POLICY.applied(context.values))
+    format!("{}maxmemory_policy:{}\r\n", lines.concat(), EVICTION_POLICY.applied(context.values, context.shared))
 }
 
 fn command_stats(context: &Context<'_>) -> String {

@@ -49,7 +49,8 @@ fn list_settings(context: &Context<'_>) -> CommandResult<'static> {
     if !local_permissions(context)?.include(Need::User) {
         return Err(Fault::UNAUTHENTICATED.into());
     }
-    let pair =
-        |setting: &&ClusterSetting| (Reply::bytes(setting.name), Reply::bytes(&*setting.applied(context.values)));
+    let pair = |setting: &&ClusterSetting| {
+        (Reply::bytes(setting.name), Reply::bytes(&*setting.applied(context.values, context.shared)))
+    };
     Ok(Reply::Map(settings::ALL.iter().map(pair).collect()))
 }

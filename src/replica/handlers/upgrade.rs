@@ -13,12 +13,15 @@ use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::controller::upgrade::{ClusterOrigin, UpgradeBlockers};
 use crate::storage::files::cluster_id;
 use crate::storage::files::membership::{LEVEL, LEVEL_MAX, Membership};
+use crate::storage::files::reserved::EVENT_NAMES;
 use std::sync::Arc;
 
 /// How long the leader of a new cluster keeps clients waiting for members that have not connected yet, in milliseconds.
 const FIRST_UPGRADE_WAIT_MS: u64 = 10_000;
 /// The level that a [`ClusterOrigin::Mixed`] cluster reaches unasked, as it does under a leader of 0.2.0.
 const MIXED_LEVEL: u32 = 2;
+const OLD_EVENTS: &str = "; keyspace notifications keep their names: for those of Redis, run `apexkv-client config \
+                          keyspace-event-names redis`";
 
 impl<C: Clone> Replica<C> {
     /// Allows upgrades. The host must keep `levels` up to date.
@@ -106,7 +109,11 @@ impl<C: Clone> Replica<C> {
             return Err(self.node.leader());
         }
         if self.level() >= LEVEL_MAX {
-            return Ok(CommandVerdict::Done(format!("the cluster is at feature level {}", self.level())));
+            let has_chosen_events = cluster_id::defaults_to_redis_events(self.log.cluster())
+                || self.applier.is_within_entry()
+                || self.applier.store().lookup(EVENT_NAMES).is_some();
+            let note = if has_chosen_events { "" } else { OLD_EVENTS };
+            return Ok(CommandVerdict::Done(format!("the cluster is at feature level {}{note}", self.level())));
         }
         if self.membership().level == self.level() {
             let blockers = self.upgrade_blockers(LEVEL_MAX);

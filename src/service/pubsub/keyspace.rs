@@ -6,7 +6,7 @@ use crate::service::pubsub::shard::shard_name;
 use crate::service::reads::glob::literal_prefix;
 use crate::service::replies::values::Values;
 use crate::service::tracking::INVALIDATIONS_CHANNEL;
-use crate::storage::files::reserved::setting_key;
+use crate::storage::files::reserved::{EVENT_CLASSES, EVENT_NAMES};
 use apexkv_client::user::Need;
 
 /// The name of the cluster setting that enables them.
@@ -24,10 +24,51 @@ pub(crate) fn channel(kind: &str, database: u8, subject: &[u8]) -> Vec<u8> {
     [kind.as_bytes(), itoa::Buffer::new().format(database).as_bytes(), b"__:", subject].concat()
 }
 
+/// The settings for keyspace notifications. By default, nothing is enabled.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct EventSettings {
+    /// A bit for each letter of `notify-keyspace-events`. None is set unless a channel is enabled.
+    letters: u128,
+    pub(crate) has_redis_names: bool,
+    /// The index of the last entry that has changed a setting that matters.
+    pub(crate) version: u64,
+}
+
+impl EventSettings {
+    /// Reads the applied state. A corrupt setting is reported, and counts as absent.
+    pub(crate) fn read(values: &Values, defaults_to_redis: bool) -> EventSettings {
+        let (version, mut classes) = values.get(EVENT_CLASSES).unwrap_or_default();
+        if !classes.contains(&b'K') && !classes.contains(&b'E') {
+            return EventSettings { version, ..EventSettings::default() };
+        }
+        if classes.contains(&b'A') {
+            classes.extend(ALL_EVENT_CLASSES.bytes());
+        }
+        let letters = classes.into_iter().fold(0, |letters, letter| letters | bit_of(letter));
+        match values.get(EVENT_NAMES) {
+            Some((named_at, names)) => {
+                EventSettings { letters, has_redis_names: names == b"redis", version: version.max(named_at) }
+            }
+            None => EventSettings { letters, has_redis_names: defaults_to_redis, version },
+        }
+    }
+
+    pub(crate) fn is_enabled(self) -> bool {
+        self.letters != 0
+    }
+
+    pub(crate) fn has(self, letter: u8) -> bool {
+        self.letters & bit_of(letter) != 0
+    }
+}
+
+fn bit_of(letter: u8) -> u128 {
+    1_u128.checked_shl(letter.into()).unwrap_or(0)
+}
+
 /// Whether the applied state enables any channel.
 pub(super) fn are_events_enabled(values: &Values) -> bool {
-    let (_, classes) = values.get(&setting_key(EVENTS_SETTING)).unwrap_or_default();
-    classes.contains(&b'K') || classes.contains(&b'E')
+    EventSettings::read(values, false).is_enabled()
 }
 
 /// Whether a subscription may receive notifications.

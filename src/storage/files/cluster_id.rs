@@ -4,6 +4,7 @@
 //! and snapshots, and the id is the one thing that every release stores and passes on unchanged. So its low 32 bits are
 //! a checksum of the other bits and of the level. The random id of an older release has that by a chance of 2^-32.
 
+use crate::storage::files::feature::Feature;
 use crate::storage::files::membership::{LEVEL, LEVEL_MAX};
 
 /// Returns `id` with the mark of `level`.
@@ -16,6 +17,11 @@ pub(crate) fn marked(id: u128, level: u32) -> u128 {
 /// Returns the level that the cluster reaches unasked, if its id has a mark.
 pub(crate) fn marked_level(id: u128) -> Option<u32> {
     (LEVEL + 1..=LEVEL_MAX).find(|level| marked(id, *level) == id)
+}
+
+/// Whether the cluster has never run a release with other keyspace events than those of Redis.
+pub(crate) fn defaults_to_redis_events(id: u128) -> bool {
+    marked_level(id).is_some_and(|level| Feature::EventLists.is_available_at(level))
 }
 
 #[cfg(test)]

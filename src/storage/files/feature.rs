@@ -44,6 +44,8 @@ pub(crate) enum Feature {
     /// Large strings that are stored in pieces.
     Pieces,
     Eviction,
+    /// Entries that list their keyspace events.
+    EventLists,
 }
 
 impl Feature {
@@ -66,7 +68,12 @@ impl Feature {
             | Feature::MutedReplies
             | Feature::FollowerReads
             | Feature::SealedTokens => 3,
-            Feature::StoredScripts | Feature::Functions | Feature::RealTime | Feature::Pieces | Feature::Eviction => 4,
+            Feature::StoredScripts
+            | Feature::Functions
+            | Feature::RealTime
+            | Feature::Pieces
+            | Feature::Eviction
+            | Feature::EventLists => 4,
         }
     }
 
@@ -95,6 +102,7 @@ impl Feature {
             Feature::RealTime => "TTLs in real time need",
             Feature::Pieces => "strings in pieces need",
             Feature::Eviction => "eviction needs",
+            Feature::EventLists => "the event names of Redis need",
         }
     }
 

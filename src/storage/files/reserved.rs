@@ -56,6 +56,10 @@ pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
 /// field holds the promise time in milliseconds. It never expires.
 pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 
+/// The keys of the settings for keyspace notifications.
+pub(crate) const EVENT_CLASSES: &[u8] = b"\xffapexkv\0\x09notify-keyspace-events";
+pub(crate) const EVENT_NAMES: &[u8] = b"\xffapexkv\0\x09keyspace-event-names";
+
 /// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
 pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
 

@@ -65,10 +65,10 @@ fn takes_lock(bytes: &[u8]) -> bool {
     })
 }
 
-/// Whether these records hold messages, and change no key.
+/// Whether these records hold messages or events, and change no key.
 pub(crate) fn only_publish(records: &[u8]) -> bool {
     let all = || record::split(records).flat_map(ops);
-    all().all(|op| op.effect().is_none()) && all().any(|op| matches!(op, Op::Message { .. }))
+    all().all(|op| op.effect().is_none()) && all().any(|op| matches!(op, Op::Message { .. } | Op::Events([_, ..])))
 }
 
 /// Whether these records change no keys but cluster settings.

@@ -61,6 +61,7 @@ impl LargeEntry {
             match op {
                 Op::Origin { key, value } => origins.stage(entry.id.index, RequestId::from_key(key), value),
                 Op::Message { .. } => entry.has_messages = true,
+                Op::Events(_) => entry.has_events = true,
                 _ => self.findings.check(state, &PendingOperation::of(&op, self.next_condition as u32)),
             }
             self.next_condition += op.bytes();
@@ -81,7 +82,7 @@ impl LargeEntry {
             let mut group = Vec::with_capacity(PREFETCHED_MAX);
             for op in record::ops(&self.record[self.next_effect..]).take(PREFETCHED_MAX) {
                 let op = op.unwrap_or_else(|| panic!("the operations of {} were not checked", entry.id));
-                if !matches!(op, Op::Origin { .. } | Op::Message { .. }) {
+                if !matches!(op, Op::Origin { .. } | Op::Message { .. } | Op::Events(_)) {
                     group.push(PendingOperation::of(&op, self.next_effect as u32));
                 }
                 self.next_effect += op.bytes();

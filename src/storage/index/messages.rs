@@ -1,4 +1,4 @@
-//! Entries with pub/sub messages. The applier only pins them, and another thread reads them.
+//! Entries with pub/sub messages or keyspace events. The applier only pins them, and another thread reads them.
 
 use crate::error::Result;
 use crate::storage::files::location::Location;
@@ -6,18 +6,31 @@ use crate::storage::files::record::{self, Op, command_in};
 use crate::storage::files::segment::Segment;
 use std::sync::Arc;
 
-/// An entry that has taken effect and holds messages. It stays readable however the log changes.
-#[derive(Debug)]
+/// An entry that has taken effect and holds messages or events. It stays readable however the log changes.
+#[derive(Clone, Debug)]
 pub(crate) struct MessageEntry {
     pub(crate) index: u64,
     pub(super) segment: Arc<Segment>,
     pub(super) location: Location,
+    pub(crate) has_messages: bool,
+    pub(crate) has_events: bool,
 }
 
 impl MessageEntry {
     /// The size of its record.
     pub(crate) fn bytes(&self) -> usize {
         self.location.bytes as usize
+    }
+
+    /// Verifies the record, and returns its list of events. The rest may be long, and is not copied.
+    pub(crate) fn event_list(&self) -> Result<Vec<u8>> {
+        let offset = u64::from(self.location.offset);
+        let mut list = Ok(Vec::new());
+        let is_there = self.segment.with_bytes(offset, self.bytes(), &mut |bytes| {
+            list = command_in(bytes, self.index).map(|command| event_list_in(command.payload).to_vec());
+        });
+        assert!(is_there, "{self:?} is neither staged nor written");
+        list.map_err(|reason| crate::storage::corrupt(self.segment.name(), offset, reason))
     }
 
     /// Verifies the record, and calls `visit` with the channel and the payload of each message.
@@ -35,4 +48,9 @@ impl MessageEntry {
         }
         Ok(())
     }
+}
+
+fn event_list_in(payload: &[u8]) -> &[u8] {
+    let list = record::ops(payload).flatten().find_map(|op| if let Op::Events(list) = op { Some(list) } else { None });
+    list.unwrap_or_default()
 }

@@ -24,6 +24,7 @@ pub(super) struct PendingEntry {
     /// The CRC of its record's header.
     pub(super) crc: u32,
     pub(super) has_messages: bool,
+    pub(super) has_events: bool,
     pub(super) is_large: bool,
 }
 
@@ -65,7 +66,9 @@ impl PendingAction {
     fn of(op: &Op<'_>, op_offset: u32) -> PendingAction {
         let operation = match *op {
             Op::Plain(operation) => operation,
-            Op::Origin { .. } | Op::Message { .. } => unreachable!("origins and messages are never pending"),
+            Op::Origin { .. } | Op::Message { .. } | Op::Events(_) => {
+                unreachable!("origins, messages and events are never pending")
+            }
             Op::RangeCount { start, count, .. } => {
                 return PendingAction::RangeCount { start_bytes: start.len() as u32, count };
             }

@@ -1,19 +1,20 @@
 //! Keyspace notifications. Events arrive in log order, so the next expected one proves that no other came before it.
 
 use super::users::{ROOT, SECRET, start_protected};
+use crate::comparison::replay::{Round, path_of};
 use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_client::user::{Grant, Hash, User};
 
-fn subscribed_to_all(mut redis: Redis) -> Redis {
+pub(super) fn subscribed_to_all(mut redis: Redis) -> Redis {
     assert!(matches!(redis.run("PSUBSCRIBE __key*__:*"), Reply::List(_)));
     redis
 }
 
 /// Each expected message is its channel without the leading `__key`, a space, and its text.
 #[track_caller]
-fn expect(subscriber: &mut Redis, expected: &[&str]) {
+pub(super) fn expect(subscriber: &mut Redis, expected: &[&str]) {
     for expected in expected {
         let message = subscriber.receive();
         let Ok(Reply::List(parts)) = &message else { panic!("{message:?} instead of {expected}") };
@@ -23,7 +24,7 @@ fn expect(subscriber: &mut Redis, expected: &[&str]) {
 }
 
 #[test]
-fn subscribers_at_every_node_get_the_chosen_events_of_all_databases_once() {
+fn subscribers_at_every_node_get_the_chosen_events_of_0_3_0_in_all_databases_once() {
     let cluster = Cluster::for_redis(2, &[]);
     let mut subscribers: Vec<Redis> = cluster.nodes.iter().map(Node::redis).map(subscribed_to_all).collect();
     let mut redis = cluster.nodes[0].redis();
@@ -34,7 +35,7 @@ fn subscribers_at_every_node_get_the_chosen_events_of_all_databases_once() {
         subscribers.iter_mut().for_each(|subscriber| expect(subscriber, events));
     };
     step(
-        &["SET unannounced v", "CONFIG SET notify-keyspace-events KEA", "SET a v"],
+        &["SET unannounced v", "CONFIG SET notify-keyspace-events KEA keyspace-event-names types", "SET a v"],
         &["space@0__:a set", "event@0__:set a"],
     );
     step(&["SELECT 12", "HSET h f v", "HDEL h f"], &["space@12__:h hash", "space@12__:h del", "event@12__:del h"]);
@@ -91,4 +92,35 @@ fn a_subscriber_gets_only_the_events_of_keys_that_it_may_read() {
     ]);
     subscribers.iter_mut().for_each(|subscriber| expect(subscriber, &["space@1__:own:a set", "event@1__:set own:a"]));
     expect(&mut by_name, &["event@1__:set own:a"]);
+}
+
+#[test]
+fn a_new_cluster_sends_the_events_of_redis() {
+    let cluster = Cluster::for_redis(2, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let follower = &cluster.nodes[1 - leader];
+    let recording = Round::read_all(&path_of("events/chosen.txt"));
+    recording[0].replay(&cluster.nodes[leader].client_address, &follower.client_address);
+
+    let subscriber = &mut subscribed_to_all(follower.redis());
+    let mut redis = follower.redis();
+    assert_eq!(redis.run("CONFIG SET notify-keyspace-events KA"), Reply::ok());
+    let aborted = "redis.call('incr', 'a') redis.call('set', 'b', string.rep('x', 2^24 + 1))";
+    assert!(redis.call(&["EVAL", aborted, "0"]).expect("a reply").is_error("ERR"));
+    cluster.transfer_to(1 - leader);
+    redis.transact(&["RPUSH l v", "PEXPIRE l 1"]);
+    // Either such a pop or the leader removes the key.
+    while redis.run("LPOP l 0") == Reply::texts(&[]) {}
+    redis.run("INCR l");
+    expect(subscriber, &["space@0__:l rpush", "space@0__:l expire", "space@0__:l expired", "space@0__:l incrby"]);
+}
+
+#[test]
+fn a_script_with_too_many_events_takes_effect() {
+    let cluster = Cluster::for_redis(1, &["--command-memory", "16MiB"]);
+    let mut redis = cluster.nodes[0].redis();
+    assert_eq!(redis.run("CONFIG SET notify-keyspace-events EA"), Reply::ok());
+    let script = "for i = 1, 5000 do redis.call('incr', KEYS[1]) end return redis.call('get', KEYS[1])";
+    assert_eq!(redis.call(&["EVAL", script, "1", &"k".repeat(4_000)]).expect("a reply"), Reply::text("5000"));
+    cluster.nodes[0].wait_logged("keyspace notifications are lost");
 }

@@ -81,7 +81,7 @@ impl Round {
     fn add_group(&mut self, heading: &str) -> Option<()> {
         let version = if heading.contains("resp3") { 3 } else { 2 };
         let role = if heading.contains("follower") { Role::Follower } else { Role::Leader };
-        let modes = [Mode::Alone, Mode::Pipeline, Mode::Multi, Mode::Script, Mode::Scan];
+        let modes = [Mode::Alone, Mode::Pipeline, Mode::Multi, Mode::Script, Mode::Scan, Mode::Events];
         let groups = modes.map(|mode| Group { mode, version, role, commands: Vec::new() });
         let group = groups.into_iter().find(|group| group.heading() == heading)?;
         self.groups.push((group, Vec::new()));

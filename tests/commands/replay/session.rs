@@ -27,6 +27,9 @@ pub(crate) enum Mode {
     /// Each command is the start of a scan, which is followed to its end. Redis repeats no member while nothing
     /// changes.
     Scan,
+    /// In place of its reply, each command gets the keyspace events since the last such command. The classes `E` and
+    /// `z` must be enabled.
+    Events,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,12 +57,18 @@ pub(crate) struct Session {
     leader: String,
     follower: String,
     connections: BTreeMap<(u8, Role), Redis>,
+    subscriber: Option<Redis>,
 }
 
 impl Session {
     /// A single server plays both roles.
     pub(crate) fn new(leader: &str, follower: &str) -> Session {
-        Session { leader: leader.to_owned(), follower: follower.to_owned(), connections: BTreeMap::new() }
+        Session {
+            leader: leader.to_owned(),
+            follower: follower.to_owned(),
+            connections: BTreeMap::new(),
+            subscriber: None,
+        }
     }
 
     pub(crate) fn connection(&mut self, version: u8, role: Role) -> &mut Redis {
@@ -72,6 +81,36 @@ impl Session {
         })
     }
 
+    /// Runs a command, and returns the events that have come since the last call.
+    fn events_up_to(&mut self, args: Args) -> Value {
+        let mut subscriber = self.subscriber.take().unwrap_or_else(|| {
+            let mut subscriber = Redis::connect(&self.follower).expect("the server listens");
+            subscriber.run("PSUBSCRIBE __keyevent@*");
+            subscriber
+        });
+        let connection = self.connection(2, Role::Leader);
+        assert!(!connection.value(args).is_error());
+        connection.pipeline(&["ZADD end 0 member", "ZREM end member"]);
+        let mut events = Vec::new();
+        loop {
+            let message = subscriber.receive_value().expect("an event");
+            let [.., channel, key] = message.items() else { panic!("{message:?} is no event") };
+            let event = String::from_utf8_lossy(&channel.bytes()).replace("__keyevent@", "").replace("__", "");
+            if key.bytes() != b"end" {
+                events.push((event, key.bytes()));
+            } else if event.ends_with("zrem") {
+                break;
+            }
+        }
+        self.subscriber = Some(subscriber);
+        // ApexKV takes the keys of a DEL or an MSET in byte order.
+        for alike in events.chunk_by_mut(|one, next| one.0 == next.0) {
+            alike.sort();
+        }
+        let show = |(event, key): (String, Vec<u8>)| Value::Bulk([event.into_bytes(), key].join(&b' '));
+        Value::Aggregate('*', events.into_iter().map(show).collect())
+    }
+
     pub(crate) fn run(&mut self, group: &Group) -> Vec<String> {
         let connection = self.connection(group.version, group.role);
         let commands: Vec<Args> = group.commands.iter().map(|(args, _)| args.clone()).collect();
@@ -81,6 +120,7 @@ impl Session {
             Mode::Multi => run_multi(connection, &commands),
             Mode::Script => run_script(connection, group.version, &commands),
             Mode::Scan => commands.into_iter().map(|args| run_scan(connection, args)).collect(),
+            Mode::Events => commands.into_iter().map(|args| self.events_up_to(args)).collect(),
         };
         group.commands.iter().enumerate().map(|(at, (args, rule))| show(&rule.apply(args, &replies, at))).collect()
     }

@@ -8,12 +8,14 @@
 //! | `contents` | cases that read all keys |
 //! | `generators` | random cases, one file for each family of commands |
 //! | `edges`, `newer_edges` | chosen cases, for Redis 7.2 and 8 |
+//! | `events` | keyspace events |
 //! | `dumps` | DUMP and RESTORE |
 
 pub(crate) mod case;
 pub(crate) mod contents;
 mod dumps;
 mod edges;
+mod events;
 mod generators;
 mod newer_edges;
 pub(crate) mod recorder;
@@ -36,18 +38,22 @@ const FAMILY_COMMANDS: usize = 180;
 /// The random commands in each of the four rounds of the mixed recording.
 const MIXED_COMMANDS: usize = 700;
 
+/// Records some random commands that are sent together, and returns their number.
+fn record_group(recorder: &mut Recorder, generator: &mut Generator) -> usize {
+    let mode = generator.pick(&[Mode::Alone, Mode::Pipeline, Mode::Pipeline, Mode::Multi, Mode::Multi, Mode::Script]);
+    let length = generator.number(1..=if mode == Mode::Alone { 3 } else { 24 });
+    let cases: Vec<_> = (0..length).map(|_| generator.case(mode)).collect();
+    recorder.use_connection(generator.pick(&[2, 3]), generator.pick(&[Role::Leader, Role::Follower]));
+    recorder.record(mode, &cases);
+    cases.len()
+}
+
 /// Records the contents, at least `count` random commands, and the contents again.
 fn record_round(recorder: &mut Recorder, generator: &mut Generator, count: usize) {
     contents::record(recorder, Role::Leader);
     let mut sent = 0;
     while sent < count {
-        let mode =
-            generator.pick(&[Mode::Alone, Mode::Pipeline, Mode::Pipeline, Mode::Multi, Mode::Multi, Mode::Script]);
-        let length = generator.number(1..=if mode == Mode::Alone { 3 } else { 24 });
-        let cases: Vec<_> = (0..length).map(|_| generator.case(mode)).collect();
-        recorder.use_connection(generator.pick(&[2, 3]), generator.pick(&[Role::Leader, Role::Follower]));
-        recorder.record(mode, &cases);
-        sent += cases.len();
+        sent += record_group(recorder, generator);
     }
     contents::record(recorder, Role::Follower);
 }

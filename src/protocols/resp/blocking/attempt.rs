@@ -191,7 +191,7 @@ impl<'a> Attempts<'a> {
         }
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
-        let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values) == "yes";
+        let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values, &self.client.node().shared) == "yes";
         let receipt = redelivers.then(|| receipts::new_id(args.database));
         self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, receipt)
     }
