@@ -168,3 +168,17 @@ fn a_scan_in_a_script_follows_count_and_sees_the_changes_of_the_script() {
     assert_eq!(eval(&mut redis, "return redis.call('SCAN', 0, 'MATCH', '*zz')[2]"), Reply::texts(&["zz"]));
     assert_eq!(eval(&mut redis, "return #redis.call('SCAN', 0)[2]"), Reply::Number(3_500));
 }
+
+#[test]
+fn a_geo_search_holds_only_the_best_hits() {
+    let node = MemoryNode::with(Limits { command_memory: 1 << 20, ..Limits::default() });
+    let mut redis = node.redis();
+    for step in 0..50 {
+        let members = (step * 300..(step + 1) * 300).map(|number| format!("{} 0 m{number}", f64::from(number) / 1e3));
+        redis.run(&format!("GEOADD places {}", Vec::from_iter(members).join(" ")));
+    }
+    let mut search = |options| redis.transact(&[format!("GEOSEARCH places FROMLONLAT 0 0 BYRADIUS 9000 km {options}")]);
+    assert!(search("ASC").is_error("ERR"));
+    assert_eq!(search("COUNT 2"), Reply::List(vec![Reply::texts(&["m0", "m1"])]));
+    assert_eq!(search("COUNT 2 DESC"), Reply::List(vec![Reply::texts(&["m14999", "m14998"])]));
+}

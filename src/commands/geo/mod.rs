@@ -110,6 +110,11 @@ struct Hit {
 }
 
 impl Hit {
+    /// Includes spare capacity, and its place in the reply.
+    fn memory(&self) -> usize {
+        2 * size_of::<Hit>() + size_of::<Reply<'_>>() + self.member.name.len()
+    }
+
     fn stored(self, query: &Query<'_>) -> Scored {
         if query.stores_distance {
             Scored { score: self.meters / query.unit_meters, ..self.member }
@@ -137,10 +142,21 @@ impl Hit {
     }
 }
 
-/// Returns the members within an area by ascending score, up to `limit` if there is one.
-fn find(txn: &mut Txn<'_>, set: &SortedSet<'_>, area: Area, limit: Option<usize>) -> Result<Vec<Hit>, Stop> {
+/// Sorts hits by ascending distance if the query has an order, and drops those beyond its COUNT.
+fn keep_best(hits: &mut Vec<Hit>, query: &Query<'_>) {
+    let Some(order) = query.order else { return };
+    hits.sort_by(|one, other| one.meters.total_cmp(&other.meters));
+    let best = order.slice(0..hits.len() as u64, 0..query.count.unwrap_or(usize::MAX) as u64);
+    hits.truncate(best.end as usize);
+    hits.drain(..best.start as usize);
+}
+
+/// Returns members within an area, among them all that the query wants.
+fn find(txn: &mut Txn<'_>, set: &SortedSet<'_>, area: Area, query: &Query<'_>) -> Result<Vec<Hit>, Stop> {
     let set = set.ranked(txn)?;
     let mut hits = Vec::new();
+    let mut held_bytes = 0;
+    let mut charged_bytes = 0;
     for scores in area.score_ranges() {
         let start = set.count_below_score(txn, scores.start as f64, false)?;
         let end = set.count_below_score(txn, scores.end as f64, false)?;
@@ -148,12 +164,19 @@ fn find(txn: &mut Txn<'_>, set: &SortedSet<'_>, area: Area, limit: Option<usize>
             for member in txn.briefly(|txn| set.range(txn, first..end.min(first + PAGE_MEMBERS)))? {
                 let point = Point::from_score(member.score);
                 if area.contains(point) {
-                    txn.charge_items(1, member.name.len())?;
-                    hits.push(Hit { member, meters: area.center.meters_to(point) });
+                    let hit = Hit { member, meters: area.center.meters_to(point) };
+                    held_bytes += hit.memory();
+                    hits.push(hit);
                 }
-                if Some(hits.len()) == limit {
+                if query.takes_any && Some(hits.len()) == query.count {
                     return Ok(hits);
                 }
+            }
+            txn.charge_items(0, held_bytes.saturating_sub(charged_bytes))?;
+            charged_bytes = charged_bytes.max(held_bytes);
+            if query.count.is_some_and(|count| hits.len() / 2 >= count) {
+                keep_best(&mut hits, query);
+                held_bytes = hits.iter().map(Hit::memory).sum();
             }
         }
     }
@@ -164,12 +187,11 @@ fn find(txn: &mut Txn<'_>, set: &SortedSet<'_>, area: Area, limit: Option<usize>
 fn search<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, form: Form) -> CommandResult<'a> {
     let set = SortedSet::open(txn, &args[form.source_at()])?;
     let (query, area) = Query::parse(txn, &set, args, form)?;
-    let mut hits = find(txn, &set, area, query.count.filter(|_| query.takes_any))?;
+    let mut hits = find(txn, &set, area, &query)?;
+    keep_best(&mut hits, &query);
     if let Some(order) = query.order {
-        hits.sort_by(|one, other| one.meters.total_cmp(&other.meters));
         hits = order.order(hits);
     }
-    hits.truncate(query.count.unwrap_or(usize::MAX));
     if let Some(destination) = query.destination {
         let members: Vec<Scored> = hits.into_iter().map(|hit| hit.stored(&query)).collect();
         let event = if form == Form::SearchStore { "geosearchstore" } else { "georadiusstore" };
