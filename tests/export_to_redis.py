@@ -50,6 +50,10 @@ def main() -> None:
             send("SET", key, decode(value))
         elif line["type"] == "hash":
             send("HSET", key, *(decode(text) for pair in value.items() for text in pair))
+            for field, ttl_ms in line.get("field_ttls_ms", {}).items():
+                send("HPEXPIRE", key, ttl_ms, "FIELDS", 1, field)
+            for field, ttl_ms in line.get("field_ttls_ms_base64", {}).items():
+                send("HPEXPIRE", key, ttl_ms, "FIELDS", 1, base64.b64decode(field))
         elif line["type"] == "zset":
             send("ZADD", key, *(arg for member, score in value.items() for arg in (score, decode(member))))
         elif line["type"] == "stream":

@@ -2,9 +2,12 @@
 
 use crate::commands::members::split_member;
 use crate::commands::streams::contents::{self as stream, StreamItem};
+use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, deadline_key};
 use crate::keyspace::collection::inline_pairs;
+use crate::replica::time::ClockSample;
 use crate::service::fault::Fault;
 use crate::service::replies::values::Values;
+use crate::storage::files::expiry_field::REAL;
 use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use crate::storage::index::pinned::{PinnedIndex, PinnedScan, TooManyChanges};
@@ -12,8 +15,8 @@ use crate::storage::index::state::Located;
 
 /// A part of a collection, as clients see it.
 pub(crate) enum ExportedItem {
-    /// A field of a hash, with its value.
-    Field(Vec<u8>, Vec<u8>),
+    /// A field of a hash, with its value, and the milliseconds until it expires.
+    Field(Vec<u8>, Vec<u8>, Option<u64>),
     /// An item of a list, or a member of a set.
     Plain(Vec<u8>),
     Scored(Vec<u8>, f64),
@@ -66,6 +69,7 @@ pub(crate) struct Contents {
     /// The place among the elements with the first of these tags: in `inline`, or in the index.
     position: usize,
     scan: Option<PinnedScan>,
+    has_field_ttls: bool,
 }
 
 impl Contents {
@@ -82,18 +86,32 @@ impl Contents {
             ValueType::Stream => stream::TAGS,
             _ => b"m",
         };
-        Ok(Contents { kind, inline, tags, position: 0, scan: None })
+        let mut contents =
+            Contents { kind, inline, tags: &[DEADLINE_TAG], position: 0, scan: None, has_field_ttls: false };
+        let has_field_ttls = kind.value_type == ValueType::Hash && contents.next_element(data)?.is_some();
+        Ok(Contents { tags, position: 0, scan: None, has_field_ttls, ..contents })
     }
 
-    /// Returns the next item, and about how many bytes it has.
-    pub(crate) fn next(&mut self, data: &PinnedData) -> Result<Option<(ExportedItem, usize)>, Fault> {
-        let Some((key, value)) = self.next_element(data)? else { return Ok(None) };
+    /// Returns the next item that has not expired, and about how many bytes it has.
+    pub(crate) fn next(
+        &mut self,
+        data: &PinnedData,
+        now: &ClockSample,
+    ) -> Result<Option<(ExportedItem, usize)>, Fault> {
+        let (key, value, ttl_ms) = loop {
+            let Some((key, value)) = self.next_element(data)? else { return Ok(None) };
+            let deadline = self.field_deadline(data, &key)?.map(|deadline| now.leader_deadline(REAL + deadline));
+            if !deadline.is_some_and(|deadline| now.leader.is_over(deadline)) {
+                break (key, value, deadline.map(|deadline| now.leader.left(deadline)));
+            }
+        };
         let bytes = key.len() + value.len();
         let item = match self.kind.value_type {
             ValueType::List => Some(ExportedItem::Plain(value)),
-            ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key))?.map(ExportedItem::Stream),
+            ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key)?.ok_or_else(malformed))?
+                .map(ExportedItem::Stream),
             value_type => split_member(&key, &value).and_then(|(name, payload)| match value_type {
-                ValueType::Hash => Some(ExportedItem::Field(name.to_vec(), payload.to_vec())),
+                ValueType::Hash => Some(ExportedItem::Field(name.to_vec(), payload.to_vec(), ttl_ms)),
                 ValueType::SortedSet => {
                     Some(ExportedItem::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?)))
                 }
@@ -133,14 +151,18 @@ impl Contents {
         Ok(None)
     }
 
-    /// Returns the value of an element that must exist.
-    fn get(&self, data: &PinnedData, key: &[u8]) -> Result<Vec<u8>, Fault> {
+    fn field_deadline(&self, data: &PinnedData, field_key: &[u8]) -> Result<Option<u64>, Fault> {
+        let value = if self.has_field_ttls { self.get(data, &deadline_key(field_key))? } else { None };
+        value.map(|value| value.try_into().map(u64::from_le_bytes).map_err(|_| malformed())).transpose()
+    }
+
+    /// Returns the value of an element.
+    fn get(&self, data: &PinnedData, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         if self.kind.collection == 0 {
-            let (_, value) = self.inline.iter().find(|(found, _)| found == key).ok_or_else(malformed)?;
-            return Ok(value.clone());
+            return Ok(self.inline.iter().find(|(found, _)| found == key).map(|(_, value)| value.clone()));
         }
         let key = [&element_prefix(self.kind.collection)[..], key].concat();
-        let located = data.index.lookup(&key).map_err(too_many_changes)?.ok_or_else(malformed)?;
-        data.read(&key, &located)
+        let located = data.index.lookup(&key).map_err(too_many_changes)?;
+        located.map(|located| data.read(&key, &located)).transpose()
     }
 }

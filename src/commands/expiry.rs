@@ -13,7 +13,7 @@ use apexkv_client::user::Need;
 use std::ops::RangeInclusive;
 
 /// Upper bound for Unix time in ms. Like Redis, reject a TTL if now + TTL overflows.
-const NOW_MS_MAX: i64 = 1 << 41;
+pub(super) const NOW_MS_MAX: i64 = 1 << 41;
 
 /// The expiry that a command gives a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Expiry {
 }
 
 /// Parses an argument of the command `args` and converts it to milliseconds. Fails if the result is outside `valid`.
-fn scaled(args: &Args<'_>, digits: &[u8], unit_ms: i64, valid: RangeInclusive<i64>) -> Result<i64, Fault> {
+pub(super) fn scaled(args: &Args<'_>, digits: &[u8], unit_ms: i64, valid: RangeInclusive<i64>) -> Result<i64, Fault> {
     let ms = integer(digits)?.checked_mul(unit_ms).filter(|ms| valid.contains(ms));
     ms.ok_or_else(|| format!("invalid expire time in '{}' command", args.text(0).to_lowercase()).into())
 }
@@ -89,11 +89,11 @@ pub(super) fn relative_ms(args: &Args<'_>, digits: &[u8], unit_ms: i64) -> Resul
 
 /// The options of EXPIRE.
 #[derive(Clone, Copy, Debug, Default)]
-struct Condition {
-    nx: bool,
-    xx: bool,
-    gt: bool,
-    lt: bool,
+pub(super) struct Condition {
+    pub(super) nx: bool,
+    pub(super) xx: bool,
+    pub(super) gt: bool,
+    pub(super) lt: bool,
 }
 
 impl Condition {
@@ -119,7 +119,7 @@ impl Condition {
     }
 
     /// Whether the expiry time may change from `current` (0 for no TTL) to `new`.
-    fn holds(self, current: u64, new: u64) -> bool {
+    pub(super) fn holds(self, current: u64, new: u64) -> bool {
         let has_ttl = current > 0;
         if (self.nx && has_ttl) || (self.xx && !has_ttl) {
             return false;

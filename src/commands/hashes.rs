@@ -68,7 +68,9 @@ fn set_fields(txn: &mut Txn<'_>, args: &Args<'_>, command: &str) -> Result<usize
     let values = args.from(3).step_by(2);
     let mut added = 0;
     for (name, value) in names.zip(values) {
-        let is_new = hash.put(txn, &MemberKey::new(name), name, value)?;
+        let key = MemberKey::new(name);
+        hash.persist(txn, &key)?;
+        let is_new = hash.put(txn, &key, name, value)?;
         if is_new {
             added += 1;
         }
@@ -148,8 +150,8 @@ fn hmget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::Array(replies))
 }
 
-fn hgetdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let hash = open(txn, args)?;
+/// Returns the names in a command of the form `key FIELDS count field...`.
+pub(super) fn counted_fields<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Result<Vec<&'a [u8]>, Stop> {
     if !args.is(2, "FIELDS") {
         return Err("Mandatory argument FIELDS is missing or not at the right position".into());
     }
@@ -157,7 +159,14 @@ fn hgetdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if at_least(&args[3], 1, "Number of fields must be a positive integer")? != names.len() as u64 {
         return Err("The `numfields` parameter must match the number of arguments".into());
     }
+    txn.charge(names.len(), 0)?;
     txn.charge_items(names.len(), 0)?;
+    Ok(names.collect())
+}
+
+fn hgetdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let hash = open(txn, args)?;
+    let names = counted_fields(txn, args)?;
     let mut replies = Vec::new();
     for name in names {
         let Some(field) = hash.find(txn, name)? else {

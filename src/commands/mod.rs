@@ -31,6 +31,7 @@ pub(crate) mod contents;
 pub(crate) mod dump;
 pub(crate) mod errors;
 mod expiry;
+mod field_expiry;
 mod functions;
 mod geo;
 mod hashes;
@@ -71,6 +72,7 @@ static TABLES: &[&[Command]] = &[
     conditions::TABLE,
     dump::TABLE,
     hashes::TABLE,
+    field_expiry::TABLE,
     lists::TABLE,
     sets::TABLE,
     sorted_sets::TABLE,

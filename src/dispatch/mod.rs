@@ -17,6 +17,7 @@
 //! | `expire` | removes the overdue keys of requests before they run |
 //! | `lease`, `session`, `token_key` | the requests for leases, sessions and logins, in the steps of `blocking` |
 //! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
+//! | `own_calls` | the commands of a leader's background threads |
 //! | `admin` | membership requests, and pinning the state for a backup |
 //! | `backup`, `archiver` | reads a pinned state; the requests of continuous backups |
 
@@ -31,6 +32,7 @@ pub(crate) mod follower_read;
 pub(crate) mod lease;
 pub(crate) mod node;
 pub(crate) mod nonblocking;
+pub(crate) mod own_calls;
 pub(crate) mod pipeline;
 mod read;
 pub(crate) mod request;

@@ -47,6 +47,10 @@ pub(super) fn run_job<J: Job>(
         overlay.discard();
         return result;
     }
+    if let Some((database, name)) = overlay.restart_for_sweep() {
+        Txn::new(overlay, permissions, shared).in_database(database).sweep_fields(&name)?;
+        return Err("the command runs again once the due fields of a hash are removed".into());
+    }
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
     }

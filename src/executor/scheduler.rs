@@ -665,7 +665,7 @@ impl<J: Job> Scheduler<J> {
             } else if is_full && task.retry != Retry::WithoutExpiry && !command.effects.changes {
                 task.retry = Retry::WithoutExpiry;
             } else if has_succeeded && command.effects.runs_again {
-                task.has_begun = true;
+                task.has_begun |= command.effects.changes;
             } else {
                 command.finish(outcome, clients.len() > 1, group.term, finished);
                 continue;

@@ -105,7 +105,7 @@ pub(crate) struct RaftObservers {
 
 /// The threads that only a cluster member runs. Dropping it stops them, in the order of the fields.
 struct MemberThreads {
-    _redelivery: protocols::Redelivery,
+    _sweepers: protocols::Sweepers,
     _forwarded_calls: etcd::ForwardedCalls,
 }
 
@@ -205,7 +205,7 @@ impl Frontend {
         self.serve_backups(snapshots);
         self.start_executor(raft, values.clone(), false)?;
         let node = Arc::clone(self.node());
-        let redelivery = protocols::Redelivery::start(&self.port.host, &values, &self.port.protocols)?;
+        let sweepers = protocols::Sweepers::start(&self.port.host, &values, &self.port.protocols)?;
 
         let watch_memory = node.outlet.memory.watch.clone();
         let watches = Arc::new(Watches::new(values.clone(), cluster, watch_memory, WatchLimits::default()));
@@ -217,7 +217,7 @@ impl Frontend {
 
         let services = MemberServices { forwarder: Arc::clone(&forwarder), watches };
         assert!(self.port.host.member.set(services).is_ok(), "the client port serves a member already");
-        self.member_threads = Some(MemberThreads { _redelivery: redelivery, _forwarded_calls: forwarded_calls });
+        self.member_threads = Some(MemberThreads { _sweepers: sweepers, _forwarded_calls: forwarded_calls });
         let messenger = Messenger::start(Arc::clone(&self.port.host), values)?;
         Ok(RaftObservers { notifier, messenger, forwarder })
     }

@@ -53,14 +53,18 @@ impl Protocols {
     }
 }
 
-/// The thread that redelivers popped items, which only Redis clients have. Dropping it stops it.
-pub(super) struct Redelivery {
-    _sweeper: resp::Sweeper,
+/// The threads that redeliver popped items and expire fields, which only Redis clients have. Dropping them stops them.
+pub(super) struct Sweepers {
+    _redelivery: resp::Sweeper,
+    _fields: resp::Sweeper,
 }
 
-impl Redelivery {
-    pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Redelivery> {
-        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(host), values.clone(), protocols.resp.removals())? })
+impl Sweepers {
+    pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Sweepers> {
+        Ok(Sweepers {
+            _redelivery: resp::Sweeper::start(Arc::clone(host), values.clone(), protocols.resp.removals())?,
+            _fields: resp::field_sweep::start(Arc::clone(&host.node), values.clone())?,
+        })
     }
 }
 

@@ -170,6 +170,8 @@ pub(crate) struct Cells {
     pub(crate) level: u32,
     /// Whether messages go into the entries; `None` until a command publishes.
     pub(crate) logs_messages: Option<bool>,
+    /// Whether a command has used the timer of a hash.
+    pub(crate) has_field_timers: bool,
     /// `None` unless the entries list their keyspace events.
     pub(crate) events: Option<EventSettings>,
 }

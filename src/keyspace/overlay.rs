@@ -16,7 +16,7 @@ use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
 use crate::keyspace::txn::{
-    AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
+    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
 };
 use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
@@ -31,7 +31,7 @@ use crate::storage::files::expiry_field::ExpiryTime;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, Op, Operation};
-use crate::storage::files::reserved::{LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::files::reserved::{FIELD_TIMERS, LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::state::Located;
@@ -123,6 +123,8 @@ pub(crate) struct Overlay<'a, 'b> {
     cached: BTreeMap<(Box<[u8]>, u64), SharedBytes>,
     cached_bytes: usize,
     has_listed: bool,
+    /// The database and the name of a hash whose due fields have ended the run.
+    unswept: Option<(u8, Key)>,
     /// Whether [`KeyspaceView::check_reads`] has ended the run, which must then count as a conflict.
     pub(crate) has_torn_reads: bool,
     /// Whether the run reads the applied state itself, where an overdue key still exists.
@@ -156,6 +158,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             cached: BTreeMap::new(),
             cached_bytes: 0,
             has_listed: false,
+            unswept: None,
             has_torn_reads: false,
             is_solo: false,
             allows_optional_writes: true,
@@ -207,6 +210,15 @@ impl<'a, 'b> Overlay<'a, 'b> {
     pub(crate) fn discard(&mut self) {
         self.undo();
         self.anchor();
+    }
+
+    /// If the due fields of a hash have ended the run: begins a new run in its place, and returns the hash.
+    pub(crate) fn restart_for_sweep(&mut self) -> Option<(u8, Key)> {
+        let hash = self.unswept.take()?;
+        self.undo();
+        self.cells.runs += 1;
+        self.effects.runs_again = true;
+        Some(hash)
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
@@ -428,7 +440,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if stored.as_ref().is_some_and(|entry| self.cells.collections.contains_key(&entry.kind.collection)) {
             return Err(Stop::KeyBusy(key.into()));
         }
-        let is_expired = stored.as_ref().is_some_and(|entry| self.base.expired_at.has_passed(entry.expires_at));
+        let is_timer = key.starts_with(FIELD_TIMERS);
+        self.cells.has_field_timers |= is_timer;
+        let is_expired =
+            !is_timer && stored.as_ref().is_some_and(|entry| self.base.expired_at.has_passed(entry.expires_at));
         Ok(self.cells.add(key, stored, is_expired))
     }
 
@@ -537,6 +552,31 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.size_without_keys().check_so_far(self.cells.level)?;
         self.meter.hold(self.elements.memory())?;
         Ok(length_before)
+    }
+
+    fn has_field_timers(&self) -> bool {
+        self.cells.has_field_timers || self.applied().has_field_timers()
+    }
+
+    fn field_expiry_time(&mut self, key: &[u8]) -> Result<u64, Stop> {
+        self.touch(key)?.state.is_timed = true;
+        Ok(self.base.expired_at.real)
+    }
+
+    fn expire(&mut self, work: ExpiryWork<'_>) -> Result<(), Stop> {
+        let changes = self.effects.changes;
+        let result = work(self);
+        self.effects.changes = changes;
+        result
+    }
+
+    fn sweep_first(&mut self, key: &[u8]) -> Result<(), Stop> {
+        let id = self.get(key)?.map_or(0, |head| head.kind.collection);
+        let Some(open) = self.cells.collections.get(&id).filter(|open| open.is_stored) else { return Ok(()) };
+        // The run may have renamed the hash.
+        let stored_key = &self.cells.all[open.cell].key;
+        self.unswept = split_database(stored_key).map(|(database, name)| (database, name.into()));
+        Err(Stop::KeyBusy(Arc::clone(stored_key)))
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {

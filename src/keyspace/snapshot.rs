@@ -113,6 +113,19 @@ impl KeyspaceView for SnapshotView<'_> {
         Ok(Elements { id, origin: Some(Origin { store: &self.values.store, key, version: *version }), delta })
     }
 
+    fn has_field_timers(&self) -> bool {
+        self.values.store.has_field_timers()
+    }
+
+    fn field_expiry_time(&mut self, _: &[u8]) -> Result<u64, Stop> {
+        let now = self.now();
+        if self.term > 0 && self.term == now.leader.term {
+            Ok(now.expiry_time(0).real)
+        } else {
+            Err(Stop::NeedsExecutor)
+        }
+    }
+
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
         self.opened.get_or_insert_default().meter.charge(elements, bytes)
     }

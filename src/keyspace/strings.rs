@@ -176,10 +176,12 @@ impl Txn<'_> {
         } else {
             NewValue { kind: entry.kind, ..NewValue::string(self.load(from, entry)?, expires_at) }
         };
-        if entry.database != self.database || from != to {
-            self.in_database(entry.database).remove(from)?;
+        if entry.database == self.database && from == to {
+            return self.put_value(to, value);
         }
-        self.put_value(to, value)
+        self.in_database(entry.database).remove(from)?;
+        self.put_value(to, value)?;
+        self.arm_field_timer_of(to, entry.kind.value_type)
     }
 
     /// While space is short, the keys of pieces could get a command refused that adds nothing.

@@ -44,6 +44,8 @@ const ITEM_OVERHEAD: usize = 192;
 /// What a command returns.
 pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
 
+pub(crate) type ExpiryWork<'a> = &'a mut dyn FnMut(&mut dyn KeyspaceView) -> Result<(), Stop>;
+
 /// Operations that take effect atomically if all their conditions hold.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AtomicWrite<'a> {
@@ -108,6 +110,22 @@ pub(crate) trait KeyspaceView {
     /// Sets or removes an element, and returns the length of its previous value. If that is a change, the caller must
     /// write the head.
     fn put_element(&mut self, _id: u64, _key: &[u8], _value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Whether any hash may have field TTLs.
+    fn has_field_timers(&self) -> bool {
+        true
+    }
+    /// Returns the real time by which the fields of the hash with this head have expired, or 0 if none may expire.
+    fn field_expiry_time(&mut self, _key: &[u8]) -> Result<u64, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Does `work`, whose changes do not make the command a write.
+    fn expire(&mut self, _work: ExpiryWork<'_>) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// If the hash with this head is stored: ends the run, which is repeated after [`Txn::sweep_fields`] of the hash.
+    fn sweep_first(&mut self, _key: &[u8]) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {

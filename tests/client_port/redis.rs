@@ -183,7 +183,7 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     let server = server();
     let mut client = server.connect();
     for (line, reason) in
-        [("HEXPIRE h 1 FIELDS 1 f", "no TTL"), ("lcs a b", "not supported"), ("BGSAVE", "apexkv-client backup FILE")]
+        [("SWAPDB 0 1", "MOVE"), ("lcs a b", "not supported"), ("BGSAVE", "apexkv-client backup FILE")]
     {
         let reply = client.redis(line);
         assert!(reply.starts_with("-ERR unknown command ") && reply.contains(reason), "{reply}");

@@ -13,6 +13,7 @@
 //! | `collections` | reads while a collection changes |
 //! | `dumps` | DUMP and RESTORE |
 //! | `fencing` | KEYVERSION |
+//! | `field_ttls` | the expiry of fields on access |
 //! | `functions` | levels, limits, FUNCTION KILL, the memory of a library |
 //! | `long_runs` | SCRIPT KILL; the memory of a script |
 //! | `pieces` | large strings that are changed in part |
@@ -28,6 +29,7 @@ mod collections;
 mod dumps;
 mod families;
 mod fencing;
+mod field_ttls;
 mod functions;
 mod long_runs;
 mod node;

@@ -5,20 +5,22 @@ use crate::executor::inbox::{RaftInbox, ReplyTo};
 use crate::frontend::{Frontend, FrontendConfig, Protocols};
 use crate::replica::event::Event;
 use crate::replica::outcome::Outcome;
+use crate::replica::time::{ClockSample, LeaderTimeSample};
 use crate::runtime::mailbox::{Receiver, unbounded};
 use crate::service::budgets::memory::ClientMemory;
+use crate::service::cluster::clock::machine_clock;
 use crate::service::limits::Limits;
 use crate::service::replies::reply_queue::fixture::NoCluster;
 use crate::service::session::SharedState;
+use crate::storage::files::feature::Feature;
 use crate::storage::fixture;
 use crate::storage::index::store::Store;
 use crate::watch::notifier::Notifier;
 use apexkv_kit::TIMEOUT;
 use apexkv_kit::redis::Redis;
 use std::sync::Arc;
-use std::time::Instant;
 
-/// Its keys never expire.
+/// Its clock stands still, unless a test sets it.
 pub(super) struct MemoryNode {
     pub(super) address: String,
     pub(super) store: Arc<Store>,
@@ -57,7 +59,9 @@ impl MemoryNode {
         let address = listener.local_addr().expect("it is bound").to_string();
         let mut node = Node::on(fixture::open());
         node.level = level;
-        node.values.time.publish(TERM, 1, Instant::now());
+        let offsets = Feature::RealTime.is_available_at(level).then(Default::default);
+        let time = ClockSample { offsets, ..LeaderTimeSample { term: TERM, time: 1, age: 0 }.into() };
+        node.values.time.publish_sample(time, machine_clock());
         let limits = Limits { redis_timeout: TIMEOUT, request_timeout: TIMEOUT, ..shared.limits };
         let config = FrontendConfig {
             listeners: vec![listener],
@@ -81,6 +85,12 @@ impl MemoryNode {
         let store = Arc::clone(&node.values.store);
         std::thread::spawn(move || lead(node, &inbox, &notifier, observe));
         MemoryNode { address, store, frontend }
+    }
+
+    pub(super) fn advance_clock(&self, ms: u64) {
+        let mut sample = self.shared().time.sample();
+        sample.leader.time += ms;
+        self.shared().time.publish_sample(sample, machine_clock());
     }
 
     pub(super) fn shared(&self) -> &SharedState {

@@ -59,6 +59,7 @@ recordings! {
     every_command_of_the_four_families_exists_with_its_arity: "arities.txt",
     each_encoding_of_redis_8_is_restored: "restore.txt",
     [level 4]
+    random_commands_on_field_ttls_get_the_replies_of_redis_8: "field_ttls.txt",
     random_functions_get_the_replies_of_redis_8: "functions.txt",
     random_geo_commands_get_the_replies_of_redis_8: "geo.txt",
     newer_commands_on_hashes_and_bits_get_the_replies_of_redis_8: "newer_hashes_and_bits.txt",

@@ -33,6 +33,8 @@ use crate::storage::files::event_list::EventClass;
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::protocol::TXN_LIFE_MAX;
 
+const NO_FIELD_TTLS: &str =
+    "ApexKV cannot dump a hash with field TTLs; copy it with `apexkv-client export` and `import`";
 const NO_STREAMS: &str = "ApexKV cannot dump a stream; copy it with `apexkv-client export` and `import`";
 
 pub(super) static TABLE: &[Command] =
@@ -63,7 +65,11 @@ fn read(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<DumpedValue, 
             members.iter().map(|member| member.name(txn)).collect::<Result<_, _>>().map(DumpedValue::Set)
         }
         ValueType::Hash => {
-            let fields = Members::open(txn, key, ValueType::Hash)?.all(txn)?;
+            let hash = Members::open(txn, key, ValueType::Hash)?;
+            if hash.collection.has_field_ttls() {
+                return Err(NO_FIELD_TTLS.into());
+            }
+            let fields = hash.all(txn)?;
             fields.iter().map(|field| field.read(txn)).collect::<Result<_, _>>().map(DumpedValue::Hash)
         }
         ValueType::SortedSet => {

@@ -13,6 +13,7 @@
 pub(super) mod random;
 pub(super) mod scan;
 
+use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, FIELD_TAG};
 use crate::keyspace::collection::{Collection, Element};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -22,7 +23,7 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-pub(super) const TAG: u8 = b'm';
+pub(super) const TAG: u8 = FIELD_TAG;
 const HASH_BYTES: usize = 6;
 /// A key keeps this much of a long name.
 pub(super) const NAME_PREFIX_BYTES: usize = 224;
@@ -165,10 +166,15 @@ impl<'a> Members<'a> {
     pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8], value_type: ValueType) -> Result<Members<'a>, Stop> {
         // A command may name a million collections.
         txn.charge_items(1, 0)?;
-        Ok(Members { collection: txn.open(key, value_type)?, value_type })
+        let mut collection = txn.open(key, value_type)?;
+        collection.expire_fields(txn)?;
+        Ok(Members { collection, value_type })
     }
 
     pub(super) fn len(&self, txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        if self.collection.has_field_ttls() {
+            return self.collection.rank(txn, &[DEADLINE_TAG]);
+        }
         // A sorted set has a second element for each member, which sorts after all members.
         let elements_per_member = if self.value_type == ValueType::SortedSet { 2 } else { 1 };
         Ok(self.collection.len(txn)? / elements_per_member)
@@ -221,14 +227,20 @@ impl<'a> Members<'a> {
         Ok(())
     }
 
-    /// Adds the member `name`, whose key is `key`, or replaces its payload. Returns whether it is new.
+    /// Adds the member `name`, whose key is `key`, or replaces its payload and keeps its TTL. Returns whether it is new.
     pub(super) fn put(&self, txn: &mut Txn<'_>, key: &MemberKey, name: &[u8], payload: &[u8]) -> Result<bool, Stop> {
         self.collection.put(txn, key.bytes(), member_value(name, payload))
     }
 
     /// Removes a member of a hash or a set, and returns whether it existed.
     pub(super) fn remove(&self, txn: &mut Txn<'_>, key: &MemberKey) -> Result<bool, Stop> {
+        self.persist(txn, key)?;
         self.collection.remove(txn, key.bytes())
+    }
+
+    /// Removes a TTL that a field had when its hash was opened. Returns whether it had one.
+    pub(super) fn persist(&self, txn: &mut Txn<'_>, key: &MemberKey) -> Result<bool, Stop> {
+        if self.collection.has_field_ttls() { self.collection.persist_field(txn, key.bytes()) } else { Ok(false) }
     }
 
     /// HDEL and SREM. Returns how many of the members existed.

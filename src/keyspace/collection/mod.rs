@@ -7,9 +7,11 @@
 //! whole collection, and it is the only condition that an entry needs.
 //!
 //! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
-//! `window` reads either outside a transaction.
+//! `window` reads either outside a transaction. `events` sends keyspace events, and `field_ttls` expires the fields of
+//! a hash.
 
 mod events;
+pub(crate) mod field_ttls;
 mod inline;
 pub(crate) mod window;
 
@@ -85,6 +87,7 @@ pub(crate) struct Collection<'a> {
     value_type: ValueType,
     /// Kept here, so that a collection that is empty in the middle of a command keeps its TTL.
     expires_at: u64,
+    has_field_ttls: bool,
 }
 
 impl Txn<'_> {
@@ -95,7 +98,14 @@ impl Txn<'_> {
         if head.as_ref().is_some_and(|head| head.kind.value_type != value_type) {
             return Err(Fault::coded(WRONG_TYPE).into());
         }
-        Ok(Collection { name, stored_key, value_type, expires_at: head.map_or(0, |head| head.expires_at) })
+        let has_field_ttls = self.has_field_ttls(head.as_ref())?;
+        Ok(Collection {
+            name,
+            stored_key,
+            value_type,
+            expires_at: head.map_or(0, |head| head.expires_at),
+            has_field_ttls,
+        })
     }
 
     /// Removes whatever the key holds, and opens an empty collection without a TTL. This is a change, so read all
@@ -104,7 +114,7 @@ impl Txn<'_> {
         self.require_feature(Feature::Collections)?;
         check_key(name, &self.shared.limits)?;
         self.remove(name)?;
-        Ok(Collection { name, stored_key: self.stored_key(name)?, value_type, expires_at: 0 })
+        Ok(Collection { name, stored_key: self.stored_key(name)?, value_type, expires_at: 0, has_field_ttls: false })
     }
 
     /// Returns the type of a key, from the same state in which [`Txn::open`] finds collections.
@@ -120,7 +130,8 @@ impl Txn<'_> {
         if kind.collection == 0 || kind.is_pieced() {
             let kind = if kind.is_pieced() { ValueKind::default() } else { kind };
             let bytes = self.load(from, entry)?;
-            return self.put_value(to, NewValue { kind, ..NewValue::string(bytes, expires_at) });
+            self.put_value(to, NewValue { kind, ..NewValue::string(bytes, expires_at) })?;
+            return self.arm_field_timer_of(to, kind.value_type);
         }
         let source = &mut self.in_database(entry.database);
         let original = source.open(from, kind.value_type)?;
@@ -128,7 +139,8 @@ impl Txn<'_> {
         check_fits(len * PUT_BYTES)?;
         let elements = original.range(source, 0..len)?;
         let copy = Collection { expires_at, ..self.create(to, kind.value_type)? };
-        copy.put_all(self, &elements)
+        copy.put_all(self, &elements)?;
+        self.arm_field_timer_of(to, kind.value_type)
     }
 
     fn head<'a>(&mut self, name: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<KeyEntry>), Stop> {

@@ -108,8 +108,21 @@ impl KeyFields {
             set(&mut line, "more", true);
         }
         put(&mut line, "value", |encode| collection(items, encode));
+        if items.iter().any(|item| matches!(item, ExportedItem::Field(.., Some(_)))) {
+            put(&mut line, "field_ttls_ms", |encode| field_ttls(items, encode));
+        }
         write(out, &line);
     }
+}
+
+fn field_ttls(items: &[ExportedItem], encode: Encoding) -> Option<Value> {
+    let mut object = Object::new();
+    for item in items {
+        if let ExportedItem::Field(name, _, Some(ttl_ms)) = item {
+            set(&mut object, &encode(name)?, *ttl_ms);
+        }
+    }
+    Some(object.into())
 }
 
 fn collection(items: &[ExportedItem], encode: Encoding) -> Option<Value> {
@@ -117,7 +130,7 @@ fn collection(items: &[ExportedItem], encode: Encoding) -> Option<Value> {
     let mut array = Vec::new();
     for item in items {
         match item {
-            ExportedItem::Field(name, value) => {
+            ExportedItem::Field(name, value, _) => {
                 object.insert(encode(name)?, encode(value)?.into());
             }
             ExportedItem::Plain(value) => array.push(Value::String(encode(value)?)),

@@ -112,13 +112,15 @@ impl ExportReader {
             ttl_ms,
             is_leased: lease.is_some(),
         };
-        self.keys += 1;
         if located.kind().is_collection() {
             let mut contents = Contents::open(&self.data, key, located)?;
-            self.collection = Some(OpenCollection { fields, next: contents.next(&self.data)?, contents, part: 1 });
+            // All fields of a hash may have expired.
+            let Some(first) = contents.next(&self.data, &self.now)? else { return Ok(()) };
+            self.collection = Some(OpenCollection { fields, next: Some(first), contents, part: 1 });
         } else {
             fields.write_string(out, &self.data.read(key, located)?);
         }
+        self.keys += 1;
         Ok(())
     }
 
@@ -131,7 +133,7 @@ impl ExportReader {
         {
             items.push(item);
             bytes += size;
-            collection.next = collection.contents.next(&self.data)?;
+            collection.next = collection.contents.next(&self.data, &self.now)?;
         }
         collection.fields.write_part(out, &items, collection.part, collection.next.is_some());
         collection.part += 1;

@@ -11,11 +11,14 @@ use crate::service::cluster::node_view::{NodeInfo, RedisPersona};
 use crate::service::cluster::topology::host_and_port;
 use crate::service::replies::reply::Reply;
 use crate::service::session::SocketAddresses;
+use crate::storage::files::feature::Feature;
 use crate::storage::index::store::DatabaseStats;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
-pub(super) const VERSION: &str = "7.2.4";
+pub(super) fn redis_version(level: u32) -> &'static str {
+    if Feature::FieldTtls.is_available_at(level) { "7.4.0" } else { "7.2.4" }
+}
 
 pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
     let commit = Reply::Int(facts.commit as i64);
@@ -55,7 +58,7 @@ pub(super) fn info(
     let wants_all = is_named("all") || is_named("everything");
     let wants_default = args.len() == 1 || is_named("default");
     let lines = |name| match name {
-        "Server" => server(facts, port, persona.mode()),
+        "Server" => server(facts, port, persona.mode(), redis_version(context.level)),
         "Clients" => clients(facts, context),
         "Memory" => memory(context),
         "Persistence" => format!("loading:{}\r\naof_enabled:1\r\n", u8::from(facts.members == 0)),
@@ -85,12 +88,12 @@ pub(super) fn info(
     Reply::Verbatim(wanted.map(|name| format!("# {name}\r\n{}", lines(name))).collect::<Vec<_>>().join("\r\n"))
 }
 
-fn server(facts: &NodeInfo, port: u16, mode: &str) -> String {
+fn server(facts: &NodeInfo, port: u16, mode: &str, version: &str) -> String {
     let seconds = facts.uptime.as_secs();
     let process = std::process::id();
     let release = env!("CARGO_PKG_VERSION");
     format!(
-        "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:{mode}\r\narch_bits:{}\r\n\
+        "redis_version:{version}\r\napexkv_version:{release}\r\nredis_mode:{mode}\r\narch_bits:{}\r\n\
          process_id:{process}\r\nrun_id:{}\r\ntcp_port:{port}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{}\r\n",
         usize::BITS,
         facts.run,
@@ -220,11 +223,13 @@ fn cpu() -> String {
 }
 
 fn keyspace(facts: &NodeInfo, context: &Context<'_>) -> String {
-    let line = |(database, DatabaseStats { keys, expiring, mean_deadline })| {
+    let line = |(database, DatabaseStats { keys, expiring, mean_deadline, field_timers })| {
         // Only the leader has the leader time. Redis replicas also report 0.
         let ttl = |deadline: u64| deadline.saturating_sub(context.shared.time.moment().deadline(0));
         let mean_ttl = if facts.leads { mean_deadline.map_or(0, ttl) } else { 0 };
-        format!("db{database}:keys={keys},expires={expiring},avg_ttl={mean_ttl}\r\n")
+        // Old exporters refuse a fourth figure.
+        let hashes = if field_timers > 0 { format!(",subexpiry={field_timers}") } else { String::new() };
+        format!("db{database}:keys={keys},expires={expiring},avg_ttl={mean_ttl}{hashes}\r\n")
     };
     let Some(values) = context.values else { return String::new() };
     values.store.keyspace().into_iter().enumerate().filter(|(_, stats)| stats.keys > 0).map(line).collect()

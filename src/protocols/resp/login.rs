@@ -9,7 +9,7 @@ use crate::dispatch::pipeline::Scope;
 use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::info::VERSION;
+use crate::protocols::resp::info::redis_version;
 use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::revocation::RevocationCheck;
 use crate::protocols::resp::state::{LocalCommand, Login, Relay, ReplyMode, RespState, printable};
@@ -100,7 +100,7 @@ pub(super) fn hello(state: &mut RespState, context: &Context<'_>, args: &Args<'_
 fn describe_server(state: &RespState, context: &Context<'_>, version: u64) -> Reply<'static> {
     let mut facts = vec![
         ("server", Reply::bytes("redis")),
-        ("version", Reply::bytes(VERSION)),
+        ("version", Reply::bytes(redis_version(context.level))),
         ("proto", Reply::Int(version as i64)),
         ("id", Reply::Int(state.id as i64)),
     ];

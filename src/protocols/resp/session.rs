@@ -92,7 +92,7 @@ static SENTINEL_TABLE: &[SessionCommand] = &[
     row("sentinel", -2, SENTINEL, |state, context, args| {
         sentinel(state).command(args, context).unwrap_or_else(|| Err(bad_subcommand(args)))
     }),
-    row("info", -1, SENTINEL, |state, context, _| Ok(sentinel(state).info(context.cluster.facts()))),
+    row("info", -1, SENTINEL, |state, context, _| Ok(sentinel(state).info(context.cluster.facts(), context.level))),
     row("role", 1, SENTINEL, |state, _, _| Ok(sentinel(state).role())),
 ];
 

@@ -10,7 +10,7 @@ use crate::service::fault::Fault;
 const SHOWN_BYTES: usize = 128;
 
 /// The commands of Redis that ApexKV does not support, and what to do instead. `*` stands for any ending.
-const UNSUPPORTED: [(&str, &str); 14] = [
+const UNSUPPORTED: [(&str, &str); 13] = [
     ("acl|*", "users are managed with `apexkv-client user`"),
     (
         "save bgsave bgrewriteaof lastsave",
@@ -20,10 +20,6 @@ const UNSUPPORTED: [(&str, &str); 14] = [
     ("swapdb", "MOVE moves one key"),
     ("function|dump function|restore", "copy libraries with FUNCTION LIST WITHCODE and FUNCTION LOAD"),
     ("restore-asking migrate", "copy keys with `apexkv-client export` and `import`"),
-    (
-        "hgetex hsetex hpersist httl hpttl hexpire* hpexpire*",
-        "fields of a hash have no TTL; EXPIRE sets one for the whole hash",
-    ),
     ("sync psync replconf replicaof slaveof failover", "Raft replicates; see `apexkv-client member`"),
     (
         "cluster|addslots* cluster|delslots* cluster|setslot cluster|flushslots cluster|meet cluster|forget cluster|replicate \

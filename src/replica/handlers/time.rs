@@ -46,6 +46,10 @@ impl<C: Clone> Replica<C> {
         self.applier.store().next_deadline(self.clock.real.offsets.skipped)
     }
 
+    fn has_ttls(&self) -> bool {
+        self.next_deadline().is_some() || self.applier.store().has_field_timers()
+    }
+
     /// Returns the latest leader time that this node knows, whatever its role; 0 if it knows none.
     pub(crate) fn known_time(&self) -> u64 {
         self.clock.time.known()
@@ -99,7 +103,8 @@ impl<C: Clone> Replica<C> {
             leader_time: time.now(),
             stored: ClockOffsets { skipped: self.applier.expires_at(SKIPPED), epoch: self.applier.expires_at(EPOCH) },
             has_heard_predecessor: self.clock.time.known() > 0,
-            has_real_deadlines: self.applier.store().next_real_deadline().is_some(),
+            has_real_deadlines: self.applier.store().next_real_deadline().is_some()
+                || self.applier.store().has_field_timers(),
         });
         if !self.clock.real.is_waiting() {
             self.clock.time = time;
@@ -120,10 +125,10 @@ impl<C: Clone> Replica<C> {
             return;
         }
         self.clock.real.follow_agreed_time(time);
-        let Some(expires_at) = self.next_deadline() else { return };
-        if self.now < self.clock.retry_at {
+        if !self.has_ttls() || self.now < self.clock.retry_at {
             return;
         }
+        let expires_at = self.next_deadline().unwrap_or(u64::MAX);
         let mut is_refused = self.record_clock(expires_at <= time).is_err();
         if !is_refused && expires_at <= time {
             is_refused = !self.expire_keys(time);
@@ -201,7 +206,7 @@ impl<C: Clone> Replica<C> {
     /// later.
     pub(crate) fn save_clock(&mut self) {
         let has_advanced = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded.time);
-        if !has_advanced || self.next_deadline().is_none() {
+        if !has_advanced || !self.has_ttls() {
             return;
         }
         let record = self.clock_record();

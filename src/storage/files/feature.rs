@@ -46,6 +46,7 @@ pub(crate) enum Feature {
     Eviction,
     /// Entries that list their keyspace events.
     EventLists,
+    FieldTtls,
 }
 
 impl Feature {
@@ -73,7 +74,8 @@ impl Feature {
             | Feature::RealTime
             | Feature::Pieces
             | Feature::Eviction
-            | Feature::EventLists => 4,
+            | Feature::EventLists
+            | Feature::FieldTtls => 4,
         }
     }
 
@@ -103,6 +105,7 @@ impl Feature {
             Feature::Pieces => "strings in pieces need",
             Feature::Eviction => "eviction needs",
             Feature::EventLists => "the event names of Redis need",
+            Feature::FieldTtls => "TTLs of hash fields need",
         }
     }
 

@@ -3,7 +3,7 @@
 //!
 //! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the
 //! clock, 4 for users, 5 for the elements of collections, 6 for the keys of Redis databases other than 0, 7 for pop
-//! receipts, 8 for scripts and functions, and 9 for cluster settings.
+//! receipts, 8 for scripts and functions, 9 for cluster settings, and 10 for the timers of hashes.
 
 use std::borrow::Cow;
 
@@ -51,6 +51,9 @@ const FUNCTIONS: &[u8] = b"\xffapexkv\0\x08f";
 pub(crate) const LIBRARY_CATALOG: &[u8] = b"\xffapexkv\0\x08c";
 /// The prefix of the keys of cluster settings; the name follows.
 pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
+/// The prefix of the timers of hashes whose fields have TTLs. The number of the database follows as 1 byte, then the
+/// name. A timer has a deadline, but never expires.
+pub(crate) const FIELD_TIMERS: &[u8] = b"\xffapexkv\0\x0a";
 
 /// The key of the setting for read leases, present while they are on. The Raft thread reads no values, so the expiry
 /// field holds the promise time in milliseconds. It never expires.
@@ -105,6 +108,16 @@ pub(crate) fn split_database(key: &[u8]) -> Option<(u8, &[u8])> {
         return Some((0, key));
     }
     let (database, name) = key.strip_prefix(DATABASES)?.split_first()?;
+    Some((*database, name))
+}
+
+pub(crate) fn field_timer_key(database: u8, name: &[u8]) -> Vec<u8> {
+    [FIELD_TIMERS, &[database], name].concat()
+}
+
+/// Returns the database and the name of a timer's hash.
+pub(crate) fn split_field_timer(key: &[u8]) -> Option<(u8, &[u8])> {
+    let (database, name) = key.strip_prefix(FIELD_TIMERS)?.split_first()?;
     Some((*database, name))
 }
 

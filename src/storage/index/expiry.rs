@@ -3,7 +3,8 @@
 
 use crate::storage::files::expiry_field::{ExpiryTime, is_evictable, real_time_in};
 use crate::storage::files::reserved::{
-    CLOCKS, DATABASE_COUNT, READ_LEASES, SESSIONS, SKIPPED, is_reserved, lease_in, lease_of_key, split_database,
+    CLOCKS, DATABASE_COUNT, FIELD_TIMERS, READ_LEASES, SESSIONS, SKIPPED, is_reserved, lease_in, lease_of_key,
+    split_database,
 };
 use crate::storage::index::leases::Leases;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +43,8 @@ pub(in crate::storage) struct Expiry {
     by_leader_time: Deadlines,
     by_real_time: Deadlines,
     evictable: Deadlines,
+    /// The keys under [`FIELD_TIMERS`], by real time.
+    field_timers: Deadlines,
     /// The expiry field of [`SKIPPED`].
     pub(in crate::storage) skipped: u64,
     /// For each database: its keys in the three sets.
@@ -87,6 +90,7 @@ impl Expiry {
         let deadlines = match real_time {
             None => &mut self.by_leader_time,
             Some(_) if is_evictable(expires_at) => &mut self.evictable,
+            Some(_) if key.starts_with(FIELD_TIMERS) => &mut self.field_timers,
             Some(_) => &mut self.by_real_time,
         };
         if add {
@@ -136,6 +140,15 @@ impl Expiry {
         first_time(&self.by_real_time).into_iter().chain(first_time(&self.evictable)).min()
     }
 
+    pub(in crate::storage) fn has_field_timers(&self) -> bool {
+        !self.field_timers.is_empty()
+    }
+
+    /// The slots of the timers that are due at this real time, earliest first.
+    pub(in crate::storage) fn due_field_timers(&self, now: u64) -> impl Iterator<Item = u32> {
+        overdue(&self.field_timers, now).map(|(_, slot)| slot)
+    }
+
     /// The mean deadline of a database's keys with a TTL, in leader time; `None` if there are none.
     pub(in crate::storage) fn mean_deadline(&self, database: u8) -> Option<u64> {
         let ExpiringKeys { count, real_count, deadline_sum } = self.expiring[usize::from(database)];
@@ -150,7 +163,8 @@ impl Expiry {
 
     /// Approximate memory use in bytes.
     pub(in crate::storage) fn bytes(&self) -> usize {
-        let deadlines = self.by_leader_time.len() + self.by_real_time.len() + self.evictable.len();
+        let deadlines =
+            self.by_leader_time.len() + self.by_real_time.len() + self.evictable.len() + self.field_timers.len();
         self.by_slot.len() * BY_SLOT_BYTES + deadlines * BY_DEADLINE_BYTES + self.leases.bytes()
     }
 }

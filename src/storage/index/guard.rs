@@ -54,6 +54,12 @@ impl IndexGuard<'_> {
         })
     }
 
+    /// The keys of the timers that are due at this real time, earliest first.
+    pub(crate) fn due_field_timers(&self, now: u64) -> impl Iterator<Item = &[u8]> {
+        let keydir = self.0.keydir();
+        keydir.expiry().due_field_timers(now).map(|slot| keydir.in_slot(slot).0)
+    }
+
     /// The keys of a lease, in no particular order.
     pub(crate) fn leased_keys(&self, id: u64) -> impl Iterator<Item = &[u8]> {
         self.0.keydir().leased_keys(id).map(|(key, _)| key)

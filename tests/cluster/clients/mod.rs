@@ -25,6 +25,7 @@
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
 //! | `restarts` | scan cursors and stream ids across a restart |
 //! | `expiry` | expired keys, while many keys expire |
+//! | `field_ttls` | TTLs of hash fields: the sweep, users, and copies |
 //! | `eviction` | a cache beside a queue and locks |
 //! | `outages` | TTLs across outages, and with wrong clocks |
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
@@ -49,6 +50,7 @@ mod count;
 mod databases;
 mod eviction;
 mod expiry;
+mod field_ttls;
 mod forwarding;
 mod functions;
 mod handshakes;

@@ -75,6 +75,15 @@ fn no_node_serves_a_token_that_ran_out_in_an_outage() {
 }
 
 #[test]
+fn the_ttls_of_fields_count_an_outage() {
+    let mut cluster = cluster_with_ttls(1, &[]);
+    let commands = ["FLUSHALL", "HSETEX h EX 3600 FIELDS 1 token t", "HSETEX h EX 86400 FIELDS 1 day d"];
+    cluster.nodes[0].redis().pipeline(&commands);
+    restart_with_clocks(&mut cluster, &[2]);
+    assert_eq!(first_reply(&cluster.nodes[0], "HKEYS h"), Reply::texts(&["day"]));
+}
+
+#[test]
 fn one_wrong_clock_deletes_nothing_even_on_the_leader_and_is_reported() {
     let mut cluster = cluster_with_ttls(3, &[]);
     restart_with_clocks(&mut cluster, &[5, 0, 0]);

@@ -17,7 +17,7 @@ pub(crate) enum Rule {
     Exact,
     /// Entries of this many items, in any order.
     Unordered(usize),
-    /// Only whether the key exists and has a TTL.
+    /// Only whether the key or each field exists, and has a TTL.
     HasTtl,
     /// A SCAN whose one page has all keys. Its cursor is unspecified.
     AllKeys,
@@ -67,10 +67,7 @@ impl Rule {
         match self {
             Rule::Exact => reply,
             Rule::Unordered(width) => sorted(reply, width),
-            Rule::HasTtl => match &reply {
-                Value::Line(line) if line.starts_with(':') && !line.starts_with(":-") => Value::integer(1),
-                _ => reply,
-            },
+            Rule::HasTtl => has_ttl(&reply),
             Rule::AllKeys => match reply.items() {
                 [_, keys] => sorted(keys.clone(), 1),
                 _ => reply,
@@ -103,6 +100,13 @@ fn sorted(reply: Value, width: usize) -> Value {
     let mut entries: Vec<&[Value]> = items.chunks(width).collect();
     entries.sort();
     Value::Aggregate(kind, entries.concat())
+}
+
+fn has_ttl(reply: &Value) -> Value {
+    match reply {
+        Value::Line(line) if line.starts_with(':') && !line.starts_with(":-") => Value::integer(1),
+        _ => map_items(reply, has_ttl),
+    }
 }
 
 fn rounded(reply: &Value) -> Value {

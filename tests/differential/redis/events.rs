@@ -31,7 +31,8 @@ const COMMANDS: &str = "
     hsetnx h b 1; hincrby h a 1; hincrbyfloat h a 1; hgetdel h fields 1 b; hdel h a; xadd x maxlen 0 1 a b
     xsetid x 1; xadd x 2 a b; xgroup create x g 0; xgroup setid x g 0; xreadgroup group g c streams x >; xack x g 2
     xgroup createconsumer x g d; xgroup delconsumer x g c; xgroup delconsumer x g c; xdel x 2; xgroup destroy x g
-    flushall";
+    hsetex h ex 9999 fields 2 a 1 b 2; hpersist h fields 1 a; hpersist h fields 1 a; hexpire h 9999 fields 1 a
+    hgetex h persist fields 1 a; hexpire h 0 fields 1 a; hsetex h ex 0 fields 1 b 1; flushall";
 
 /// Nothing may have happened since the last events were recorded.
 fn enable(recorder: &mut Recorder, classes: &str) {

@@ -17,6 +17,14 @@ const COMMANDS: &str = "
     xackdel x g ids 1 3; xtrim x acked keepref maxlen 5; xadd x acked keepref 9 a b; xread streams x n + +
     xreadgroup group g c streams x +; xread claim 0 streams x 0; xreadgroup group g c claim x streams x >
     xreadgroup group g c claim -1 streams x >; xdel x 1
+    hexpire h x fields 1 b; hexpire h -1 fields 1 b; hexpire h 99999999999999 fields 1 b; hexpire s x x x x
+    hpexpireat h 70368744177663 fields 1 b; hpexpireat h 70368744177664 fields 1 b; hexpire n 1 x x x
+    hexpire h 999 nx xx fields 1 b; hexpire h 999 nx nx fields 1 b; hexpire h 999 fields 0 b; hexpire h 999 fields 2 b
+    hexpire h 999 fields 1 b fields; hexpire h 999 nx fields 1; hexpire h 999 nx nx nx; hexpire h 999 lt fields 2 b b
+    hpexpireat h 4000000000400 fields 1 b; hexpiretime h fields 2 b n; hgetex h persist ex 1 fields 1 b
+    hgetex h keepttl fields 1 b; hgetex h fnx fields 1 b; hgetex h fields 0 b; hgetex h fields 1 b ex
+    hgetex h ex 1 fields; hgetex s x x x; hsetex s x x x x; hsetex h fnx fxx fields 1 a 1; hsetex h fields 2 a 1
+    hsetex h ex 1 keepttl fields 1 a 1; hsetex h persist fields 1 a 1; hsetex h fields 1 a 1 fields 1 a 1
     geoadd g 13.361389 38.115556 p 15.087269 37.502669 c 0 0 z 180 85.05112878 e; zrange g 0 -1 withscores
     geopos g p z e n; geohash g p e n; geodist g p c km; geodist g p c x; geoadd g nx xx 1 1 a; geoadd g 1 1 a 1
     geoadd g ch ch ch; geoadd g 181 1 a; georadius g 15 37 200 km withdist withhash withcoord count 1

@@ -7,6 +7,8 @@ use super::resp::encode;
 /// A batch is sent at this size. The replies to it fit into what a node buffers for a client that is still sending.
 const WRITES_MAX: usize = 8_000;
 const BYTES_MAX: usize = 1 << 20;
+/// Over a thousand years. HPEXPIRE refuses twice as much.
+const FIELD_TTL_MS_MAX: u64 = 1 << 45;
 /// An empty stream is created by adding and removing a group.
 const CREATING_GROUP: &[u8] = b"import";
 
@@ -112,7 +114,7 @@ impl Batch {
             self.command(&[b"LTRIM", key, b"0", &text(part.offset - 1)]);
         }
         match kind {
-            Kind::Hash => self.add_all(b"HSET", key, elements),
+            Kind::Hash => self.add_fields(key, elements),
             Kind::List => self.add_all(b"RPUSH", key, elements),
             Kind::Set => self.add_all(b"SADD", key, elements),
             Kind::SortedSet => self.add_all(b"ZADD", key, elements),
@@ -147,6 +149,15 @@ impl Batch {
             length: is_checked.then_some(length),
         });
         length
+    }
+
+    fn add_fields(&mut self, key: &[u8], elements: &[Element]) {
+        self.add_all(b"HSET", key, elements);
+        for element in elements {
+            if let Element::FieldTtl(field, ttl_ms) = element {
+                self.command(&[b"HPEXPIRE", key, &text(FIELD_TTL_MS_MAX.min(*ttl_ms)), b"FIELDS", b"1", field]);
+            }
+        }
     }
 
     fn add_all(&mut self, name: &[u8], key: &[u8], elements: &[Element]) {
@@ -186,7 +197,7 @@ impl Batch {
                 let options = [("TIME", delivered_at_ms.map(text)), ("RETRYCOUNT", deliveries.map(text))];
                 self.command_with(&[b"XCLAIM", key, group, consumer, b"0", &text(id), b"FORCE", b"JUSTID"], &options);
             }
-            Element::Plain(_) | Element::Pair(..) => {}
+            Element::Plain(_) | Element::Pair(..) | Element::FieldTtl(..) => {}
         }
     }
 }

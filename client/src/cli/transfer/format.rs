@@ -14,6 +14,7 @@ use std::borrow::Cow;
 const FORMAT: u64 = 1;
 /// Far more than any object of the format has.
 const FIELDS_MAX: usize = 100;
+const FIELD_TTLS: &str = "field_ttls_ms";
 
 pub(super) enum Line<'a> {
     Header,
@@ -235,13 +236,15 @@ pub(super) fn parse(text: &str) -> Result<Line<'_>, String> {
     if kind.is_none() && (part > 1 || has_more) {
         return Err("a string cannot have parts".to_owned());
     }
+    let field_ttls =
+        if kind == Some(Kind::Hash) { fields.encoded(FIELD_TTLS, "field_ttls_ms_base64").ok() } else { None };
     fields.finish()?;
     let Some(kind) = kind else {
         let contents = Contents::String(bytes(value, name, is_base64)?);
         let record = Record { database, key, ttl_ms, is_first: true, is_last: true, contents };
         return Ok(Line::Key { record, part, long_value: None });
     };
-    let collection = CollectionText { kind, value, name, is_base64, is_first: part == 1 };
+    let collection = CollectionText { kind, value, name, is_base64, is_first: part == 1, field_ttls };
     let mut long_value = None;
     let last = collection.cut(database, &key, |_| long_value = Some(collection))?;
     Ok(Line::Key { record: Record { ttl_ms, is_last: !has_more, ..last }, part, long_value })
@@ -283,6 +286,8 @@ pub(super) struct CollectionText<'a> {
     name: &'static str,
     is_base64: bool,
     is_first: bool,
+    /// The TTLs of a hash's fields, and whether their names are in base64.
+    field_ttls: Option<(&'a RawValue, bool)>,
 }
 
 impl CollectionText<'_> {
@@ -301,13 +306,25 @@ impl CollectionText<'_> {
         Ok(parts.take())
     }
 
+    fn each_field_ttl(self, sink: Sink<'_>) -> Result<(), String> {
+        let Some((ttls, is_base64)) = self.field_ttls else { return Ok(()) };
+        each_member(ttls.get(), FIELD_TTLS, |field, ttl_ms| {
+            let ttl_ms = whole(&scalar(ttl_ms)).filter(|ttl_ms| *ttl_ms > 0);
+            let ttl_ms = ttl_ms.ok_or("the TTL of a field must be a positive integer")?;
+            sink(Element::FieldTtl(bytes(field, FIELD_TTLS, is_base64)?, ttl_ms))
+        })
+    }
+
     fn each_element(self, sink: Sink<'_>) -> Result<(), String> {
         let bytes = |value| bytes(value, self.name, self.is_base64);
         let text = self.value.get();
         let what = "the value of a hash, a zset or a stream";
         match self.kind {
             Kind::List | Kind::Set => each_item(self.value, self.name, |item| sink(Element::Plain(bytes(item)?))),
-            Kind::Hash => each_member(text, what, |field, value| sink(Element::Pair(bytes(field)?, bytes(value)?))),
+            Kind::Hash => {
+                each_member(text, what, |field, value| sink(Element::Pair(bytes(field)?, bytes(value)?)))?;
+                self.each_field_ttl(sink)
+            }
             Kind::SortedSet => {
                 each_member(text, what, |member, value| sink(Element::Pair(score(&scalar(value))?, bytes(member)?)))
             }

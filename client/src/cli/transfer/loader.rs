@@ -13,6 +13,7 @@ use apexkv_client::protocol::{LARGEST_KEY, LARGEST_VALUE};
 use indicatif::ProgressBar;
 
 const FUNCTIONS_LEVEL: u64 = 4;
+const FIELD_TTLS_LEVEL: u64 = 4;
 /// Further skipped keys are only counted.
 const NAMED_SKIPS_MAX: u64 = 100;
 const NEEDS_UPGRADE: &str = "collections and databases other than 0 need feature level 2, and this cluster is at level \
@@ -29,6 +30,7 @@ pub(super) struct Counts {
     pub(super) dropped_pending: u64,
     /// Whether the cluster has refused a line after further lines were sent.
     pub(super) has_later_writes: bool,
+    pub(super) has_dropped_field_ttls: bool,
 }
 
 /// A write of a key from a server that the cluster has refused. The key is skipped.
@@ -75,6 +77,14 @@ impl<'a> Loader<'a> {
         }
     }
 
+    /// Warns once that TTLs of fields are not copied.
+    pub(super) fn drop_field_ttls(&mut self, reason: &str) {
+        if !self.counts.has_dropped_field_ttls {
+            self.counts.has_dropped_field_ttls = true;
+            self.warn(&format!("the TTLs of hash fields are not copied, so these fields will not expire: {reason}"));
+        }
+    }
+
     /// Stores a record, in one transaction.
     pub(super) fn add(&mut self, record: Record, origin: Origin) -> Result<(), Stop> {
         let Record { database, key, ttl_ms, is_first, is_last, contents } = record;
@@ -94,7 +104,12 @@ impl<'a> Loader<'a> {
         }
         match contents {
             Contents::String(value) => self.next.add_string(key, &value, ttl_ms, origin),
-            Contents::Collection(kind, elements) => {
+            Contents::Collection(kind, mut elements) => {
+                let is_ttl = |element: &Element| matches!(element, Element::FieldTtl(..));
+                if self.target.level < FIELD_TTLS_LEVEL && elements.iter().any(is_ttl) {
+                    elements.retain(|element| !is_ttl(element));
+                    self.drop_field_ttls("they need feature level 4; run `apexkv-client upgrade`, and copy again");
+                }
                 let part = Part { is_first, is_last, offset: 0 };
                 if !part.is_whole() {
                     self.flush()?;

@@ -26,8 +26,9 @@ impl<'a> Parts<'a> {
     pub(super) fn push(&mut self, element: Element) -> Option<Record> {
         let is_full = self.elements.len() == PART_ELEMENTS || self.bytes >= PART_BYTES;
         let record = if is_full { Some(self.take()) } else { None };
-        // Each element of a stream is a command, which repeats the key.
-        let overhead = if self.kind == Kind::Stream { self.key.len() } else { 0 };
+        // Each of these elements is a command, which repeats the key.
+        let overhead =
+            if self.kind == Kind::Stream || matches!(element, Element::FieldTtl(..)) { self.key.len() } else { 0 };
         self.bytes += overhead + element.bytes();
         self.elements.push(element);
         record

@@ -68,6 +68,8 @@ pub(super) enum Element {
     Plain(Bytes),
     /// A field and its value, or a score and its member: the arguments of HSET and ZADD.
     Pair(Bytes, Bytes),
+    /// An earlier field of the hash, and the milliseconds until it expires.
+    FieldTtl(Bytes, u64),
     Entry {
         id: StreamId,
         fields: Vec<Bytes>,
@@ -99,7 +101,7 @@ impl Element {
     /// Returns the total length of its strings.
     pub(super) fn bytes(&self) -> usize {
         match self {
-            Element::Plain(one) | Element::Group { name: one, .. } => one.len(),
+            Element::Plain(one) | Element::FieldTtl(one, _) | Element::Group { name: one, .. } => one.len(),
             Element::Pair(one, other) | Element::Consumer { group: one, name: other } => one.len() + other.len(),
             Element::Pending { group, consumer, .. } => group.len() + consumer.len(),
             Element::Entry { fields, .. } => fields.iter().map(|field| field.len() + size_of::<Bytes>()).sum(),

@@ -5,9 +5,7 @@
 use crate::commands::receipts::{REDELIVER, popped_at};
 use crate::connection::client::Host;
 use crate::dispatch::node::NodeContext;
-use crate::dispatch::pipeline::{Pipeline, Scope};
-use crate::dispatch::request::{Action, Request};
-use crate::dispatch::route::dispatch;
+use crate::dispatch::own_calls::run_own_calls;
 use crate::error::Result;
 use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
@@ -18,12 +16,10 @@ use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::fault::FaultKind;
-use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, timeout_ms};
+use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::replies::format::{ReplyFormat, ReplyWriter};
 use crate::service::replies::reply::Reply;
-use crate::service::replies::reply_queue::ReplyQueue;
 use crate::service::replies::values::Values;
-use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::RECEIPTS;
 use crate::storage::index::store::Store;
 use apexkv_client::protocol::Status;
@@ -42,8 +38,13 @@ pub(crate) struct Sweeper(Option<(Sender<()>, JoinHandle<()>)>);
 
 impl Sweeper {
     pub(crate) fn start(host: Arc<Host>, values: Values, removals: Arc<PendingRemovals>) -> Result<Sweeper> {
+        Sweeper::spawn("redelivery", move |stopped| run(&host, &values, &removals, stopped))
+    }
+
+    /// `work` must end once its channel is disconnected.
+    pub(crate) fn spawn(name: &str, work: impl FnOnce(&Receiver<()>) + Send + 'static) -> Result<Sweeper> {
         let (stop, stopped) = crossbeam_channel::bounded(0);
-        let thread = spawn("redelivery", move || run(&host, &values, &removals, &stopped))?;
+        let thread = spawn(name, move || work(&stopped))?;
         Ok(Sweeper(Some((stop, thread))))
     }
 }
@@ -122,20 +123,11 @@ fn receipt_keys(store: &Store) -> BTreeSet<Box<[u8]>> {
 
 /// Redelivers one item, and returns the status of [`report`]. Returns `None` if this node no longer leads.
 fn redeliver(node: &Arc<NodeContext>, term: u64, receipt_key: &[u8]) -> Option<Status> {
-    let replies = ReplyQueue::detached(&node.outlet);
-    let mut pipeline = Pipeline::new(Arc::clone(node), Arc::clone(&replies), Scope::Forwarded(term));
     let call = Call {
         command: &REDELIVER,
         args: Args::from_parts(&[REDELIVER.name.as_bytes(), &receipt_key[RECEIPTS.len()..]]),
     };
-    let request = Request {
-        action: Action::Call(call),
-        format: ReplyFormat::new(report, 0),
-        timeout_ms: timeout_ms(node.shared.limits.request_timeout),
-    };
-    dispatch(&mut pipeline, &[request], &Principal::system(&node.users)).ok()?;
-    pipeline.wait_for_replies().ok()?;
-    Some(replies.with(|slots| slots.last().status))
+    run_own_calls(node, term, [call], ReplyFormat::new(report, 0))
 }
 
 /// Logs a reply instead of encoding it. Returns [`Status::Ok`] if the item was pushed back, and

@@ -6,7 +6,7 @@ mod events;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::info::VERSION;
+use crate::protocols::resp::info::redis_version;
 use crate::protocols::resp::sentinel::events::KnownTopology;
 use crate::raft::quorum;
 use crate::service::cluster::node_view::{NodeInfo, NodeView, SentinelPort};
@@ -177,14 +177,14 @@ impl Sentinel {
         Reply::Array(vec![Reply::bytes("sentinel"), Reply::Array(vec![Reply::bytes(&self.setting.name)])])
     }
 
-    pub(super) fn info(&self, facts: NodeInfo) -> Reply<'static> {
+    pub(super) fn info(&self, facts: NodeInfo, level: u32) -> Reply<'static> {
         let name = &self.setting.name;
         let others = facts.others.len();
         let (status, address) = facts.leader.map_or(("sdown", String::new()), |leader| ("ok", leader));
         let text = format!(
             "# Server\r\nredis_version:{}\r\nredis_mode:sentinel\r\n\r\n# Sentinel\r\nsentinel_masters:1\r\n\
              master0:name={name},status={status},address={address},slaves={others},sentinels={}\r\n",
-            VERSION,
+            redis_version(level),
             others + 1,
         );
         Reply::Verbatim(text)

@@ -1,6 +1,7 @@
 //! Random commands on few keys. **A family of commands is one file, and one row of [`FAMILIES`].**
 
 pub(super) mod bits;
+mod field_ttls;
 mod functions;
 mod generic;
 mod geo;
@@ -45,6 +46,7 @@ const FAMILIES_OF_REDIS_8: &[Family] = &[
     Family { name: "geo", weight: 3, case: geo::case },
     Family { name: "newer_hashes_and_bits", weight: 1, case: newer::hash_or_bits_case },
     Family { name: "newer_streams", weight: 4, case: newer::stream_case },
+    Family { name: "field_ttls", weight: 4, case: field_ttls::case },
 ];
 
 /// Returns the families that are compared with a release.

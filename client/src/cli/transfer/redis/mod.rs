@@ -3,6 +3,7 @@
 
 mod cursor;
 mod databases;
+mod field_ttls;
 pub(super) mod info;
 mod pieces;
 mod server;
@@ -11,7 +12,7 @@ mod sizes;
 use super::arguments::ImportArguments;
 use super::loader::Loader;
 use super::parts::Parts;
-use super::record::{Bytes, Contents, DATABASES, Kind, Origin, Record, quote, too_large};
+use super::record::{Bytes, Contents, DATABASES, Element, Kind, Origin, Record, quote, too_large};
 use super::resp::encode;
 use super::source::Source;
 use super::stop::Stop;
@@ -19,6 +20,7 @@ use crate::cli::exit::Exit;
 use apexkv_client::protocol::LARGEST_VALUE;
 use cursor::{Cursor, next_count, scan_page};
 use databases::SourceDatabase;
+use field_ttls::HashPiece;
 use pieces::{Pieces, elements, long_string};
 use server::{ReadError, Server, ttl};
 use sizes::{SizedKey, UNMEASURED_COUNT};
@@ -32,11 +34,6 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
     server.check_mode(&before, arguments.one_shard)?;
     if before.field("master_link_status") == Some("down") {
         loader.warn("the source is a replica without a link to its master, so its keys may be old or incomplete");
-    }
-    if before.has_field_ttls() {
-        loader.warn(
-            "fields of hashes have TTLs in the source, which ApexKV does not support: these fields will not expire",
-        );
     }
     let databases = databases::find(&mut server, source.database, &before, loader)?;
     if !arguments.allow_evictions {
@@ -169,6 +166,7 @@ impl Copier<'_, '_, '_> {
             encode(&mut commands, &[b"PTTL", key]);
         }
         self.server.send(&commands)?;
+        let mut hashes = Vec::new();
         for SizedKey { name: key, kind, .. } in keys {
             let value = self.server.receive()?;
             let time = self.server.receive()?;
@@ -182,13 +180,43 @@ impl Copier<'_, '_, '_> {
             if let Some(contents) = contents
                 && let Some(ttl_ms) = ttl(&time)
             {
+                if let Contents::Collection(Kind::Hash, fields) = contents {
+                    hashes.push((key, fields, ttl_ms));
+                    continue;
+                }
                 let record = Record { database: self.target, key, ttl_ms, is_first: true, is_last: true, contents };
                 self.loader.add(record, Origin::Server)?;
             } else {
                 others.push(SizedKey { name: key, ..SizedKey::default() });
             }
         }
+        self.append_field_ttls(hashes.iter_mut().map(|(key, fields, _)| (&key[..], fields)).collect())?;
+        for (key, elements, ttl_ms) in hashes {
+            self.store_hash(&key, elements, ttl_ms)?;
+        }
         Ok(())
+    }
+
+    fn append_field_ttls(&mut self, pieces: Vec<HashPiece<'_>>) -> Result<(), Stop> {
+        if let Some(error) = field_ttls::append(self.server, pieces)? {
+            self.loader.drop_field_ttls(&format!("the source refused HPTTL: {error}"));
+        }
+        Ok(())
+    }
+
+    /// Each TTL is a command, so even a small hash may need several transactions.
+    fn store_hash(&mut self, key: &[u8], elements: Vec<Element>, ttl_ms: Option<u64>) -> Result<(), Stop> {
+        let mut parts = Parts::new(self.target, key, Kind::Hash, true);
+        if !matches!(elements.last(), Some(Element::FieldTtl(..))) {
+            let contents = Contents::Collection(Kind::Hash, elements);
+            return self.loader.add(Record { ttl_ms, is_last: true, contents, ..parts.take() }, Origin::Server);
+        }
+        for element in elements {
+            if let Some(record) = parts.push(element) {
+                self.loader.add(record, Origin::Server)?;
+            }
+        }
+        self.loader.add(Record { ttl_ms, is_last: true, ..parts.take() }, Origin::Server)
     }
 
     /// Copies a key that may be large, or may not be readable.
@@ -232,7 +260,10 @@ impl Copier<'_, '_, '_> {
         let mut pieces = Pieces::new(self.server, sized, kind)?;
         let mut parts = Parts::new(self.target, key, kind, true);
         let mut is_empty = true;
-        while let Some(elements) = pieces.next(self.server)? {
+        while let Some(mut elements) = pieces.next(self.server)? {
+            if kind == Kind::Hash {
+                self.append_field_ttls(vec![(key, &mut elements)])?;
+            }
             if let Some(error) = self.server.script_refusal.take() {
                 self.loader.warn(&format!(
                     "long lists and streams are read slowly, {UNMEASURED_COUNT} elements at a time, because the source \

@@ -45,6 +45,7 @@ pub(super) struct Server<'a> {
     last_error: Option<String>,
     /// How many bytes to ask for at a time.
     pub(super) piece_bytes: usize,
+    pub(super) serves_field_ttls: bool,
     /// The keys that the source had evicted before the import, if further evictions are to stop it.
     pub(super) evicted_before: Option<u64>,
     unchecked_round_trips: u32,
@@ -66,6 +67,7 @@ impl<'a> Server<'a> {
             selected: 0,
             last_error: greeting.error().map(str::to_owned),
             piece_bytes: 0,
+            serves_field_ttls: false,
             evicted_before: None,
             unchecked_round_trips: 0,
             script_commands: &["EVAL_RO", "EVAL"],
@@ -81,6 +83,7 @@ impl<'a> Server<'a> {
         server.log_in()?;
         let info = server.wait_until_loaded()?;
         server.piece_bytes = info.piece_bytes();
+        server.serves_field_ttls = info.serves_field_ttls();
         Ok((server, info))
     }
 

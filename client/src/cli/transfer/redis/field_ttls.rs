@@ -1,0 +1,45 @@
+//! Reads the TTLs of the fields of hashes.
+
+use super::server::{Server, ttl};
+use crate::cli::transfer::record::Element;
+use crate::cli::transfer::resp::encode;
+use crate::cli::transfer::stop::Stop;
+
+/// A key, and some or all of its fields.
+pub(super) type HashPiece<'a> = (&'a [u8], &'a mut Vec<Element>);
+
+fn names(elements: &[Element]) -> impl Iterator<Item = &[u8]> {
+    elements.iter().filter_map(|element| if let Element::Pair(name, _) = element { Some(&name[..]) } else { None })
+}
+
+/// Appends the TTLs to the fields, in one round trip. Returns the error with which the server has refused that, if any.
+pub(super) fn append(server: &mut Server<'_>, mut pieces: Vec<HashPiece<'_>>) -> Result<Option<String>, Stop> {
+    pieces.retain(|(_, fields)| !fields.is_empty());
+    if pieces.is_empty() || !server.serves_field_ttls {
+        return Ok(None);
+    }
+    let mut commands = Vec::new();
+    for (key, fields) in &pieces {
+        let count = fields.len().to_string();
+        let mut args = vec![b"HPTTL", *key, b"FIELDS", count.as_bytes()];
+        args.extend(names(fields));
+        encode(&mut commands, &args);
+    }
+    server.send(&commands)?;
+    let mut refusal = None;
+    for (_, fields) in pieces {
+        let reply = server.receive()?;
+        if let Some(error) = reply.error().filter(|error| !error.starts_with("WRONGTYPE")) {
+            refusal = Some(error.to_owned());
+        }
+        let mut ttls = Vec::new();
+        for (name, time) in names(fields).zip(reply.array().unwrap_or_default()) {
+            // A field that has just expired must not stay for ever.
+            if let Some(ttl_ms) = ttl(&time).unwrap_or(Some(1)) {
+                ttls.push(Element::FieldTtl(name.to_vec(), ttl_ms));
+            }
+        }
+        fields.append(&mut ttls);
+    }
+    Ok(refusal)
+}
