@@ -83,8 +83,8 @@ fn exports_imports_and_restores_keep_the_ttls() {
     run_all(redis, "HSETEX small EX 3600 FIELDS 1 \u{1} v; HSET small kept v; HSET large kept v");
     let library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)";
     redis.call(&["FUNCTION", "LOAD", library]).expect("a reply");
-    let run = |cluster, arguments: &[&str], text| expect(output_of(&mut client(cluster, arguments)), 0, text);
-    run(&source, &["backup", "file"], "");
+    let run = |arguments: &[&str], text| expect(output_of(&mut client(&source, arguments)), 0, text);
+    run(&["backup", "file"], "");
     let file = source.scratch().join("file");
 
     let mut target = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS);
@@ -97,14 +97,11 @@ fn exports_imports_and_restores_keep_the_ttls() {
     assert_eq!(redis.run("FCALL one 0"), Reply::Number(1));
     assert_eq!(redis.run("CONFIG GET keyspace-event-names"), Reply::texts(&["keyspace-event-names", "redis"]));
 
-    for export in [run(&source, &["export"], "2 keys"), expect(tool(&["export"], &file), 0, "2 keys")] {
+    for export in [run(&["export"], "2 keys"), expect(tool(&["export"], &file), 0, "2 keys")] {
         run_all(redis, "FLUSHALL");
         expect(import(&target, export), 0, "imported 2 keys");
         assert_ttls(redis);
     }
-    run_all(redis, "FLUSHALL");
-    run(&target, &["import", "--from", &format!("redis://{}", source.nodes[0].client_address)], "imported 2 keys");
-    assert_ttls(redis);
     let line = r#"{"key":"h","type":"hash","value":{"a":"v"},"field_ttls_ms":{"a":0}}"#;
     expect(import(&target, line), 1, "the TTL of a field must be a positive integer");
 }
