@@ -130,6 +130,9 @@ impl CapacityEstimator {
         } else if estimate <= index && self.size_at_shortage.is_none() {
             self.size_at_shortage = Some(index);
         }
+        if free >= -self.margin / 4 {
+            self.size_at_misfit = None;
+        }
         let ceiling = self.ceiling(Sample { index, free: estimate - index });
         let capacity = self.size_at_shortage.unwrap_or(estimate).min(ceiling.unwrap_or(i64::MAX));
         // Whatever else fills the memory, a nearly empty node takes writes.
@@ -143,9 +146,7 @@ impl CapacityEstimator {
         let overdraft = -lasting.free;
         let index_growth = lasting.index - self.smallest.index;
         let memory_growth = self.smallest.free - lasting.free;
-        if overdraft <= self.margin / 4 {
-            self.size_at_misfit = None;
-        } else if index_growth > step && memory_growth > step {
+        if overdraft > self.margin / 4 && index_growth > step && memory_growth > step {
             self.size_at_misfit = Some(lasting.index.min(self.size_at_misfit.unwrap_or(i64::MAX)));
             self.smallest = lasting;
         }
