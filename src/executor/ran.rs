@@ -11,6 +11,7 @@ use crate::service::budgets::senders::ConnectionId;
 use crate::service::fault::Fault;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
+use crate::storage::files::reserved::split_database;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
@@ -47,8 +48,10 @@ pub(super) fn run_job<J: Job>(
         overlay.discard();
         return result;
     }
-    if let Some((database, name)) = overlay.restart_for_sweep() {
-        Txn::new(overlay, permissions, shared).in_database(database).sweep_fields(&name)?;
+    if let Some(hashes) = overlay.restart_for_sweep() {
+        for (database, name) in hashes.iter().filter_map(|key| split_database(key)) {
+            Txn::new(overlay, permissions, shared).in_database(database).sweep_fields(name)?;
+        }
         return Err("the command runs again once the due fields of a hash are removed".into());
     }
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {

@@ -22,6 +22,7 @@ use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
 use crate::service::fault::FaultKind;
 use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
+use crate::service::pubsub::keyspace::EventSettings;
 use crate::service::pubsub::{ChannelMessage, MessagePath};
 use crate::service::replies::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::replies::values::Values;
@@ -102,6 +103,14 @@ impl RunEffects {
     }
 }
 
+/// The due fields that a run has removed from large stored hashes.
+#[derive(Default)]
+struct FieldExpiry {
+    hashes: Vec<Key>,
+    bytes: usize,
+    has_ended_run: bool,
+}
+
 /// One run of a command, transaction or script.
 pub(crate) struct Overlay<'a, 'b> {
     cells: &'a mut Cells,
@@ -123,8 +132,7 @@ pub(crate) struct Overlay<'a, 'b> {
     cached: BTreeMap<(Box<[u8]>, u64), SharedBytes>,
     cached_bytes: usize,
     has_listed: bool,
-    /// The database and the name of a hash whose due fields have ended the run.
-    unswept: Option<(u8, Key)>,
+    field_expiry: FieldExpiry,
     /// Whether [`KeyspaceView::check_reads`] has ended the run, which must then count as a conflict.
     pub(crate) has_torn_reads: bool,
     /// Whether the run reads the applied state itself, where an overdue key still exists.
@@ -158,7 +166,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             cached: BTreeMap::new(),
             cached_bytes: 0,
             has_listed: false,
-            unswept: None,
+            field_expiry: FieldExpiry::default(),
             has_torn_reads: false,
             is_solo: false,
             allows_optional_writes: true,
@@ -212,13 +220,15 @@ impl<'a, 'b> Overlay<'a, 'b> {
         self.anchor();
     }
 
-    /// If the due fields of a hash have ended the run: begins a new run in its place, and returns the hash.
-    pub(crate) fn restart_for_sweep(&mut self) -> Option<(u8, Key)> {
-        let hash = self.unswept.take()?;
+    /// If due fields have ended the run: begins a new run in its place, and returns the stored keys of their hashes.
+    pub(crate) fn restart_for_sweep(&mut self) -> Option<Vec<Key>> {
+        if !self.field_expiry.has_ended_run {
+            return None;
+        }
         self.undo();
         self.cells.runs += 1;
         self.effects.runs_again = true;
-        Some(hash)
+        Some(std::mem::take(&mut self.field_expiry).hashes)
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
@@ -255,6 +265,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
                 }
             }
         }
+        self.admit_expired_events();
         let mut size = self.elements.size;
         size.bytes += (self.logged_bytes + self.effects.events.len()) as isize;
         self.effects.cell = self.touched.first().map(|(cell, _)| *cell);
@@ -265,6 +276,17 @@ impl<'a, 'b> Overlay<'a, 'b> {
             return Err(Arc::clone(&self.cells.all[shared].key));
         }
         Ok((result, self.effects))
+    }
+
+    /// The entry will announce the overdue keys that the run has met. Those events too must yield on a full disk.
+    fn admit_expired_events(&mut self) {
+        let are_wanted = self.cells.events.is_some_and(|settings| settings.has(EventClass::Expired as u8));
+        let has_any = are_wanted && self.touched.iter().any(|(cell, _)| self.cells.all[*cell].is_expired);
+        if has_any && !self.begin_optional_write() {
+            // Such a run is alone in its batch.
+            self.cells.events = Some(EventSettings::default());
+            self.effects.has_lost_events = true;
+        }
     }
 
     /// Handles a read-only run that has read more keys than fit into an entry, but needs an entry to remove expired
@@ -570,13 +592,16 @@ impl KeyspaceView for Overlay<'_, '_> {
         result
     }
 
-    fn sweep_first(&mut self, key: &[u8]) -> Result<(), Stop> {
+    fn count_expiry(&mut self, key: &[u8], bytes: usize, bytes_max: usize) -> Result<(), Stop> {
         let id = self.get(key)?.map_or(0, |head| head.kind.collection);
         let Some(open) = self.cells.collections.get(&id).filter(|open| open.is_stored) else { return Ok(()) };
         // The run may have renamed the hash.
         let stored_key = &self.cells.all[open.cell].key;
-        self.unswept = split_database(stored_key).map(|(database, name)| (database, name.into()));
-        Err(Stop::KeyBusy(Arc::clone(stored_key)))
+        let expiry = &mut self.field_expiry;
+        expiry.hashes.push(Arc::clone(stored_key));
+        expiry.bytes += bytes;
+        expiry.has_ended_run = expiry.bytes >= bytes_max;
+        if expiry.has_ended_run { Err(Stop::KeyBusy(Arc::clone(stored_key))) } else { Ok(()) }
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {

@@ -124,8 +124,9 @@ pub(crate) trait KeyspaceView {
     fn expire(&mut self, _work: ExpiryWork<'_>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
-    /// If the hash with this head is stored: ends the run, which is repeated after [`Txn::sweep_fields`] of the hash.
-    fn sweep_first(&mut self, _key: &[u8]) -> Result<(), Stop> {
+    /// Counts the `bytes` that expiry has removed from the hash with this head. A total of `bytes_max` ends the run,
+    /// which is repeated after [`Txn::sweep_fields`] of its hashes.
+    fn count_expiry(&mut self, _key: &[u8], _bytes: usize, _bytes_max: usize) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {

@@ -68,6 +68,15 @@ fn very_many_due_fields_are_removed_in_steps_and_the_transaction_runs_once() {
         let sizes: Vec<usize> = seen.try_iter().collect();
         assert!(sizes.len() > 1 && sizes.iter().all(|bytes| *bytes < 300_000), "{sizes:?}");
     }
+
+    let keys = ["a", "b", "c", "d", "e"];
+    for key in keys {
+        redis.run(&format!("HSET {key} kept v"));
+        add_fields(redis, key, 1_000);
+    }
+    node.advance_clock(HOUR_MS);
+    assert_eq!(redis.transact(&keys.map(|key| format!("HLEN {key}"))), Reply::List([1; 5].map(Reply::Number).into()));
+    assert!(seen.try_iter().all(|bytes| bytes < 300_000));
 }
 
 #[test]

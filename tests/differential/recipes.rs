@@ -6,7 +6,7 @@ use crate::harness::Cluster;
 use crate::harness::node::TIMEOUT;
 use crate::harness::tool::ToolResult;
 use crate::redis::case::args;
-use crate::redis::reference::Reference;
+use crate::redis::reference::{Reference, Release};
 use apexkv_kit::redis::Reply;
 use apexkv_kit::wait_for;
 use std::path::Path;
@@ -113,5 +113,34 @@ fn compressed_exports_and_backups_come_in() {
         brings_in(&cluster, &format!("{} && {IMPORT} packed", pack("keys")), &kind, "v");
         let restore = format!("rm -rf restored; {} && {RESTORE} packed", pack("state"));
         expect(follow(&cluster, &restore, &kind), 0, "restored 1 key");
+    }
+}
+
+#[test]
+fn field_ttls_come_in_from_redis_8_and_go_back() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let reference = Reference::of(Release::Eight, &cluster);
+    let mut redis = reference.connect();
+    let sizes = [2, 1_500, 30_000];
+    for size in sizes {
+        let pairs = Vec::from_iter((0..size).map(|number| format!("\u{1}{number} {number:040}"))).join(" ");
+        redis.pipeline(&[format!("HSETEX h{size} EX 3600 FIELDS {size} {pairs}"), format!("HSET h{size} kept v")]);
+    }
+    redis.run("ACL SETUSER reader on >secret ~* +@read +ping +select");
+    let port = reference.address.rsplit(':').next().expect("a port");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/export_to_redis.py");
+    let expiring = "local count = 0 for _, field in ipairs(redis.call('hkeys', KEYS[1])) do
+        if redis.call('httl', KEYS[1], 'fields', 1, field)[1] > 3000 then count = count + 1 end end return count";
+    for login in ["", "reader:secret@"] {
+        expect(shell(&cluster, &format!("{IMPORT} --from redis://{login}{}/0", reference.address)), 0, "3 keys");
+        redis.run("FLUSHALL");
+        expect(
+            shell(&cluster, &format!("apexkv-client export | python3 {script} | redis-cli -p {port} --pipe")),
+            0,
+            "",
+        );
+        for size in sizes {
+            assert_eq!(redis.call(&["EVAL", expiring, "1", &format!("h{size}")]).ok(), Some(Reply::Number(size)));
+        }
     }
 }

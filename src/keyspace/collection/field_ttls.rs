@@ -26,7 +26,7 @@ pub(crate) const FIELD_TAG: u8 = b'm';
 pub(crate) const DEADLINE_TAG: u8 = b't';
 const ORDER_TAG: u8 = b'x';
 
-/// About the bytes of removals that one run makes in a hash. A full disk takes only short records.
+/// About the bytes of removals that one run makes. A full disk takes only short records.
 const STEP_BYTES: usize = 256 << 10;
 const STEP_BYTES_WHILE_SHORT: usize = 8 << 10;
 /// What the removal of an element takes in an entry, besides its key.
@@ -47,6 +47,10 @@ fn order_key(deadline: u64, field_key: &[u8]) -> Vec<u8> {
 fn split_order_key(element: &Element) -> Result<(u64, Vec<u8>), Stop> {
     let (deadline, id) = element.key()[1..].split_first_chunk().ok_or_else(malformed)?;
     Ok((u64::from_be_bytes(*deadline), [&[FIELD_TAG], id].concat()))
+}
+
+fn step_bytes(txn: &Txn<'_>) -> usize {
+    if txn.shared.space.is_short.load(Relaxed) { STEP_BYTES_WHILE_SHORT } else { STEP_BYTES }
 }
 
 fn malformed() -> Stop {
@@ -186,13 +190,12 @@ impl Collection<'_> {
             return Ok(());
         }
         let now = txn.view.field_expiry_time(&self.stored_key)?;
-        if !self.has_due_field(txn, now)? {
-            return Ok(());
-        }
-        txn.as_expiry(|txn| self.remove_due_fields(txn, now))?;
+        let bytes_max = step_bytes(txn);
         while self.has_due_field(txn, now)? {
-            txn.view.sweep_first(&self.stored_key)?;
-            txn.as_expiry(|txn| self.remove_due_fields(txn, now))?;
+            txn.as_expiry(|txn| {
+                let bytes = self.remove_due_fields(txn, now)?;
+                txn.view.count_expiry(&self.stored_key, bytes, bytes_max)
+            })?;
         }
         if !self.exists(txn)? {
             self.expires_at = 0;
@@ -200,14 +203,15 @@ impl Collection<'_> {
         Ok(())
     }
 
-    /// Takes one step. At least one field must be due.
-    fn remove_due_fields(&self, txn: &mut Txn<'_>, now: u64) -> Result<(), Stop> {
+    /// Takes one step, and returns about its bytes in the entry. At least one field must be due.
+    fn remove_due_fields(&self, txn: &mut Txn<'_>, now: u64) -> Result<usize, Stop> {
         let due = self.rank(txn, &[ORDER_TAG])?..self.rank(txn, &order_key(now + 1, &[FIELD_TAG]))?;
         if due.end - due.start == self.rank(txn, &[DEADLINE_TAG])? {
             self.clear(txn)?;
-            return self.notify_removal(txn, "hexpired");
+            self.notify_removal(txn, "hexpired")?;
+            return Ok(0);
         }
-        let bytes_max = if txn.shared.space.is_short.load(Relaxed) { STEP_BYTES_WHILE_SHORT } else { STEP_BYTES };
+        let bytes_max = step_bytes(txn);
         let mut cursor = self.cursor(due, false);
         let mut chosen = Vec::new();
         let mut bytes = 0;
@@ -223,6 +227,7 @@ impl Collection<'_> {
                 self.remove(txn, key)?;
             }
         }
-        self.notify_removal(txn, "hexpired")
+        self.notify_removal(txn, "hexpired")?;
+        Ok(bytes)
     }
 }

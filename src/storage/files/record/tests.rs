@@ -43,7 +43,7 @@ fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
     let keys: Vec<[u8; 2]> = (0..=u16::MAX).map(u16::to_le_bytes).collect();
     let many: Vec<Operation<'_>> = keys.iter().map(|key| Operation::Remove { key }).collect();
     assert_eq!(check(&many, |_| {}), Ok(()), "only proposers limit the number");
-    for code in [0, MESSAGE + 1, 255] {
+    for code in [0, EVENTS + 1, 255] {
         let newer = |payload: &mut Vec<u8>| payload.extend([code, 1, 2]);
         assert_eq!(check(&OPERATIONS, newer), Err(BadRecord::Unknown), "operation {code}");
     }

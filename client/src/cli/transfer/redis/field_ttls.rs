@@ -29,8 +29,10 @@ pub(super) fn append(server: &mut Server<'_>, mut pieces: Vec<HashPiece<'_>>) ->
     let mut refusal = None;
     for (_, fields) in pieces {
         let reply = server.receive()?;
-        if let Some(error) = reply.error().filter(|error| !error.starts_with("WRONGTYPE")) {
-            refusal = Some(error.to_owned());
+        match reply.error() {
+            Some(error) if error.contains("unknown command") => server.serves_field_ttls = false,
+            Some(error) if !error.starts_with("WRONGTYPE") => refusal = Some(error.to_owned()),
+            _ => {}
         }
         let mut ttls = Vec::new();
         for (name, time) in names(fields).zip(reply.array().unwrap_or_default()) {

@@ -27,12 +27,15 @@ impl Info {
         counts.any(|(name, count)| matches!(name, "subexpiry" | "keys_with_volatile_items") && count != "0")
     }
 
-    /// Whether the server has HPTTL.
+    /// Whether the server may have HPTTL.
     pub(in crate::cli::transfer) fn serves_field_ttls(&self) -> bool {
         let version = |name| -> Vec<u32> {
             self.field(name).unwrap_or_default().split('.').map_while(|number| number.parse().ok()).collect()
         };
-        self.has_field_ttls() || version("redis_version") >= vec![7, 4] || version("valkey_version") >= vec![9]
+        self.0.is_err()
+            || self.has_field_ttls()
+            || version("redis_version") >= vec![7, 4]
+            || version("valkey_version") >= vec![9]
     }
 
     /// Returns the databases that have keys, if the server lists them.
