@@ -29,7 +29,7 @@ cd "redis-$version"
 status=0
 for protocol in 3 2; do
   PYTHONPATH=$here/redis-py ../venv/bin/python -B -m pytest -q -p apexkv_plugin tests/test_commands.py tests/test_hash.py \
-    tests/test_lock.py tests/test_pipeline.py tests/test_scripting.py tests/test_encoding.py \
+    tests/test_lock.py tests/test_pipeline.py tests/test_scripting.py tests/test_encoding.py tests/test_cache.py::TestCache \
     --redis-url "$url" --redis-mod-url "$url" --protocol $protocol \
     --timeout 20 --tb=line --disable-warnings -m 'not redismod and not onlycluster and not ssl' "$@" || status=1
 done

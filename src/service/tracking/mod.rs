@@ -104,6 +104,11 @@ impl TrackedCache {
         self.caches.change(|table| table.remember(self.id, key, applied));
     }
 
+    /// Announces a remembered key that is about to change.
+    pub(crate) fn announce_now(&self, key: &[u8]) {
+        self.caches.change(|table| table.announce_now(self.id, key));
+    }
+
     /// Sends what was held. The changes of the revisions `own` are not announced, now or later.
     pub(crate) fn release(&self, own: &[u64]) {
         self.caches.change(|table| table.release(self.id, own, self.caches.position.load(SeqCst)));

@@ -158,6 +158,18 @@ impl TrackingTable {
         self.charge(id, &name);
     }
 
+    pub(super) fn announce_now(&mut self, id: u64, name: &[u8]) {
+        let cache = cache_of(&mut self.clients, id);
+        let Some(name) = cache.keys.get(name).cloned() else { return };
+        if cache.is_held {
+            // The reply to a read of the key may follow, so the key stays remembered.
+            return cache.owner.invalidate(Some(&[name]));
+        }
+        cache.unsent.push(UnsentChange { name: Arc::clone(&name), revision: None });
+        self.charge(id, &name);
+        self.send(id);
+    }
+
     /// Counts a name that a client has got. If memory is exhausted, the client with the most flushes its cache.
     fn charge(&mut self, id: u64, name: &[u8]) {
         let memory = &mut cache_of(&mut self.clients, id).memory;

@@ -196,3 +196,16 @@ fn a_user_learns_only_of_its_keys_and_flushes_when_it_changes() {
         assert_eq!(client.redis.next_wire(), FLUSH);
     }
 }
+
+#[test]
+fn redis_py_learns_of_its_own_write_before_the_reply() {
+    let cluster = Cluster::for_redis(2, &[]);
+    for node in &cluster.nodes {
+        for write in ["SET a 1", "GET b; INCR a", "EVAL return 1 a", "FLUSHALL"] {
+            let mut client = CachingClient::new(node.redis(), "");
+            client.run("CLIENT SETINFO LIB-NAME redis-py; GET a");
+            client.run(write);
+            assert!(client.is_flushed || client.invalidated.contains("a"), "{write}");
+        }
+    }
+}

@@ -119,6 +119,20 @@ impl Tracking {
         }
     }
 
+    /// Announces the keys that a request may change before its reply, so that the client reads its own writes. This is
+    /// not for libraries that wait for invalidations: a failed attempt at a lock would wake them at once.
+    pub(super) fn announce_writes(&self, action: &Action<'_>) {
+        if self.omits_own_writes || self.redirect_id() > 0 || self.selection == Selection::Prefixes {
+            return;
+        }
+        for call in action.calls().filter(|call| call.command.has(WRITE)) {
+            if matches!(call.command.name, "flushall" | "flushdb") {
+                self.cache.flush();
+            }
+            Description::of(call.command).for_each_key(&call.args, &mut |key| self.cache.announce_now(key));
+        }
+    }
+
     /// Notes a request before it is dispatched. A script counts as a read of the keys that it declares.
     pub(super) fn note(&mut self, action: &Action<'_>, context: &Context<'_>) {
         let is_cached = match self.selection {
