@@ -54,7 +54,9 @@ fn the_last_field_takes_the_ttl_of_its_key_along() {
 #[test]
 fn very_many_due_fields_are_removed_in_steps_and_the_transaction_runs_once() {
     let (sizes, seen) = mpsc::channel();
-    let node = MemoryNode::observed(4, SharedState::default(), move |records| sizes.send(records.len()).unwrap());
+    let node = MemoryNode::observed(4, SharedState::default(), move |records| {
+        sizes.send(records.len()).expect("the test runs")
+    });
     let redis = &mut node.redis();
     let cases =
         [("TYPE h", "HLEN h"), ("TYPE h", "EVAL return(redis.pcall('HLEN','h')) 0"), ("RENAME h new", "HLEN new")];
