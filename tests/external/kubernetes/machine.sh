@@ -6,6 +6,7 @@ if [ $$ != 1 ]; then
     exit 1
 fi
 caller=$PWD
+here=$(realpath "$(dirname "$0")")
 cd "${RIG:?}"
 mkdir -p lib cni .kube etc/{upper,work}
 NODE=10.244.0.1
@@ -104,9 +105,10 @@ END
 # Answers last 30 s, also negative ones, as kubeadm sets it.
 printf '.:53 {\n kubernetes cluster.local {\n kubeconfig %s rig\n ttl 30\n }\n cache 30\n}\n' "$RIG/.kube/config" >Corefile
 
-start apexkv --id 127.0.0.1:7001 --data-dir store --listen-etcd 127.0.0.1:2379
+"$here/store.sh" $NODE >log/store.log 2>&1
+mapfile -t etcd_flags <etcd-flags
 start containerd --config containerd.toml
-start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address $NODE --service-cluster-ip-range 10.96.0.0/24 \
+start kube-apiserver "${etcd_flags[@]}" --advertise-address $NODE --service-cluster-ip-range 10.96.0.0/24 \
     --tls-cert-file cert.pem --tls-private-key-file key.pem --token-auth-file tokens --authorization-mode RBAC \
     --service-account-issuer rig --service-account-key-file key.pem --service-account-signing-key-file key.pem \
     --kubelet-preferred-address-types InternalIP

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import control_plane
 import disasters
 import images
 import installs
@@ -73,6 +74,7 @@ def main() -> None:
         "single": installs.single,
         "cert-manager": installs.cert_manager,
         "image": installs.image,
+        "control-plane": control_plane.failovers,
     }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--bin", type=Path, required=True, metavar="DIR", help="folder of apexkv and apexkv-client")
@@ -90,8 +92,12 @@ def main() -> None:
         output(["tar", "--extract", "--file", archive, "--directory", old_deploy])
         images.build_apexkv(options.old, old_deploy, images.version_of(options.old))
     with ThreadPoolExecutor(options.jobs) as threads:
-        results = {name: threads.submit(run_part, name, parts[name]) for name in options.part}
-    if failed := [name for name, result in results.items() if not result.result()]:
+        results = {name: threads.submit(run_part, name, parts[name]) for name in options.part if name != "control-plane"}
+    failed = [name for name, result in results.items() if not result.result()]
+    # Last and alone, because a killed node fails the requests that the API server has sent to it.
+    if "control-plane" in options.part and not run_part("control-plane", parts["control-plane"]):
+        failed.append("control-plane")
+    if failed:
         raise Failure(f"these parts have failed: {' '.join(failed)}")
     print("All parts have passed.")
 
