@@ -1,9 +1,10 @@
-//! The layout of `apexkv --help`: examples, then the tools, then the flags in groups.
+//! The layout of `apexkv --help`: examples, then the tools, then the flags in groups. `-h` shows only what a first
+//! cluster needs.
 
 use clap::Command;
 
-pub(super) const OVERVIEW: &str = "\
-A replicated key-value store that never loses an acknowledged write.
+const EXAMPLES: &str = "\
+A replicated key-value store that speaks the protocols of Redis and etcd.
 
 One node, to try it; connect with `redis-cli -p 9001`:
   apexkv
@@ -11,8 +12,9 @@ One node, to try it; connect with `redis-cli -p 9001`:
 Three machines: create certificates once, copy each node's directory to it, and start each alike:
   apexkv certs nodes a.example:8001 b.example:8001 c.example:8001
   apexkv --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls \\
-    --data-dir /var/lib/apexkv/data
+    --data-dir /var/lib/apexkv/data";
 
+const TOOLS: &str = "\
 Set up (each tool has its own --help):
   apexkv certs                     create a CA, and certificates for nodes and users
   apexkv deploy                    print files for systemd, Docker and Kubernetes
@@ -30,13 +32,18 @@ Work on the data directory of a stopped node:
   apexkv backup DIR FILE           back up a survivor after permanent quorum loss
   apexkv forget DIR PEER           readmit a peer that is refused as an old copy";
 
-pub(super) const SOURCES: &str = "Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. \
+const MORE: &str = "`apexkv doctor` tests a machine, and `apexkv deploy` prints files for systemd, Docker and Kubernetes. \
+    `apexkv --help` lists all flags and tools.";
+
+const SOURCES: &str = "Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. \
     Flags win over the environment, and both over the file. Durations need a unit (250ms, 5s); sizes may have one \
     (64MiB; 64M and 64MB mean the same).";
 
+const COMMON: &str = "Common flags";
+
 /// Each heading with its flags, the most used first.
 const GROUPS: [(&str, &str); 11] = [
-    ("Common flags", "id peers data-dir tls-dir listen-redis listen-etcd browse config check-config"),
+    (COMMON, "id peers data-dir tls-dir listen-redis listen-etcd browse config check-config"),
     ("Security", "root-secret-file insecure tls-mode client-cert-auth auth-token-ttl tls-allow-without-uri"),
     ("Redis clients", "redis-mode redis-role redis-timeout ttl-outage-max listen-sentinel sentinel-name"),
     (
@@ -57,12 +64,20 @@ const GROUPS: [(&str, &str); 11] = [
     ("Disk", "segment-bytes retain-log-bytes history-disk-bytes headroom-bytes reserve-bytes"),
 ];
 
-pub(super) fn group_flags(mut command: Command) -> Command {
+pub(super) fn lay_out(mut command: Command) -> Command {
     for (heading, flags) in GROUPS {
         for (order, flag) in flags.split(' ').enumerate() {
             let id = flag.replace('-', "_");
-            command = command.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
+            command = command
+                .mut_arg(id, |arg| arg.help_heading(heading).display_order(order).hide_short_help(heading != COMMON));
         }
     }
+    let overview = format!("{EXAMPLES}\n\n{TOOLS}");
     command
+        .long_about(&overview)
+        .before_help(EXAMPLES)
+        .before_long_help(overview)
+        .help_template("{before-help}{all-args}{after-help}")
+        .after_help(MORE)
+        .after_long_help(SOURCES)
 }

@@ -135,7 +135,8 @@ pub struct Flags {
     pub tls_mode: Option<Mode>,
     /// File with the secret of the root user, who has all permissions [default: root.secret in --tls-dir, if it exists]
     ///
-    /// Give all nodes the same secret. With it, clients must authenticate; create users with apexkv-client user add.
+    /// Give all nodes the same secret. With a root secret, clients must log in; create users with apexkv-client user
+    /// add.
     #[arg(long, value_name = "FILE", env = "APEXKV_ROOT_SECRET_FILE")]
     pub root_secret_file: Option<PathBuf>,
     /// Start without TLS or without users, even though other machines can reach this node
@@ -155,8 +156,8 @@ pub struct Flags {
     pub heartbeat_interval: Duration,
     /// Time without a leader before a node starts an election; randomized, up to twice this value
     ///
-    /// Must be at least twice --heartbeat-interval. On slow links it is stretched to four round trips, 5s at most.
-    /// While nodes run late, as on a busy machine, it is stretched to 1s at most.
+    /// Must be at least twice --heartbeat-interval. On slow links, the timeout is stretched to four round trips, 5s at
+    /// most. While nodes run late, as on a busy machine, it is stretched to 1s at most.
     #[arg(
         long,
         value_name = "DURATION",
@@ -185,8 +186,8 @@ pub struct Flags {
     pub request_timeout: Duration,
     /// Timeout for Redis commands, with the wait for a leader [default: --request-timeout, at least 900ms]
     ///
-    /// A write that takes longer gets UNKNOWN. Set it below the timeout of a library that resends writes, if you prefer
-    /// an error to a write that takes effect twice.
+    /// A write that takes longer gets UNKNOWN. Set this flag below the timeout of a library that resends writes, if you
+    /// prefer an error to a write that takes effect twice.
     #[arg(
         long,
         value_name = "DURATION",

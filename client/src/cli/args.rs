@@ -176,7 +176,7 @@ pub(crate) enum Command {
     /// process group have ended.
     ///
     /// If the lock cannot be renewed, the group gets SIGTERM after half of the TTL and SIGKILL after nine tenths, and
-    /// the exit code is 9. The group is also killed if this program is.
+    /// the exit code is 9. If this program is killed, the group is killed too.
     Lock(LockArguments),
     /// Stand for an election, and run a command while being its leader
     ///
@@ -210,9 +210,8 @@ pub(crate) enum Command {
     },
     /// Turn on the features of this release, once all nodes run it; they then cannot go back to an earlier one
     ///
-    /// Raises the cluster's feature level to the highest that all members support. Collections, leases and locks need
-    /// level 2. Level 3 hides a change of leader from Redis and etcd clients. A new cluster does not need this command.
-    /// Safe to repeat.
+    /// Raises the cluster's feature level to the highest that all members support. Level 4 adds functions, TTLs of hash
+    /// fields and eviction. A new cluster does not need this command. Safe to repeat.
     Upgrade,
     /// Show whether read leases are on, or turn them on or off for the whole cluster
     ///
@@ -272,15 +271,15 @@ pub(crate) enum Command {
     /// backups that --keep has made of the same cluster are deleted. Other files stay.
     ///
     /// With --follow, FILE is a directory that gets full backups and every change between them, so that `apexkv restore`
-    /// and `apexkv export` can go back to any second. It waits out failovers and full disks, and continues where it
-    /// stopped.
+    /// and `apexkv export` can go back to any second. The command waits out failovers and full disks, and continues
+    /// where it stopped.
     Backup(BackupArguments),
     /// Write keys of all types and databases to standard output as JSON lines, from one consistent state
     ///
-    /// `import` reads the lines, and so do jq and scripts. They have the TTLs; a key with a lease gets the time left on
-    /// it. Versions, users and settings are only in a `backup`. A user who may not read all keys gets the others, and a
-    /// warning. The summary goes to standard error. An export cannot resume if its node fails, so check the exit code
-    /// (set -o pipefail); `import` notices a missing end.
+    /// `import` reads the lines, and so do jq and scripts. The lines include TTLs. A leased key gets the time left on
+    /// its lease. Versions, users and settings are only in a `backup`. A user who may not read all keys gets the
+    /// readable keys, and a warning. The summary goes to standard error. An export cannot resume if its node fails, so
+    /// check the exit code (set -o pipefail); `import` notices a missing end.
     Export(ExportArguments),
     /// Store the keys of an export, or copy those of a running Redis or etcd
     ///

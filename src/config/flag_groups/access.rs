@@ -27,8 +27,8 @@ pub(crate) struct AccessFlags {
     pub(crate) browse: bool,
     /// Members that may change to a certificate without their node URI
     ///
-    /// Once a member has shown its URI, a certificate without it is refused, because it may be that of another service
-    /// on the same host. Set this on all nodes until they have seen the new certificate.
+    /// Once a member has shown its URI, a certificate without the URI is refused, because that certificate may belong
+    /// to another service on the same host. Set this on all nodes until they have seen the new certificate.
     #[arg(
         long,
         value_name = "HOST:PORT,...",

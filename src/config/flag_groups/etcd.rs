@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) struct EtcdFlags {
     /// Address to listen on for clients of the etcd v3 API, over gRPC and JSON, for example 0.0.0.0:2379
     ///
-    /// It has the TLS, the users and the connection limit of the client port.
+    /// This port shares the client port's TLS settings, users and connection limit.
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_ETCD", display_order = 8)]
     pub(super) listen_etcd: Option<String>,
     /// Address that etcd's member list shows for this node [default: the host of --advertise-client, the port of
@@ -40,8 +40,8 @@ pub(crate) struct EtcdFlags {
     pub(crate) auth_token_ttl: Option<Duration>,
     /// Require a client certificate on the etcd port, and log it in as the user in its common name
     ///
-    /// As in etcd; kubeadm's certificates need it. Whoever can get a certificate from a CA in ca.pem can then choose
-    /// to be any user but root.
+    /// This works as in etcd, and kubeadm's certificates need this flag. Whoever can get a certificate from a CA in
+    /// ca.pem can then choose to be any user but root.
     #[arg(long, env = "APEXKV_CLIENT_CERT_AUTH", value_parser = clap::builder::FalseyValueParser::new(), display_order = 14)]
     pub(crate) client_cert_auth: bool,
 }

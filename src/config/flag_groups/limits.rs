@@ -35,18 +35,20 @@ pub(crate) struct LimitFlags {
     /// [default: with --listen-etcd or such a backup 2GiB, at most 1/4 of the disk, twice the memory, and 256MiB on a
     /// sole voter; otherwise 0]
     ///
-    /// A change counts as at least 1KiB. Beyond this size or 128 segments, and on a low disk, the oldest revisions go.
+    /// A change counts as at least 1KiB. Beyond this size or 128 segments, and on a nearly full disk, the oldest
+    /// revisions are dropped.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_DISK_BYTES", display_order = 29)]
     pub(crate) history_disk_bytes: Option<u64>,
     /// CPU time that one command, transaction or script may take [default: 30s]
     ///
-    /// A command that takes longer ends without effect. Plain reads and writes, and etcd calls, usually go on meanwhile.
+    /// A command that takes longer ends without effect. Plain reads and writes, and etcd calls, go on meanwhile. But
+    /// after the command has had a conflict, writes may wait for the command.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, env = "APEXKV_COMMAND_TIME", display_order = 29)]
     pub(crate) command_time: Option<Duration>,
     /// Memory that one command, transaction or script may take [default: 1/8 of the memory, at least 384MiB]
     ///
-    /// It holds the keys, changes, Lua values, messages and reply. One that needs more, or more than the node has free,
-    /// ends without effect.
+    /// This memory holds the command's keys, changes, Lua values, messages and reply. A command that needs more, or
+    /// more than the node has free, ends without effect.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_COMMAND_MEMORY", display_order = 29)]
     pub(crate) command_memory: Option<u64>,
 }

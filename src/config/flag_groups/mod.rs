@@ -63,12 +63,7 @@ pub(crate) fn listen_addresses<'a>(
 
 /// Returns the server's command line definition, with all flags.
 pub(crate) fn server_command() -> Command {
-    // The overview is also part of `-h`.
-    let template = format!("{}\n\n{{all-args}}{{after-help}}", help::OVERVIEW);
-    help::group_flags(with_flag_groups(Flags::command()))
-        .long_about(help::OVERVIEW)
-        .help_template(template)
-        .after_help(help::SOURCES)
+    help::lay_out(with_flag_groups(Flags::command()))
 }
 
 /// Adds the groups to a command that was built from [`Flags`] alone.

@@ -16,8 +16,8 @@ pub(crate) struct RedisFlags {
     pub(crate) redis_role: RedisRole,
     /// Whether this node answers the clients of Redis Cluster
     ///
-    /// They connect to the addresses of --advertise-client. Plain clients work in both modes, but those that detect a
-    /// cluster refuse commands with keys of different slots.
+    /// Such clients connect to the addresses of --advertise-client. Plain clients work in both modes, but libraries
+    /// that detect a cluster refuse commands with keys of different slots.
     #[arg(
         long,
         value_name = "MODE",

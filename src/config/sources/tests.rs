@@ -176,3 +176,14 @@ fn each_flag_has_a_group_in_the_help() {
         assert!(arg.get_help_heading().is_some(), "{}", name(arg));
     }
 }
+
+#[test]
+fn the_short_help_fits_a_screen_and_the_long_help_has_every_flag() {
+    let mut command = server_command().term_width(100);
+    let short = command.render_help().to_string();
+    assert!(short.lines().count() <= 40 && short.contains("--peers <"), "{short}");
+    let long = command.render_long_help().to_string();
+    for arg in server_command().get_arguments() {
+        assert!(long.contains(&format!("--{}", name(arg))), "{}", name(arg));
+    }
+}
