@@ -30,6 +30,7 @@ pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
         }
         FaultKind::WrongSecret => "WRONGPASS invalid username-password pair or user is disabled.".into(),
         FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => NO_LEADER.into(),
+        FaultKind::ReadOnly => format!("READONLY {text}").into(),
         FaultKind::Moved => format!("MOVED {text}").into(),
         FaultKind::Unknown => "UNKNOWN the write may have taken effect, or may yet: read before you repeat it".into(),
         FaultKind::Busy(Cause::Load) => format!("OVERLOAD {text}").into(),

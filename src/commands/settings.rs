@@ -51,6 +51,10 @@ static PUBSUB_REPLICATION: ClusterSetting =
 pub(super) static FLUSH_REQUIRES_ADMIN: ClusterSetting =
     ClusterSetting { name: "flush-requires-admin", default: "no", normalize: yes_or_no, needs: Feature::Settings };
 
+/// Whether clients' writes are refused; see `src/replica/handlers/read_only.rs`.
+pub(crate) static READ_ONLY: ClusterSetting =
+    ClusterSetting { name: "read-only", default: "no", normalize: yes_or_no, needs: Feature::ReadOnly };
+
 /// Whether cache entries are evicted, and under which prefixes; see `src/replica/eviction.rs`.
 pub(crate) static EVICTION_POLICY: ClusterSetting = ClusterSetting {
     name: eviction::POLICY,
@@ -73,6 +77,7 @@ pub(crate) static ALL: &[&ClusterSetting] = &[
     &KEYSPACE_EVENTS,
     &POP_REDELIVERY,
     &PUBSUB_REPLICATION,
+    &READ_ONLY,
 ];
 
 /// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with
@@ -177,7 +182,12 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         admin.require_feature(setting.needs)?;
     }
     for (setting, value) in changes {
-        admin.put(&setting_key(setting.name), value, 0)?;
+        let key = setting_key(setting.name);
+        if setting.name == READ_ONLY.name && value == setting.default.as_bytes() {
+            admin.remove(&key)?;
+        } else {
+            admin.put(&key, value, 0)?;
+        }
     }
     Ok(Reply::Version(PENDING_VERSION))
 }

@@ -14,7 +14,7 @@ use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::service::users::identity::DEFAULT;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{MAX_VALUE, Operation};
-use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_in, lease_key, lease_of_key};
+use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_in, lease_key, lease_of_key, split_database};
 use crate::storage::index::store::Store;
 use apexkv_client::user::Need;
 use std::collections::BTreeMap;
@@ -33,9 +33,13 @@ const DELETION_BYTES: usize = 192;
 /// How often a revocation tries to delete all keys at once. That fails if one of them is overwritten meanwhile.
 const ATOMIC_ATTEMPTS: usize = 2;
 
+/// The owner of a lease that has moved here from etcd, where leases have no owners. No user can have this name.
+const NO_OWNER: &[u8] = b"*";
+
 const MALFORMED: &str = "the record of this lease is malformed; let it expire";
 const NO_MEMORY: &str = "the list does not fit into the memory that this node has free for replies; try again later";
 const NOT_OWNER: &str = "this lease belongs to another user; only its owner or an admin may renew or revoke it";
+const NOT_WRITER: &str = "this lease has no owner; only a user who may write all its keys may renew or revoke it";
 const KEYS_REMAIN: &str = "the lease is gone, but its keys are not deleted yet; revoke it again to wait for them";
 
 struct Lease {
@@ -49,7 +53,7 @@ pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Fail
     loop {
         let ((), permissions) = request.check(may_grant)?;
         let id = rand::random_range(1..LEASED);
-        let value = lease_value(request, ttl_ms);
+        let value = lease_value(ttl_ms, owner_name(request));
         let stored = request.put(&lease_key(id), Expected::Version(0), &value, ttl_ms, permissions)?;
         if stored.is_some() {
             return Ok(id);
@@ -58,8 +62,13 @@ pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Fail
 }
 
 /// Grants a lease with this id. Returns false if the lease exists, or a key of an earlier one, which it would otherwise
-/// inherit.
-pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) -> Result<bool, Failure> {
+/// inherit. `without_owner` counts only for an admin.
+pub(crate) fn grant_with_id(
+    request: &mut Blocking<'_>,
+    id: u64,
+    ttl_ms: u64,
+    without_owner: bool,
+) -> Result<bool, Failure> {
     let key = lease_key(id);
     let store = &request.attached.values.store;
     let is_taken = || store.lookup(&key).is_some() || store.has_leased_keys(id);
@@ -67,7 +76,8 @@ pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) ->
         // Only an existing lease gains keys, so it still has none if it stays absent from here to the entry.
         let since = store.applied();
         let ((), permissions) = request.check(may_grant)?;
-        let value = lease_value(request, ttl_ms);
+        let owner = if without_owner && permissions.include(Need::Admin) { NO_OWNER } else { owner_name(request) };
+        let value = lease_value(ttl_ms, owner);
         if !is_taken() {
             let created = request.put(&key, Expected::AbsentSince(since), &value, ttl_ms, permissions)?;
             if created.is_some() {
@@ -81,9 +91,8 @@ pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) ->
     }
 }
 
-/// Returns the value of a new lease of this client.
-fn lease_value(request: &Blocking<'_>, ttl_ms: u64) -> Vec<u8> {
-    [&ttl_ms.to_le_bytes(), owner_name(request)].concat()
+fn lease_value(ttl_ms: u64, owner: &[u8]) -> Vec<u8> {
+    [&ttl_ms.to_le_bytes(), owner].concat()
 }
 
 fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fault> {
@@ -195,9 +204,28 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Le
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
     let (ttl_ms, owner) = split(&value)?;
     if owner != owner_name(request) && !permissions.include(Need::Admin) {
-        return Err(Fault::new(FaultKind::Forbidden { is_channel: false }, NOT_OWNER));
+        let forbidden = FaultKind::Forbidden { is_channel: false };
+        if owner != NO_OWNER {
+            return Err(Fault::new(forbidden, NOT_OWNER));
+        }
+        if !may_write_keys_of(&request.attached.values.store, id, permissions) {
+            return Err(Fault::new(forbidden, NOT_WRITER));
+        }
     }
     Ok(Lease { version, ttl_ms, value })
+}
+
+/// Whether the client may write each key of a lease. For a lease without keys, any permission to write will do.
+fn may_write_keys_of(store: &Store, id: u64, permissions: &Permissions) -> bool {
+    let mut cursor = Some(0);
+    while let Some(from) = cursor {
+        let mut page = Vec::new();
+        cursor = store.page_of_leased_keys(id, from, PAGE_KEYS, &mut page);
+        if !page.iter().filter_map(|key| split_database(key)).all(|(_, name)| permissions.include(Need::Write(name))) {
+            return false;
+        }
+    }
+    permissions.may_write_some_key()
 }
 
 /// Returns the TTL and the owner in the value of a lease.

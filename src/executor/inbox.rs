@@ -203,6 +203,10 @@ impl Job for ExecutorJob {
         if let ExecutorJob::Client(job) = self { job.origin.term > 0 } else { true }
     }
 
+    fn is_upkeep(&self) -> bool {
+        matches!(self, ExecutorJob::Client(job) if job.origin.principal.is_system)
+    }
+
     fn may_restart(&self) -> bool {
         matches!(self, ExecutorJob::Client(job) if job.origin.may_restart)
     }

@@ -63,6 +63,11 @@ pub(crate) trait Job {
         false
     }
 
+    /// Whether the job is work of the cluster itself, which goes on while the cluster is read-only.
+    fn is_upkeep(&self) -> bool {
+        false
+    }
+
     /// Whether the client resends a job of several entries to the next leader, although a part has taken effect.
     fn may_restart(&self) -> bool {
         false

@@ -24,6 +24,8 @@ use crate::runtime::memory;
 use crate::service::limits::{USERS_PER_ENTRY_MAX, timeout_ms};
 use crate::service::session::SharedState;
 use crate::storage::files::expiry_field::ExpiryTime;
+use crate::storage::files::reserved::READ_ONLY;
+use crate::storage::files::space_use::mark_upkeep;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -455,9 +457,11 @@ impl<J: Job> Scheduler<J> {
         }
         let mut entries =
             BatchEntries { term: start.term, timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
-        let groups = into_groups(ran, &cells);
+        let mut groups = into_groups(ran, &cells);
+        // The Raft thread admits a batch as a whole, and no write may follow the entry that turns `read-only` on.
+        let last = cells.find(READ_ONLY).and_then(|cell| groups.remove(&cells.group(cell)));
         let mut failed = Vec::new();
-        for GroupDraft { commands, mut footprint } in groups.into_values() {
+        for GroupDraft { commands, mut footprint } in groups.into_values().chain(last) {
             self.last_slot += 1;
             let slot = self.last_slot;
             footprint.set_listed(&cells.listed);
@@ -492,6 +496,9 @@ impl<J: Job> Scheduler<J> {
                     fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if fits {
+                    if commands.iter().all(|command| command.task.as_ref().is_some_and(|task| task.job.is_upkeep())) {
+                        mark_upkeep(&mut entries.records[before..]);
+                    }
                     entries.requests.push(Request::Write { slot });
                     entries.writers.extend(commands.iter().map(|command| command.client));
                     if footprint.is_open {

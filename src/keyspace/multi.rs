@@ -9,6 +9,10 @@ use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use std::collections::BTreeSet;
 
+/// The end of the key that each batch of `apexkv-client move` watches. That WATCH takes no lock, so the cache entries
+/// of the batch stay evictable.
+const MOVE_MARKER: &[u8] = b"\0apexkv-move";
+
 /// A command in a transaction.
 #[derive(Clone, Debug)]
 pub(crate) enum QueuedCommand {
@@ -113,7 +117,7 @@ impl Multi {
         }
         let mut replies = Vec::with_capacity(self.commands.len());
         let txn = &mut txn.nested();
-        txn.is_watching = !self.watched.is_empty();
+        txn.is_watching = self.watched.iter().any(|watched| !watched.key.ends_with(MOVE_MARKER));
         let mut last_mset = LastMset::default();
         for command in &self.commands {
             txn.meter()?.check_time()?;

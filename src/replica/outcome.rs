@@ -9,6 +9,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+const READ_ONLY: &str = "this cluster is read-only, because its data has moved or is moving to another server; write \
+                         there, or run `apexkv-client move unfence`";
+
 /// The outcome of a transaction, with the states of its keys.
 #[derive(Clone, Debug)]
 pub struct Transacted {
@@ -122,6 +125,12 @@ impl Busy {
     /// Creates a `Busy` with a static message.
     pub fn new(cause: Cause, text: &'static str) -> Busy {
         Busy { cause, text: text.into() }
+    }
+
+    /// The refusal of a read-only cluster. [`Cause`] is public and gets no new variant. As on a full disk, the executor
+    /// runs each refused command again alone, so that those that change nothing succeed.
+    pub(crate) fn read_only() -> Busy {
+        Busy::new(Cause::Disk, READ_ONLY)
     }
 }
 

@@ -26,6 +26,8 @@ pub(crate) enum FaultKind {
     Moved,
     /// The request may succeed later.
     Busy(Cause),
+    /// The cluster setting `read-only` is on.
+    ReadOnly,
     /// The write may have taken effect, or may still do so.
     Unknown,
     /// The lease that the request names does not exist.

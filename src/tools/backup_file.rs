@@ -23,7 +23,7 @@ use crate::storage::disk::real::{nearest_existing, unnamed_file};
 use crate::storage::files::cluster_id;
 use crate::storage::files::data_file::only_op;
 use crate::storage::files::record::{self, Change, Op};
-use crate::storage::files::reserved::EPOCH;
+use crate::storage::files::reserved::{EPOCH, READ_ONLY};
 use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
 use crate::storage::recovery::restore::{Restorer, goes_on_after};
 use sha2::{Digest, Sha256};
@@ -194,8 +194,9 @@ impl VerifiedBackup {
         let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
         let mut ageing = Ageing::to(self.clock, self.aged_to_ms, self.contents.clock.offsets);
         let copied = self.each_value(progress, |written, op| {
-            // Without an epoch, the new cluster takes the time since the backup for no outage.
-            if is_wanted(op.key()) && op.key() != EPOCH {
+            // Without an epoch, the new cluster takes the time since the backup for no outage. The fence of a move
+            // concerned only the old cluster.
+            if is_wanted(op.key()) && ![EPOCH, READ_ONLY].contains(&op.key()) {
                 restorer.append_op(written, ageing.apply(op))
             } else {
                 Ok(())

@@ -152,6 +152,10 @@ fn print_table(output: &mut Output, nodes: &[EndpointStatus]) -> Result<(), CliE
     if let Some(read_leases) = informed.and_then(describe_read_leases) {
         output.line(&read_leases)?;
     }
+    if informed.is_some_and(|node| node["read_only"] == true) {
+        let text = "the cluster is read-only; `apexkv-client move unfence` lets it take writes again";
+        output.styled_line(AnsiColor::Yellow.on_default(), text)?;
+    }
     for (endpoint, status) in nodes {
         if let Ok(node) = status {
             print_problems(output, endpoint, node)?;

@@ -24,7 +24,7 @@ fn encode(out: &mut ReplyWriter<'_>, id: Option<u64>, reply: &Reply<'_>) -> Stat
         Reply::Tagged(status, _) => *status,
         Reply::Error(fault) => match fault.kind {
             FaultKind::Invalid => Status::BadRequest,
-            FaultKind::Failed | FaultKind::Coded => Status::Error,
+            FaultKind::Failed | FaultKind::Coded | FaultKind::ReadOnly => Status::Error,
             FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => Status::Denied,
             FaultKind::NotLeader | FaultKind::Moved => Status::NotLeader,
             FaultKind::Busy(_) => Status::Busy,

@@ -46,8 +46,8 @@ const HELP: [&str; 5] = [
     "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
     "GET <pattern> ...: the settings with matching names.",
     "SET <name> <value> ...: changes evict-prefixes, flush-requires-admin, keyspace-event-names, maxmemory-policy, \
-     notify-keyspace-events, pop-redelivery or pubsub-replication for the cluster, and slowlog-log-slower-than for \
-     this node. The server's flags set everything else.",
+     notify-keyspace-events, pop-redelivery, pubsub-replication or read-only for the cluster, and \
+     slowlog-log-slower-than for this node. The server's flags set everything else.",
     "RESETSTAT: restarts the counters of INFO on this node.",
     "HELP: prints this.",
 ];

@@ -1,9 +1,10 @@
 //! The replies to INFO and ROLE. Client libraries parse them.
 
-use crate::commands::settings::EVICTION_POLICY;
+use crate::commands::settings::{EVICTION_POLICY, READ_ONLY};
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::protocols::resp::node::RespNode;
+use crate::protocols::resp::state::require_admin;
 use crate::runtime::metrics::MetricValue;
 use crate::service::activity::command_stats::CommandTotals;
 use crate::service::activity::error_stats;
@@ -68,6 +69,7 @@ pub(super) fn info(
         "Errorstats" => errors(),
         "Replication" => replication(facts, persona.is_always_master),
         "Cluster" => format!("cluster_enabled:{}\r\n", u8::from(persona.is_cluster)),
+        "Move" => move_facts(context),
         _ => keyspace(facts, context),
     };
     let sections = [
@@ -85,6 +87,7 @@ pub(super) fn info(
     ];
     let wanted =
         sections.into_iter().filter(|name| wants_all || (wants_default && *name != "Commandstats") || is_named(name));
+    let wanted = wanted.chain(is_named("Move").then_some("Move"));
     Reply::Verbatim(wanted.map(|name| format!("# {name}\r\n{}", lines(name))).collect::<Vec<_>>().join("\r\n"))
 }
 
@@ -122,6 +125,31 @@ fn memory(context: &Context<'_>) -> String {
     let lines = sizes
         .map(|(name, bytes)| format!("{name}:{bytes}\r\n{name}_human:{:.2}M\r\n", bytes as f64 / f64::from(1 << 20)));
     format!("{}maxmemory_policy:{}\r\n", lines.concat(), EVICTION_POLICY.applied(context.values, context.shared))
+}
+
+/// What `apexkv-client move` needs to know. Only a request that names this section gets it.
+fn move_facts(context: &Context<'_>) -> String {
+    let Some(values) = context.values else { return String::new() };
+    let store = &values.store;
+    let shared = context.shared;
+    let read_only = READ_ONLY.applied(context.values, shared);
+    let numbers = [
+        // The receipts come first, so that the applied index covers the redelivery of those that are gone.
+        ("pop_receipts", store.receipts()),
+        ("applied_index", store.applied()),
+        ("tracking_position", shared.caches.position()),
+        ("leases", store.leases() as u64),
+        ("feature_level", context.level.into()),
+        ("is_admin", require_admin(context).is_ok().into()),
+        ("max_key_bytes", shared.limits.key_bytes_max.into()),
+        ("max_value_bytes", shared.limits.value_bytes_max.into()),
+        ("index_bytes", store.index_bytes()),
+        ("index_limit_bytes", context.metrics.index_limit_bytes.get()),
+        ("live_bytes", store.live_bytes()),
+        ("free_disk_bytes", shared.space.majority().free.saturating_sub(shared.space.headroom_bytes.load(Relaxed))),
+    ];
+    let lines = numbers.map(|(name, number)| format!("{name}:{number}\r\n"));
+    format!("{}read_only:{read_only}\r\netcd_url:{}\r\n", lines.concat(), shared.etcd_urls.own().unwrap_or_default())
 }
 
 fn command_stats(context: &Context<'_>) -> String {

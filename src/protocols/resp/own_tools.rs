@@ -9,12 +9,17 @@ use crate::protocols::resp::state::{RespState, local_permissions, require_admin}
 use crate::service::fault::Fault;
 use crate::service::replies::reply::Reply;
 use crate::storage::files::record::MAX_KEY;
+use crate::storage::files::reserved::{lease_key, lease_of_key, split_database};
 use crate::storage::index::usage::{Folder, UsageWalk};
 use apexkv_client::user::Need;
+
+/// A page of `APEXKV LEASED` has at most this many keys, of at most this many leases.
+const LEASED_PAGE: usize = 256;
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
         ("USAGE", 3) => usage(context, &args[2]),
+        ("LEASED", 3) => leased_keys(context, &args.text(2)),
         ("CONFIG", 3) if args.is(2, "LIST") => list_settings(context),
         _ => login::relay(state, context, args),
     }
@@ -53,4 +58,28 @@ fn list_settings(context: &Context<'_>) -> CommandResult<'static> {
         (Reply::bytes(setting.name), Reply::bytes(&*setting.applied(context.values, context.shared)))
     };
     Ok(Reply::Map(settings::ALL.iter().map(pair).collect()))
+}
+
+/// `APEXKV LEASED cursor`: like SCAN, for the names of the keys that have a lease, in all databases.
+fn leased_keys(context: &Context<'_>, cursor: &str) -> CommandResult<'static> {
+    require_admin(context)?;
+    let store = &context.values.ok_or(Fault::NO_LEADER)?.store;
+    let (lease, slot) = cursor.split_once('-').unwrap_or((cursor, "0"));
+    let (first_lease, first_slot) = lease.parse().ok().zip(slot.parse().ok()).ok_or("invalid cursor")?;
+    let index = store.index();
+    let rank = index.rank(&lease_key(first_lease));
+    let leases: Vec<u64> =
+        index.range(rank..rank + LEASED_PAGE as u64 + 1).map_while(|entry| lease_of_key(entry.key())).collect();
+    drop(index);
+    let mut keys = Vec::new();
+    let mut next = leases.get(LEASED_PAGE).unwrap_or(&0).to_string();
+    for &lease in leases.iter().take(LEASED_PAGE) {
+        let slot = if lease == first_lease { first_slot } else { 0 };
+        if let Some(slot) = store.page_of_leased_keys(lease, slot, LEASED_PAGE - keys.len(), &mut keys) {
+            next = format!("{lease}-{slot}");
+            break;
+        }
+    }
+    let names = keys.iter().filter_map(|key| split_database(key)).map(|(_, name)| Reply::bytes(name));
+    Ok(Reply::Array(vec![Reply::bytes(next), Reply::Array(names.collect())]))
 }

@@ -109,6 +109,7 @@ impl<C: Clone> Replica<C> {
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
         }
+        self.check_read_only(&batch.records)?;
         // A bound record is validated against the keys of the pending entries, and those of a large one are unknown.
         if self.applier.has_large_pending() && bound::has_bound_record(&batch.records) {
             return Err(WriteRefusal::new(RefusalReason::Backlog, BEHIND_LARGE_ENTRY.into()));

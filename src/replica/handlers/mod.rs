@@ -6,6 +6,7 @@
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
 //! | `direct_rounds.rs` | ReadIndex rounds that bypass the Raft thread |
 //! | `read_lease.rs` | asks, grants and the setting of read leases |
+//! | `read_only.rs` | which writes a read-only cluster refuses |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
 //! | `headroom.rs` | which writes may use the last space |
@@ -37,6 +38,7 @@ mod orphans;
 mod peers;
 mod preparing;
 mod read_lease;
+mod read_only;
 mod reads;
 mod restart;
 mod snapshots;

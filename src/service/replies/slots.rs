@@ -2,7 +2,7 @@
 //! bytes. This is plain data; `reply_queue.rs` adds the lock and the sink.
 
 use crate::replica::event::Slot as SlotId;
-use crate::replica::outcome::Outcome;
+use crate::replica::outcome::{Busy, Outcome};
 use crate::runtime::memory::exceeds_reply_buffer;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::promise::{Promise, Waker};
@@ -579,6 +579,7 @@ pub(crate) fn fault(outcome: &Outcome, writes: bool, cluster: &dyn NodeView) -> 
         }
         Outcome::Unknown(text) if writes => Fault::new(FaultKind::Unknown, *text),
         Outcome::Unknown(text) => Fault::overload(*text),
+        Outcome::Busy(busy) if *busy == Busy::read_only() => Fault::new(FaultKind::ReadOnly, busy.to_string()),
         Outcome::Busy(busy) => Fault::new(FaultKind::Busy(busy.cause), busy.to_string()),
         other => panic!("{other:?} is not a valid outcome for this request"),
     }

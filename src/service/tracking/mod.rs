@@ -57,10 +57,18 @@ impl Caches {
 
     /// Flushes the caches whose invalidations are late. Called periodically, with the applied index at the last call.
     pub(crate) fn flush_overdue(&self, applied_before: u64) {
-        if self.position.fetch_max(applied_before, SeqCst) < applied_before {
-            self.flush_all();
-        }
-        self.change(TrackingTable::flush_overdue);
+        self.change(|table| {
+            if self.position.fetch_max(applied_before, SeqCst) < applied_before {
+                table.flush_all();
+            }
+            table.flush_overdue();
+        });
+    }
+
+    /// Returns a revision up to which each change is queued for its clients, or held, or covered by a queued flush.
+    pub(crate) fn position(&self) -> u64 {
+        let _table = self.table.lock();
+        self.position.load(SeqCst)
     }
 
     pub(crate) fn flush_all(&self) {

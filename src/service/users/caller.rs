@@ -22,7 +22,7 @@ pub(crate) struct Principal {
     pub(crate) identity: ClientIdentity,
     /// Valid until any user changes.
     cached: Mutex<Permissions>,
-    is_system: bool,
+    pub(crate) is_system: bool,
 }
 
 impl Principal {

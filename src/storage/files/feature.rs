@@ -39,6 +39,8 @@ pub(crate) enum Feature {
     StoredScripts,
     /// The libraries of FUNCTION LOAD, as reserved keys.
     Functions,
+    /// The cluster setting `read-only`.
+    ReadOnly,
     /// TTLs that count real time, and Unix times in clock records.
     RealTime,
     /// Large strings that are stored in pieces.
@@ -71,6 +73,7 @@ impl Feature {
             | Feature::SealedTokens => 3,
             Feature::StoredScripts
             | Feature::Functions
+            | Feature::ReadOnly
             | Feature::RealTime
             | Feature::Pieces
             | Feature::Eviction
@@ -101,6 +104,7 @@ impl Feature {
             Feature::SealedTokens => "encrypted tokens need",
             Feature::StoredScripts => "stored scripts need",
             Feature::Functions => "functions need",
+            Feature::ReadOnly => "the setting read-only needs",
             Feature::RealTime => "TTLs in real time need",
             Feature::Pieces => "strings in pieces need",
             Feature::Eviction => "eviction needs",

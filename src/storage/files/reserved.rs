@@ -63,6 +63,9 @@ pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 pub(crate) const EVENT_CLASSES: &[u8] = b"\xffapexkv\0\x09notify-keyspace-events";
 pub(crate) const EVENT_NAMES: &[u8] = b"\xffapexkv\0\x09keyspace-event-names";
 
+/// The key of the setting `read-only`. The Raft thread reads no values, so the key exists only while the setting is on.
+pub(crate) const READ_ONLY: &[u8] = b"\xffapexkv\0\x09read-only";
+
 /// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
 pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
 

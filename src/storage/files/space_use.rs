@@ -7,6 +7,8 @@ use crate::storage::files::reserved::{SETTINGS, is_reserved};
 
 /// The note is in the last byte of the header's CRC.
 const NOTE_AT: usize = record::HEADER_BYTES - 1;
+/// This bit of the note marks *upkeep*: work of the cluster itself, such as the redelivery of a popped item.
+const UPKEEP: u8 = 0x80;
 /// A longer record holds data, and not just a lock or a lease.
 const LOCK_BYTES_MAX: usize = 1024;
 /// A removal is this much longer in a hint than in the log.
@@ -40,7 +42,7 @@ impl SpaceUse {
 
     fn of_one(bytes: &[u8]) -> SpaceUse {
         let is_short = bytes.len() <= LOCK_BYTES_MAX;
-        match bytes[NOTE_AT] {
+        match bytes[NOTE_AT] & !UPKEEP {
             1 => SpaceUse::Consuming,
             2 => SpaceUse::Bookkeeping,
             3 => SpaceUse::Accumulating,
@@ -49,6 +51,15 @@ impl SpaceUse {
             _ => SpaceUse::Producing,
         }
     }
+}
+
+/// Marks the unsealed record at the start of the slice as upkeep, which even a read-only cluster admits.
+pub(crate) fn mark_upkeep(record: &mut [u8]) {
+    record[NOTE_AT] |= UPKEEP;
+}
+
+pub(crate) fn is_upkeep(record: &[u8]) -> bool {
+    record[NOTE_AT] & UPKEEP != 0
 }
 
 fn ops(bytes: &[u8]) -> impl Iterator<Item = Op<'_>> {

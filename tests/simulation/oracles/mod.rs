@@ -11,6 +11,7 @@
 //! | `time` | expiry and staleness |
 //! | `level` | the feature level |
 //! | `read_leases` | no read lease outlasts the election of another leader |
+//! | `read_only` | only expiry changes a read-only cluster |
 //! | `watches`, `leases`, `sessions`, `queues`, `listings`, `pipelines` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
@@ -23,6 +24,7 @@ pub(crate) mod model;
 pub(crate) mod pipelines;
 pub(crate) mod queues;
 mod read_leases;
+mod read_only;
 mod replies;
 pub(crate) mod sessions;
 pub(crate) mod time;
@@ -595,6 +597,7 @@ impl Oracle {
         self.check_level(id.index, &record);
         let mut expired = self.model.apply(record);
         self.check_leases(id.index, &expired, is_scheduled);
+        self.check_read_only(id.index, &expired);
         self.check_origins(id.index);
         self.check_sessions(id.index);
         self.check_queues(id.index);

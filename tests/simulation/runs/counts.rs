@@ -138,6 +138,7 @@ counts! {
     lists: "lists of all keys" COVERED,
     expired: "values expired" COVERED,
     evicted: "keys evicted" COVERED,
+    read_only_times: "times that the cluster was found read-only" COVERED,
     outages_skipped: "outages that TTLs counted",
     uncounted_outages: "outages in which TTLs paused",
     /// Records that removed an expired key ahead of a request.

@@ -121,6 +121,9 @@ impl World {
         if self.random.per_mille(self.plan.mix.commands) {
             self.send_command(node);
         }
+        if self.plan.turns_read_only && self.random.per_mille(100) {
+            self.switch_read_only(node);
+        }
         if self.plan.evicts && self.random.per_mille(200) {
             self.change_eviction(node);
         }

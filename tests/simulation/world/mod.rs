@@ -20,6 +20,7 @@
 //! | `lasting_history` | hints that are withheld until a compaction, and reads at earlier revisions |
 //! | `archiver` | a continuous backup, and restores at random revisions |
 //! | `wall_clocks` | wall clocks that drift and jump |
+//! | `read_only` | the operator who fences the cluster |
 //! | `eviction` | the setting of eviction, and the hosts that read it |
 //! | `upgrade` | raising the feature level |
 //! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
@@ -51,6 +52,7 @@ pub(crate) mod pipelines;
 pub(crate) mod process;
 pub(crate) mod queues;
 pub(crate) mod read_leases;
+mod read_only;
 pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod sessions;

@@ -35,7 +35,10 @@ fn requests_may_use_every_json_form() {
     for text in ["", " ", "null", "{}"] {
         assert_eq!(parse(Method::Range, text), Ok(RangeRequest::default()));
     }
-    assert_eq!(parse(Method::LeaseGrant, r#"{"TTL":5,"id":7}"#), Ok(LeaseGrantRequest { ttl: 5, id: 0 }));
+    assert_eq!(
+        parse(Method::LeaseGrant, r#"{"TTL":5,"id":7}"#),
+        Ok(LeaseGrantRequest { ttl: 5, id: 0, without_owner: false })
+    );
 }
 
 #[test]

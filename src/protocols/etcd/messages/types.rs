@@ -162,6 +162,8 @@ messages! {
     LeaseGrantRequest {
         1 ttl as "TTL": i64 = int64;
         2 id as "ID": i64 = int64;
+        // Not in etcd: `apexkv-client move` grants the leases of other users.
+        1000 without_owner: bool = bool;
     };
     LeaseGrantResponse {
         1 header: Option<ResponseHeader> = message;

@@ -162,6 +162,7 @@ impl Job {
             FaultKind::Unauthenticated | FaultKind::Forbidden { .. } | FaultKind::WrongSecret => {
                 denial(&self.principal).into()
             }
+            FaultKind::ReadOnly => Status::new(Code::FailedPrecondition, fault.text).into(),
             FaultKind::Invalid => Status::new(Code::InvalidArgument, fault.text).into(),
             FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => {
                 Status::new(Code::Internal, fault.text).into()

@@ -52,12 +52,12 @@ fn reply(
     let header = || Some(job.header(term));
     let mut memory = job.services.node().outlet.memory.output.reservation();
     let reply = match *operation {
-        LeaseOperation::Grant { id: 0, ttl } => {
+        LeaseOperation::Grant { id: 0, ttl, .. } => {
             let id = lease::grant(request, ttl as u64 * 1000)?;
             granted(job.header(term), id, ttl)
         }
-        LeaseOperation::Grant { id, ttl } => {
-            if !lease::grant_with_id(request, id, ttl as u64 * 1000)? {
+        LeaseOperation::Grant { id, ttl, without_owner } => {
+            if !lease::grant_with_id(request, id, ttl as u64 * 1000, without_owner)? {
                 return Ok(Err(Status::LEASE_EXISTS));
             }
             granted(job.header(term), id, ttl)

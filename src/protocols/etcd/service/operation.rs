@@ -115,6 +115,7 @@ pub(super) enum LeaseOperation {
     Grant {
         id: u64,
         ttl: i64,
+        without_owner: bool,
     },
     Revoke(LeaseRevokeRequest),
     KeepAlive(LeaseKeepAliveRequest),
@@ -130,6 +131,7 @@ impl LeaseOperation {
         Ok(LeaseOperation::Grant {
             id: u64::try_from(request.id).map_err(|_| NEGATIVE_ID)?,
             ttl: request.ttl.max(ETCD_LEASE_TTL_MIN),
+            without_owner: request.without_owner,
         })
     }
 }

@@ -86,7 +86,8 @@ impl Contender {
         Ok(if let Some(own) = &self.written {
             Phase::Looking(call(Method::Txn, self.queue.look_ahead(&own.key, own.create_revision).encode_to_vec())?)
         } else if lease == 0 {
-            Phase::Granting(call(Method::LeaseGrant, LeaseGrantRequest { ttl: OWN_LEASE_TTL, id: 0 }.encode_to_vec())?)
+            let grant = LeaseGrantRequest { ttl: OWN_LEASE_TTL, ..LeaseGrantRequest::default() };
+            Phase::Granting(call(Method::LeaseGrant, grant.encode_to_vec())?)
         } else {
             let put = PutRequest { key: self.queue.key_of(lease), value: value.clone(), lease, ..Default::default() };
             Phase::Entering(call(Method::Txn, self.queue.enter(put).encode_to_vec())?)
