@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
 //! | `flag_groups` | the private flags: etcd, Redis, limits, access and containers |
+//! | `foreign` | recognises the configuration files of Redis and etcd |
 //! | `help` | the layout of `--help` |
 //! | `data_dir` | reads which node a data directory belongs to |
 //! | `own_id` | determines the node's id if `--id` is omitted |
@@ -14,6 +15,7 @@
 
 mod data_dir;
 pub(crate) mod flag_groups;
+mod foreign;
 mod help;
 pub mod own_id;
 pub(crate) mod preflight;

@@ -4,7 +4,7 @@
 use crate::config::flag_groups::etcd::EtcdAddresses;
 use crate::config::flag_groups::{FlagGroups, listen_addresses, server_command, with_flag_groups};
 use crate::config::setup::{SINGLE_DATA_DIR, SINGLE_ID, Setup};
-use crate::config::{Config, Flags, data_dir, distinct_ports, own_id, protection};
+use crate::config::{Config, Flags, data_dir, distinct_ports, foreign, own_id, protection};
 use crate::error::{Error, Result};
 use apexkv_client::input;
 use clap::builder::Resettable;
@@ -100,7 +100,10 @@ impl Settings {
             let remedy = "`apexkv deploy config` prints a sample file";
             Error::Config(format!("--config {}: {error}; {remedy}", path.display()))
         })?;
-        let file = ConfigFile::parse(path, &text)?;
+        let file = ConfigFile::parse(path, &text).map_err(|error| match foreign::explain(&text) {
+            Some(explanation) => Error::Config(format!("--config {}: {explanation}", path.display())),
+            None => error,
+        })?;
         let mut command = command.clone();
         for (name, setting) in &file.settings {
             command = command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()));
@@ -258,7 +261,9 @@ impl Settings {
         let mut list = String::new();
         for arg in settings(&server_command()) {
             let name = name(arg);
-            let values = self.values(arg);
+            // The default of this flag is only a lower bound for the value in force.
+            let is_derived = name == "redis-timeout" && !self.is_given(name);
+            let values = if is_derived { Vec::new() } else { self.values(arg) };
             let derived = derived.iter().find(|(derived, _)| *derived == name).map(|(_, value)| value.clone());
             let value = match values.first().cloned().or(derived) {
                 Some(_) if is_list(arg) => Some(json!(values).to_string()),

@@ -1,6 +1,7 @@
 //! The global flags that say how to reach the cluster, and the clients built from them.
 
 use super::output::warn;
+use super::secret_file;
 use super::values::{duration, endpoint};
 use apexkv_client::tls::Tls;
 use apexkv_client::user::{ROOT, read_secret};
@@ -89,7 +90,7 @@ impl fmt::Debug for Secret {
 }
 
 fn secret(path: &str) -> Result<Secret, String> {
-    read_secret(&input::path(path.as_ref())?).map(Secret)
+    secret_file::read(&input::path(path.as_ref())?).map(Secret)
 }
 
 fn tls(dir: &str) -> Result<TlsDir, String> {

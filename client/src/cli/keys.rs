@@ -129,7 +129,7 @@ pub(crate) fn get(
         None => client.get(bytes(key)),
     };
     // Only the leader reads collections.
-    if max_age.is_none() && matches!(&found, Err(Error::Refused { message, .. }) if message.starts_with("WRONGTYPE")) {
+    if found.as_ref().is_err_and(is_wrong_type) {
         let collection = Collection::fetch(options, client, bytes(key))?;
         return collection.print(output, key_object(client, key));
     }
@@ -145,12 +145,36 @@ pub(crate) fn get(
     Ok(Exit::Success)
 }
 
+fn is_wrong_type(error: &Error) -> bool {
+    matches!(error, Error::Refused { message, .. } if message.starts_with("WRONGTYPE"))
+}
+
 pub(crate) fn get_versioned(
+    options: &ConnectionOptions,
     client: &mut Client,
     output: &mut Output,
     key: &OsStr,
     ttl: bool,
 ) -> Result<Exit, CliError> {
+    match get_versioned_string(client, output, key, ttl) {
+        Err(CliError::Client(error)) if is_wrong_type(&error) => {}
+        result => return result,
+    }
+    let collection = Collection::fetch_versioned(options, client, bytes(key))?;
+    let mut object = key_object(client, key);
+    object.insert("version".to_owned(), json!(collection.version));
+    let mut heading = collection.version.to_string();
+    if ttl {
+        json::put_ttl(&mut object, collection.ttl);
+        heading += &format!("\t{}", Ttl(collection.ttl));
+    }
+    if !output.is_json() {
+        output.line(&heading)?;
+    }
+    collection.contents.print(output, object)
+}
+
+fn get_versioned_string(client: &mut Client, output: &mut Output, key: &OsStr, ttl: bool) -> Result<Exit, CliError> {
     let state = if ttl { Some(client.state(bytes(key))?) } else { None };
     let (version, value) = match &state {
         Some(KeyState { version: 0, .. }) => return Err(CliError::NotFound),

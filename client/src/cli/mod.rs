@@ -15,7 +15,7 @@
 //! | `shell` | reads lines and runs each as a command |
 //! | `lines`, `script` | read the lines of a file; those of `shell` and `txn` |
 //! | `words` | splits the lines of `shell` and `txn` |
-//! | `secret_file` | writes a new secret to a file |
+//! | `secret_file` | reads a secret from a file, and writes a new one |
 //! | `help`, `manual` | lay out `--help`; generate man pages and completion scripts |
 //! | `output` | prints results and errors as text, or as JSON with `json`; no other file writes to standard output |
 //! | `exit` | defines errors and exit codes |
@@ -143,7 +143,7 @@ fn execute(
         Command::Check => check::run(client, output),
         Command::Set(options) => keys::set(client, output, options),
         Command::Get { key, max_age } => keys::get(&arguments.cluster, client, output, key, *max_age),
-        Command::Getv { key, ttl } => keys::get_versioned(client, output, key, *ttl),
+        Command::Getv { key, ttl } => keys::get_versioned(&arguments.cluster, client, output, key, *ttl),
         Command::Ttl { key } => keys::time_to_live(client, output, key),
         Command::Expire { key, ttl, condition } => keys::expire(client, output, key, *ttl, condition.as_deref()),
         Command::Incr { key, by } => keys::add(client, output, key, *by),

@@ -1,8 +1,9 @@
-//! Writes the `--secret-to` file. The file is written before the secret is sent to the cluster, so a user never ends up
-//! with a secret that is stored nowhere.
+//! Reads a secret from a file, and writes the `--secret-to` file. That file is written before the secret is sent to the
+//! cluster, so a user never ends up with a secret that is stored nowhere.
 
 use super::exit::CliError;
 use apexkv_client::Error;
+use apexkv_client::user::SECRET_BYTES_MAX;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -51,4 +52,18 @@ fn write_durably(file: &mut File, path: &Path, secret: &str) -> io::Result<()> {
 pub(crate) fn discard(path: &Path) {
     // Ignore errors: the caller reports why the secret is not stored.
     let _ = fs::remove_file(path);
+}
+
+/// Reads a secret, without trailing whitespace. The secret may be short, like a password that has come from Redis.
+pub(crate) fn read(path: &Path) -> Result<Vec<u8>, String> {
+    let contents = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let secret = contents.trim_ascii_end();
+    if !(1..=SECRET_BYTES_MAX).contains(&secret.len()) {
+        return Err(format!(
+            "{}: a secret has 1 to {SECRET_BYTES_MAX} bytes, this one {}",
+            path.display(),
+            secret.len()
+        ));
+    }
+    Ok(secret.to_vec())
 }

@@ -7,10 +7,10 @@ use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, new_secret};
+use apexkv_client::user::{Grant, Hash, ROOT, SECRET_BYTES_MIN, SECRETS_MAX, User, new_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
-use record::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
+use record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use serde_json::json;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,10 @@ enum UserCommand {
         no_secret: bool,
         /// Use the secret in this file instead of generating one; at least 32 bytes
         #[arg(long, value_name = "FILE", value_parser = existing_secret, value_hint = ValueHint::FilePath)]
-        secret_from: Option<Hash>,
+        secret_from: Option<ExistingSecret>,
+        /// Accept a shorter secret in --secret-from, such as the password that applications use for Redis
+        #[arg(long, requires = "secret_from")]
+        allow_short: bool,
         /// Write the new secret to this file, which must not exist; only you can read it
         #[arg(long, value_name = "FILE", conflicts_with_all = ["no_secret", "secret_from"])]
         secret_to: Option<PathBuf>,
@@ -130,8 +133,36 @@ fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     Ok(())
 }
 
-fn existing_secret(path: &str) -> Result<Hash, String> {
-    hash_secret_file(&input::path(path.as_ref())?, &format!("--secret-from {path}"))
+/// The secret of `--secret-from`.
+#[derive(Clone, Copy, Debug)]
+struct ExistingSecret {
+    hash: Hash,
+    bytes: usize,
+}
+
+fn existing_secret(path: &str) -> Result<ExistingSecret, String> {
+    let secret = secret_file::read(&input::path(path.as_ref())?)?;
+    Ok(ExistingSecret { hash: hash_secret(&secret, &format!("--secret-from {path}")), bytes: secret.len() })
+}
+
+impl ExistingSecret {
+    fn accept(self, allow_short: bool) -> Result<Hash, Error> {
+        if self.bytes >= SECRET_BYTES_MIN {
+            return Ok(self.hash);
+        }
+        if !allow_short {
+            return Err(Error::Usage(format!(
+                "--secret-from: a secret has at least {SECRET_BYTES_MIN} bytes, this one {}; to keep an existing \
+                 password, add --allow-short",
+                self.bytes
+            )));
+        }
+        warn(
+            "the cluster stores a plain SHA-256 of the secret, so whoever has a backup can guess a short one; replace \
+             it later with `apexkv-client user secret`",
+        );
+        Ok(self.hash)
+    }
 }
 
 /// A new secret and the file to write it to. Without a file, the secret is printed.
@@ -143,7 +174,8 @@ struct NewSecret<'a> {
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, CliError> {
     match &arguments.action {
-        UserCommand::Add { name, grants, admin, backup, no_secret, secret_from, secret_to } => {
+        UserCommand::Add { name, grants, admin, backup, no_secret, secret_from, allow_short, secret_to } => {
+            let existing = secret_from.map(|secret| secret.accept(*allow_short)).transpose()?;
             let former = client.users()?.into_iter().find(|entry| entry.name == *name);
             if former.as_ref().is_some_and(|entry| !entry.removed) {
                 return Err(
@@ -151,7 +183,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
                 );
             }
             let secret = if *no_secret || secret_from.is_some() { None } else { Some(generate_secret()?) };
-            let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(*secret_from).collect();
+            let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(existing).collect();
             let mut user = User { secrets, grants: Vec::new(), admin: *admin, disabled: false };
             for new in grants {
                 add_grant(&mut user, new);

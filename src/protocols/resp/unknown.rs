@@ -20,7 +20,10 @@ const UNSUPPORTED: [(&str, &str); 13] = [
     ("swapdb", "MOVE moves one key"),
     ("function|dump function|restore", "copy libraries with FUNCTION LIST WITHCODE and FUNCTION LOAD"),
     ("restore-asking migrate", "copy keys with `apexkv-client export` and `import`"),
-    ("sync psync replconf replicaof slaveof failover", "Raft replicates; see `apexkv-client member`"),
+    (
+        "sync psync replconf replicaof slaveof failover",
+        "Raft replicates; see `apexkv-client member`. In place of `redis-cli --rdb`, run `apexkv-client backup FILE`",
+    ),
     (
         "cluster|addslots* cluster|delslots* cluster|setslot cluster|flushslots cluster|meet cluster|forget cluster|replicate \
          cluster|failover cluster|reset cluster|countkeysinslot cluster|getkeysinslot cluster|links",

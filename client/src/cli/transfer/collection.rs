@@ -11,6 +11,7 @@ use crate::cli::output::Output;
 use apexkv_client::Client;
 use apexkv_client::text::escape;
 use serde_json::Value;
+use std::time::Duration;
 
 /// A Redis type, and how to read it.
 struct Shape {
@@ -36,17 +37,56 @@ pub(crate) struct Collection {
     items: Vec<Vec<Bytes>>,
 }
 
-impl Collection {
-    pub(crate) fn fetch(options: &ConnectionOptions, client: &mut Client, key: &[u8]) -> Result<Collection, CliError> {
-        let mut cluster = Target::connect(options, client)?;
+/// A collection with the version and the TTL that it had in the same state.
+pub(crate) struct VersionedCollection {
+    pub(crate) contents: Collection,
+    pub(crate) version: u64,
+    pub(crate) ttl: Option<Duration>,
+}
+
+impl Shape {
+    fn of(cluster: &mut Target<'_>, key: &[u8]) -> Result<&'static Shape, CliError> {
         let shape = match cluster.call(&[b"TYPE", key])?.text() {
             Some("none") => return Err(CliError::NotFound),
             name => SHAPES.iter().find(|shape| Some(shape.name) == name),
         };
-        let shape = shape.ok_or_else(|| Stop::failed("the key has changed its type meanwhile; try again"))?;
-        let mut args: Vec<&[u8]> = shape.command.iter().map(|word| word.as_bytes()).collect();
+        Ok(shape.ok_or_else(changed_type)?)
+    }
+
+    fn read_command<'a>(&self, key: &'a [u8]) -> Vec<&'a [u8]> {
+        let mut args: Vec<&[u8]> = self.command.iter().map(|word| word.as_bytes()).collect();
         args.insert(1, key);
-        let mut replies = cluster.call(&args)?.array().unwrap_or_default().into_iter();
+        args
+    }
+}
+
+fn changed_type() -> Stop {
+    Stop::failed("the key has changed its type meanwhile; try again")
+}
+
+impl Collection {
+    pub(crate) fn fetch(options: &ConnectionOptions, client: &mut Client, key: &[u8]) -> Result<Collection, CliError> {
+        let mut cluster = Target::connect(options, client)?;
+        let shape = Shape::of(&mut cluster, key)?;
+        Collection::new(shape, cluster.call(&shape.read_command(key))?)
+    }
+
+    pub(crate) fn fetch_versioned(
+        options: &ConnectionOptions,
+        client: &mut Client,
+        key: &[u8],
+    ) -> Result<VersionedCollection, CliError> {
+        let mut cluster = Target::connect(options, client)?;
+        let shape = Shape::of(&mut cluster, key)?;
+        let replies = cluster.transact(&[&[b"KEYVERSION", key], &[b"PTTL", key], &shape.read_command(key)])?;
+        let [version, ttl_ms, items] = replies.try_into().map_err(|_| changed_type())?;
+        let version = version.int().filter(|version| *version > 0).ok_or(CliError::NotFound)?.unsigned_abs();
+        let ttl = ttl_ms.int().and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
+        Ok(VersionedCollection { contents: Collection::new(shape, items)?, version, ttl })
+    }
+
+    fn new(shape: &'static Shape, reply: Reply) -> Result<Collection, CliError> {
+        let mut replies = reply.array().ok_or_else(changed_type)?.into_iter();
         let mut items = Vec::new();
         while !replies.as_slice().is_empty() {
             items.push(replies.by_ref().take(shape.columns.len()).flat_map(strings_in).collect());

@@ -97,9 +97,27 @@ impl<'a> Target<'a> {
 
     /// Runs a command that is safe to repeat. After a failover it is repeated, until `--timeout`.
     pub(super) fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
+        self.repeat(|connection| connection.call(args))
+    }
+
+    /// Like [`Target::call`], for the commands of one transaction.
+    pub(super) fn transact(&mut self, commands: &[&[&[u8]]]) -> Result<Vec<Reply>, Stop> {
+        let replies = self.repeat(|connection| {
+            connection.call(&[b"MULTI"])?;
+            for args in commands {
+                if let refusal @ Reply::Error(_) = connection.call(args)? {
+                    return Ok(refusal);
+                }
+            }
+            connection.call(&[b"EXEC"])
+        })?;
+        Ok(replies.array().unwrap_or_default())
+    }
+
+    fn repeat(&mut self, exchange: impl Fn(&mut RespConnection) -> io::Result<Reply>) -> Result<Reply, Stop> {
         let began = Instant::now();
         loop {
-            let failure = match self.open()?.map(|mut connection| connection.call(args)) {
+            let failure = match self.open()?.map(|mut connection| exchange(&mut connection)) {
                 Ok(Ok(Reply::Error(error))) if is_transient(&error) => error,
                 Ok(Ok(Reply::Error(error))) => return Err(Stop::from_reply("the cluster refused", &error)),
                 Ok(Ok(reply)) => return Ok(reply),

@@ -1,10 +1,10 @@
 //! `user apply`: makes the cluster's users match a directory, such as a projected volume of Kubernetes.
 
-use super::record::{add_grant, grant, hash_secret_file, keep_secrets, newer_release_message, parse_permission};
+use super::record::{add_grant, grant, hash_secret, keep_secrets, newer_release_message, parse_permission};
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
 use crate::cli::output::Output;
-use apexkv_client::user::{ROOT, SECRETS_MAX, User, UserEntry, check_name};
+use apexkv_client::user::{ROOT, SECRETS_MAX, User, UserEntry, check_name, read_secret};
 use apexkv_client::{Client, Error, input};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ fn read_users(dir: &Path) -> Result<BTreeMap<String, User>, String> {
 
 fn read_user(folder: &Path) -> Result<User, String> {
     let password = folder.join("password");
-    let secret = hash_secret_file(&password, &password.display().to_string())?;
+    let secret = hash_secret(&read_secret(&password)?, &password.display().to_string());
     let grants = folder.join("grants");
     let invalid = |reason: String| format!("{}: {reason}", grants.display());
     let bytes = fs::read(&grants).map_err(|error| invalid(error.to_string()))?;

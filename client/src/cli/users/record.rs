@@ -2,8 +2,7 @@
 
 use crate::cli::output::{warn, warn_of_star};
 use apexkv_client::input;
-use apexkv_client::user::{Grant, Hash, User, read_secret};
-use std::path::Path;
+use apexkv_client::user::{Grant, Hash, User};
 
 /// Parses a permission to be granted. Rejects a trailing `*`.
 pub(super) fn grant(text: &str) -> Result<Grant, String> {
@@ -44,13 +43,12 @@ pub(super) fn keep_secrets(user: &mut User, count: usize) {
     user.secrets.drain(..excess);
 }
 
-/// Reads a secret and returns its hash. `label` names the file in a warning.
-pub(super) fn hash_secret_file(path: &Path, label: &str) -> Result<Hash, String> {
-    let secret = read_secret(path)?;
-    if let Some(added) = input::secret_warning(&secret) {
+/// Returns the hash of a secret from a file. `label` names the file in a warning.
+pub(super) fn hash_secret(secret: &[u8], label: &str) -> Hash {
+    if let Some(added) = input::secret_warning(secret) {
         warn(&format!("{label}: {added}, which is part of the secret: applications must send it, too"));
     }
-    Ok(Hash::of(&secret))
+    Hash::of(secret)
 }
 
 pub(super) fn newer_release_message(name: &str) -> String {
