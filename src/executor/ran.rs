@@ -148,6 +148,11 @@ impl<J: Job> RanCommand<J> {
         self.is_decided_by_entry() && !self.effects.messages.is_empty()
     }
 
+    /// Whether the command is work of the cluster itself, or at most removes what has expired.
+    pub(super) fn is_upkeep(&self) -> bool {
+        !self.effects.changes || self.task.as_ref().is_some_and(|task| task.job.is_upkeep())
+    }
+
     /// Finishes the command with the outcome of its group, which `is_shared` if it has commands of other clients.
     pub(super) fn finish(self, outcome: &Outcome, is_shared: bool, term: u64, finished: &mut Finished<J>) {
         let Some(task) = self.task else { return };

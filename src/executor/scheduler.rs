@@ -496,7 +496,7 @@ impl<J: Job> Scheduler<J> {
                     fits = footprint.encode(&mut entries.records, applied, cells.level);
                 }
                 if fits {
-                    if commands.iter().all(|command| command.task.as_ref().is_some_and(|task| task.job.is_upkeep())) {
+                    if commands.iter().all(RanCommand::is_upkeep) {
                         mark_upkeep(&mut entries.records[before..]);
                     }
                     entries.requests.push(Request::Write { slot });

@@ -5,7 +5,7 @@ use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
 use super::help;
 use super::output::{Format, warn};
-use super::transfer::{ExportArguments, ImportArguments};
+use super::transfer::{ExportArguments, ImportArguments, MoveCommand};
 use super::users::UserArguments;
 use super::values::{Ttl, Wait, duration, lease_id, lease_ttl, ttl, wait};
 use apexkv_client::{LeaseId, input};
@@ -292,6 +292,13 @@ pub(crate) enum Command {
     /// copied is named and skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a
     /// TTL.
     Import(Box<ImportArguments>),
+    /// Move a running Redis or etcd into the cluster, or back
+    ///
+    /// `move check` looks for obstacles. `move copy` copies and follows while the applications run, and cuts over with a
+    /// short pause of their writes. `move verify` compares both sides. With --to in place of --from, the cluster is the
+    /// source.
+    #[command(subcommand)]
+    Move(Box<MoveCommand>),
     /// Manage users and their permissions
     ///
     /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a root
@@ -629,6 +636,7 @@ impl Command {
             }
             Command::Export(_) | Command::Import(_) | Command::Usage { .. } | Command::Config { .. } => None,
             Command::Txn { .. }
+            | Command::Move(_)
             | Command::User(_)
             | Command::Shell
             | Command::Man { .. }

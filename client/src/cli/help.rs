@@ -14,7 +14,7 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Key", &["get", "set", "del", "scan", "count", "incr", "append", "ttl", "expire", "getv", "cas", "txn"]),
     ("Coordination", &["watch", "lock", "elect", "leader", "register", "lease"]),
     ("Cluster", &["status", "member", "user", "config", "transfer", "upgrade", "read-leases"]),
-    ("Data", &["usage", "backup", "export", "import"]),
+    ("Data", &["usage", "backup", "export", "import", "move"]),
 ];
 
 pub(super) fn template(command: &Command) -> String {

@@ -8,7 +8,7 @@
 //! | `backup_dir` | names and deletes the files of `backup --keep` |
 //! | `archiver` | runs `backup --follow` and `backup --forget` |
 //! | `watch`, `lock`, `lease` | run `watch`; `lock`, `elect` and `leader`; `lease` and `register` |
-//! | `transfer` | runs `export` and `import` |
+//! | `transfer` | runs `export`, `import` and `move` |
 //! | `job` | runs their COMMAND |
 //! | `signals` | receives Ctrl-C and other signals |
 //! | `bench` | generates load |
@@ -178,6 +178,7 @@ fn execute(
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
         Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),
+        Command::Move(command) => transfer::run_move(&arguments.cluster, output, command),
         Command::User(options) => users::run(client, output, options),
         Command::Bench(options) => bench::run(&arguments.cluster, output, options),
         Command::Man { dir } => manual::pages(dir),

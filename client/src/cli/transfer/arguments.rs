@@ -1,10 +1,11 @@
-//! The flags of `export` and `import`.
+//! The flags of `export` and `import`, and those that `move` shares.
 
 use clap::{Args, ValueHint};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 const SOURCE: &str = "Copying from a server";
+const LOGIN: &str = "Logging in to Redis or etcd";
 
 #[derive(Debug, Args)]
 pub(crate) struct ExportArguments {
@@ -58,7 +59,37 @@ pub(crate) struct ImportArguments {
     pub(super) allow_evictions: bool,
 }
 
+// How to log in to a Redis or an etcd. Not a doc comment, because clap would use that as a help text.
+#[derive(Debug, Default, Args)]
+pub(crate) struct LoginArguments {
+    /// Log in to the other server as this user
+    #[arg(long, visible_alias = "to-user", value_name = "NAME", help_heading = LOGIN)]
+    pub(super) from_user: Option<String>,
+    /// File with the password for the other server; or put the password itself in APEXKV_FROM_PASSWORD
+    #[arg(long, visible_alias = "to-password-file", value_name = "FILE", help_heading = LOGIN)]
+    pub(super) from_password_file: Option<PathBuf>,
+    /// The CA that has signed the other server's certificate [default: the CAs of this system]
+    #[arg(long, visible_alias = "to-cacert", value_name = "FILE", help_heading = LOGIN)]
+    pub(super) from_cacert: Option<PathBuf>,
+    /// The client certificate for the other server
+    #[arg(long, visible_alias = "to-cert", value_name = "FILE", help_heading = LOGIN)]
+    pub(super) from_cert: Option<PathBuf>,
+    /// The key of that certificate [default: in the certificate's file]
+    #[arg(long, visible_alias = "to-key", value_name = "FILE", requires = "from_cert", help_heading = LOGIN)]
+    pub(super) from_key: Option<PathBuf>,
+}
+
 impl ImportArguments {
+    pub(super) fn login(&self) -> LoginArguments {
+        LoginArguments {
+            from_user: self.from_user.clone(),
+            from_password_file: self.from_password_file.clone(),
+            from_cacert: self.from_cacert.clone(),
+            from_cert: self.from_cert.clone(),
+            from_key: self.from_key.clone(),
+        }
+    }
+
     pub(crate) fn reads_standard_input(&self) -> bool {
         self.file.as_deref() == Some(Path::new("-"))
     }

@@ -47,6 +47,8 @@ pub(super) struct Batch {
     pub(super) writes: Vec<Write>,
     /// The commands of the write that is being added.
     commands: usize,
+    /// Whether the sender makes one transaction of the whole batch, so that a write needs none.
+    is_one_transaction: bool,
 }
 
 fn text(value: impl ToString) -> Bytes {
@@ -56,6 +58,19 @@ fn text(value: impl ToString) -> Bytes {
 impl Batch {
     pub(super) fn new(database: u8) -> Batch {
         Batch { database, ..Batch::default() }
+    }
+
+    /// Returns a batch whose sender selects the database, and adds MULTI and EXEC.
+    pub(super) fn for_one_transaction() -> Batch {
+        Batch { is_one_transaction: true, ..Batch::default() }
+    }
+
+    /// Adds a write that is one command.
+    pub(super) fn add_command(&mut self, key: &[u8], args: &[&[u8]]) {
+        let start = self.bytes.len();
+        encode(&mut self.bytes, args);
+        let part = Part { is_first: true, is_last: true, offset: 0 };
+        self.writes.push(Write { key: key.to_vec(), origin: Origin::Server, start, commands: 1, part, length: None });
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -106,7 +121,9 @@ impl Batch {
         let added =
             elements.iter().filter(|element| matches!(element, Element::Plain(_) | Element::Entry { .. })).count();
         let length = part.offset + added as u64;
-        self.command(&[b"MULTI"]);
+        if !self.is_one_transaction {
+            self.command(&[b"MULTI"]);
+        }
         if part.is_first || (kind == Kind::List && part.offset == 0) {
             self.command(&[b"DEL", key]);
         } else if kind == Kind::List {
@@ -138,7 +155,9 @@ impl Batch {
         if is_checked {
             self.command(&[if kind == Kind::List { b"LLEN" } else { b"XLEN" }, key]);
         }
-        self.command(&[b"EXEC"]);
+        if !self.is_one_transaction {
+            self.command(&[b"EXEC"]);
+        }
         let commands = std::mem::take(&mut self.commands);
         self.writes.push(Write {
             key: key.to_vec(),

@@ -7,7 +7,7 @@
 //! | `import_etcd` | the HTTP/2 frames of an etcd server |
 //! | `typed_text` | an address, a URL, a secret or a line of the shell |
 
-use super::arguments::ImportArguments;
+use super::arguments::LoginArguments;
 use super::etcd::grpc::Channel;
 use super::format::{self, Line};
 use super::redis::info::Info;
@@ -17,9 +17,7 @@ use super::source::Source;
 use crate::cli::words;
 use apexkv_client::input::{self, FileReader};
 use apexkv_kit::corpus::Target;
-use clap::{Args, FromArgMatches};
 use std::io::{self, Cursor, Read, Write};
-use std::sync::LazyLock;
 use std::time::Duration;
 
 pub(crate) const TARGETS: [Target; 4] =
@@ -77,15 +75,11 @@ fn etcd(bytes: &[u8]) -> bool {
 }
 
 fn typed_text(bytes: &[u8]) -> bool {
-    static ARGUMENTS: LazyLock<ImportArguments> = LazyLock::new(|| {
-        let matches = ImportArguments::augment_args(clap::Command::new("import")).get_matches_from(["import", "-"]);
-        ImportArguments::from_arg_matches(&matches).expect("the arguments are valid")
-    });
     let text = String::from_utf8_lossy(bytes);
     std::hint::black_box((input::secret_forms(bytes), input::secret_warning(bytes), input::duration_warning(&text)));
     let accepted = [
         input::address(&text).is_ok(),
-        Source::new(&text, &ARGUMENTS, Duration::ZERO).is_ok(),
+        Source::new(&text, &LoginArguments::default(), None, Duration::ZERO).is_ok(),
         words::split(&text).is_ok_and(|(words, _)| words.len() > 1),
     ];
     accepted.contains(&true)

@@ -6,7 +6,7 @@ use super::progress::{self, keys};
 use super::source::{Product, Source};
 use super::stop::Stop;
 use super::target::Target;
-use super::{etcd, file, redis};
+use super::{etcd, file, moving, redis};
 use crate::cli::cluster::ConnectionOptions;
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
@@ -105,6 +105,15 @@ fn load(
     let input = open(options, arguments, summary)?;
     let is_typed = matches!(&input, Input::File(lines) if lines.file().is_terminal());
     let mut loader = Loader::new(Target::connect(options, client)?, progress::start(!is_typed));
+    if let Input::Server(source) = &input
+        && !arguments.one_shard
+        && moving::has_keys_in_scope(options, source, arguments)
+    {
+        loader.warn(
+            "the cluster already has keys here, and an import deletes none of them, even if the source has deleted them \
+             since an earlier import; `apexkv-client move copy --replace` makes both sides equal",
+        );
+    }
     let read = match input {
         Input::File(lines) => file::import(lines, arguments.prefix.as_bytes(), &mut loader).map(|()| None),
         Input::Server(source) if source.product == Product::Redis => {
@@ -125,7 +134,9 @@ fn load(
 
 fn open(options: &ConnectionOptions, arguments: &ImportArguments, summary: &mut ImportSummary) -> Result<Input, Stop> {
     if let Some(url) = &arguments.from {
-        return Source::new(url, arguments, options.timeout).map(Input::Server).map_err(Stop::usage);
+        return Source::new(url, &arguments.login(), arguments.into_db, options.timeout)
+            .map(Input::Server)
+            .map_err(Stop::usage);
     }
     let path = arguments.file.as_deref().unwrap_or(Path::new("-"));
     let named = (!arguments.reads_standard_input()).then_some(path);

@@ -5,6 +5,7 @@
 
 use super::batch::{Batch, Part, Write};
 use super::record::{Bytes, Contents, Element, Origin, Record, quote};
+use super::sink::Sink;
 use super::stop::Stop;
 use super::target::{Outcome, Target};
 use crate::cli::exit::Exit;
@@ -78,7 +79,7 @@ impl<'a> Loader<'a> {
     }
 
     /// Warns once that TTLs of fields are not copied.
-    pub(super) fn drop_field_ttls(&mut self, reason: &str) {
+    fn drop_field_ttls(&mut self, reason: &str) {
         if !self.counts.has_dropped_field_ttls {
             self.counts.has_dropped_field_ttls = true;
             self.warn(&format!("the TTLs of hash fields are not copied, so these fields will not expire: {reason}"));
@@ -230,6 +231,30 @@ impl<'a> Loader<'a> {
             }
         }
         Ok(())
+    }
+}
+
+impl Sink for Loader<'_> {
+    fn store(&mut self, record: Record) -> Result<(), Stop> {
+        self.add(record, Origin::Server)
+    }
+
+    fn remove(&mut self, database: u8, key: &[u8]) -> Result<(), Stop> {
+        Loader::remove(self, database, key)
+    }
+
+    fn skip(&mut self, quoted: &str, reason: &str) -> Result<(), Stop> {
+        Loader::skip(self, quoted, reason);
+        Ok(())
+    }
+
+    fn skip_field_ttls(&mut self, refusal: Stop) -> Result<(), Stop> {
+        self.drop_field_ttls(&refusal.message);
+        Ok(())
+    }
+
+    fn warn(&self, text: &str) {
+        Loader::warn(self, text);
     }
 }
 

@@ -8,6 +8,8 @@
 //! | `record`, `parts` | what an import stores: a key, or a part of one; cuts a collection into these |
 //! | `file`, `format`, `json` | read a file: the order of its lines; the fields of one; its syntax |
 //! | `redis`, `etcd` | read a running server |
+//! | `sink` | takes the keys that are read from a Redis |
+//! | `moving` | the command `move` |
 //! | `loader`, `batch`, `target` | cut records into batches; turn them into commands; send these until they are acknowledged |
 //! | `collection` | reads and prints one collection, for `get` |
 //! | `resp`, `socket` | the Redis protocol; TCP and TLS |
@@ -25,11 +27,13 @@ pub(crate) mod fuzzing;
 mod import;
 mod json;
 mod loader;
+mod moving;
 mod parts;
 mod progress;
 mod record;
 mod redis;
 mod resp;
+mod sink;
 mod socket;
 mod source;
 mod stop;
@@ -39,5 +43,6 @@ pub(crate) use arguments::{ExportArguments, ImportArguments};
 pub(crate) use collection::Collection;
 pub(crate) use export::export;
 pub(crate) use import::import;
+pub(crate) use moving::{MoveCommand, run_move};
 pub(super) use resp::Reply;
 pub(super) use target::call_leader;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
-pub(super) trait Stream: Read + Write {}
-impl<T: Read + Write> Stream for T {}
+pub(super) trait Stream: Read + Write + Send {}
+impl<T: Read + Write + Send> Stream for T {}
 
 pub(super) type Socket = BufReader<Box<dyn Stream>>;
 

@@ -1,6 +1,7 @@
-//! The server of `import --from`: its URL, login and TLS files. No message quotes the URL, which may hold a password.
+//! A server of `import` or `move`: its URL, login and TLS files. No message quotes the URL, which may hold a
+//! password.
 
-use super::arguments::ImportArguments;
+use super::arguments::LoginArguments;
 use super::record::Bytes;
 use super::socket::{self, ConnectError, Socket, cause, describe};
 use super::stop::Stop;
@@ -33,6 +34,7 @@ pub(super) enum Product {
     Etcd,
 }
 
+#[derive(Clone)]
 pub(super) struct Source {
     pub(super) product: Product,
     /// `host:port`.
@@ -47,7 +49,12 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(url: &str, arguments: &ImportArguments, timeout: Duration) -> Result<Source, String> {
+    pub(super) fn new(
+        url: &str,
+        arguments: &LoginArguments,
+        into_db: Option<u8>,
+        timeout: Duration,
+    ) -> Result<Source, String> {
         let (scheme, rest) = url.trim().split_once("://").ok_or(SCHEMES)?;
         let (product, has_tls) = match &*scheme.to_ascii_lowercase() {
             "redis" | "valkey" => (Product::Redis, false),
@@ -78,7 +85,7 @@ impl Source {
             }
             (Product::Etcd, _) => return Err("an etcd URL has no path; --prefix selects keys".to_owned()),
         };
-        if product == Product::Redis && database.is_none() && arguments.into_db.is_some() {
+        if product == Product::Redis && database.is_none() && into_db.is_some() {
             return Err("--into-db needs the source's database in the URL, as in redis://HOST:PORT/0".to_owned());
         }
         let separate = passwords(arguments.from_password_file.as_deref())?;
@@ -206,7 +213,7 @@ fn system_cas() -> Option<PathBuf> {
 }
 
 /// Unlike a node, a source may have only TLS 1.2.
-fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientConfig, String> {
+fn tls_config(arguments: &LoginArguments, product: Product) -> Result<ClientConfig, String> {
     let cas = arguments
         .from_cacert
         .clone()

@@ -42,6 +42,23 @@ pub(super) fn find_leader(client: &mut Client) -> Result<String, Error> {
     }
 }
 
+/// Returns the client address of the leader, and its STATUS. Fails unless the client is logged in.
+pub(super) fn leader_status(client: &mut Client) -> Result<(String, Value), Error> {
+    let leader = find_leader(client)?;
+    let status: Value = serde_json::from_str(&client.status(&leader)?).unwrap_or_default();
+    if !status["cluster_id"].is_string() {
+        let message =
+            "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)".to_owned();
+        return Err(Error::Refused { status: Status::Denied, endpoint: leader, message });
+    }
+    Ok((leader, status))
+}
+
+pub(super) fn tls_config(options: &ConnectionOptions) -> Result<Option<ClientConfig>, Stop> {
+    let config = |dir| client_config(&CaBundle::read(dir)?, CertificateAndKey::read_user(dir)?.as_ref());
+    options.tls.as_ref().map(|dir| config(&dir.path)).transpose().map_err(Stop::usage)
+}
+
 /// Runs a Redis command that is safe to repeat.
 pub(crate) fn call_leader(options: &ConnectionOptions, client: &mut Client, args: &[&[u8]]) -> Result<Reply, CliError> {
     Ok(Target::connect(options, client)?.call(args)?)
@@ -78,19 +95,10 @@ pub(super) struct Target<'a> {
 
 impl<'a> Target<'a> {
     pub(super) fn connect(options: &'a ConnectionOptions, client: &'a mut Client) -> Result<Target<'a>, Stop> {
-        let config =
-            |dir| client_config(&CaBundle::read(dir)?, CertificateAndKey::read_user(dir)?.as_ref()).map(Arc::new);
-        let tls = options.tls.as_ref().map(|dir| config(&dir.path)).transpose().map_err(Stop::usage)?;
-        let leader = find_leader(client)?;
-        let status: Value = serde_json::from_str(&client.status(&leader)?).unwrap_or_default();
-        let Some(cluster_id) = status["cluster_id"].as_str() else {
-            let message =
-                "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)"
-                    .to_owned();
-            return Err(Error::Refused { status: Status::Denied, endpoint: leader, message }.into());
-        };
+        let tls = tls_config(options)?.map(Arc::new);
+        let (_, status) = leader_status(client)?;
         let level = status["feature_level"].as_u64().unwrap_or(1);
-        let cluster_id = u128::from_str_radix(cluster_id, 16).ok();
+        let cluster_id = status["cluster_id"].as_str().and_then(|id| u128::from_str_radix(id, 16).ok());
         let revision = status["applied_index"].as_u64().unwrap_or(0);
         Ok(Target { options, client, tls, connection: None, level, cluster_id, revision, is_sent: false })
     }
@@ -249,7 +257,7 @@ impl<'a> Target<'a> {
     }
 }
 
-fn is_transient(error: &str) -> bool {
+pub(super) fn is_transient(error: &str) -> bool {
     // The last is the reply of a node at its connection limit.
     TRANSIENT.iter().any(|code| error.starts_with(code)) || error.starts_with("ERR max number of clients")
 }

@@ -1,8 +1,9 @@
-//! Unary gRPC calls on one HTTP/2 connection, one at a time. etcd's JSON gateway would be simpler, but it is off in
-//! many installations, and refuses the usual client certificates once logins are enabled.
+//! gRPC calls and streams on one HTTP/2 connection. etcd's JSON gateway would be simpler, but it is off in many
+//! installations, and refuses the usual client certificates once logins are enabled.
 
 use crate::cli::transfer::socket::{self, Socket, invalid};
 use httlib_hpack::{Decoder, Encoder};
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -13,8 +14,10 @@ const INITIAL_WINDOW: u32 = 65_535;
 const HEADER_BYTES_MAX: usize = 64 << 10;
 /// A gRPC message begins with a flag for compression, and its length.
 const MESSAGE_PREFIX: usize = 5;
+/// So many calls are open at a time, unless the server allows fewer.
+const OPEN_CALLS_MAX: usize = 256;
 
-// The types of frames, their flags, and a setting.
+// The types of frames, their flags, and two settings.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
@@ -28,6 +31,7 @@ const ACK: u8 = 1;
 const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 const PRIORITY: u8 = 0x20;
+const MAX_CONCURRENT_STREAMS: u8 = 3;
 const INITIAL_WINDOW_SIZE: u8 = 4;
 
 #[derive(Debug)]
@@ -54,6 +58,47 @@ pub(in crate::cli::transfer) struct Channel {
     next_stream: u32,
     /// Frames that go out with the next request.
     unsent: Vec<u8>,
+    /// By the id of the stream.
+    calls: BTreeMap<u32, OpenCall>,
+    calls_max: usize,
+    /// The part of a header block that has arrived.
+    block: Vec<u8>,
+    /// The bytes that the server still takes on the connection, and those that it takes at the start of each call.
+    window: i64,
+    call_window: i64,
+}
+
+#[derive(Default)]
+struct OpenCall {
+    /// What has arrived of its messages, each of which may have `bytes_max`.
+    data: Vec<u8>,
+    bytes_max: usize,
+    /// The received bytes that no WINDOW_UPDATE has acknowledged.
+    received: u32,
+    /// The sent bytes that no WINDOW_UPDATE has acknowledged.
+    sent: i64,
+    status: Option<u32>,
+    status_text: String,
+    has_ended: bool,
+}
+
+impl OpenCall {
+    fn announced_bytes(&self) -> usize {
+        self.data.get(1..MESSAGE_PREFIX).map_or(0, decode_number) as usize
+    }
+
+    fn take_message(&mut self) -> Option<Vec<u8>> {
+        let end = MESSAGE_PREFIX + self.announced_bytes();
+        if self.data.len() < end || self.data[0] != 0 {
+            return None;
+        }
+        let rest = self.data.split_off(end);
+        Some(std::mem::replace(&mut self.data, rest).split_off(MESSAGE_PREFIX))
+    }
+}
+
+fn foreign() -> CallError {
+    CallError::Io(invalid("the response is not gRPC"))
 }
 
 #[expect(clippy::big_endian_bytes, reason = "HTTP/2 and gRPC are big-endian")]
@@ -119,6 +164,11 @@ impl Channel {
             decoder: Decoder::default(),
             next_stream: 1,
             unsent: PREFACE.to_vec(),
+            calls: BTreeMap::new(),
+            calls_max: OPEN_CALLS_MAX,
+            block: Vec::new(),
+            window: INITIAL_WINDOW.into(),
+            call_window: INITIAL_WINDOW.into(),
         };
         // The caller limits the size of a reply, so flow control has nothing to do.
         channel.queue(SETTINGS, 0, 0, &[&[0, INITIAL_WINDOW_SIZE][..], &encode_u32(WINDOW_MAX)].concat());
@@ -136,8 +186,7 @@ impl Channel {
         socket::send(&mut self.socket, &frames)
     }
 
-    /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's
-    /// window.
+    /// Makes a call, whose reply may have `bytes_max`.
     pub(in crate::cli::transfer) fn call(
         &mut self,
         path: &str,
@@ -145,6 +194,18 @@ impl Channel {
         request: &[u8],
         bytes_max: usize,
     ) -> Result<Vec<u8>, CallError> {
+        let stream = self.open(path, token, bytes_max)?;
+        self.send(stream, request, true)?;
+        self.finish(stream)
+    }
+
+    /// How many calls may be open at a time.
+    pub(super) fn calls_max(&self) -> usize {
+        self.calls_max
+    }
+
+    /// Begins a call, and returns the id of its stream. Each reply may have `bytes_max`.
+    pub(super) fn open(&mut self, path: &str, token: Option<&str>, bytes_max: usize) -> Result<u32, CallError> {
         let stream = self.next_stream;
         self.next_stream += 2;
         let headers = [(":method", "POST"), (":scheme", self.scheme), (":path", path), (":authority", &self.authority)];
@@ -155,80 +216,153 @@ impl Channel {
             Encoder::default().encode(field, &mut block).map_err(|error| invalid(error.to_string()))?;
         }
         self.queue(HEADERS, END_HEADERS, stream, &block);
-        let message = [&[0][..], &encode_u32(request.len() as u32), request].concat();
-        for (number, part) in message.chunks(FRAME_BYTES).enumerate() {
-            let is_last = (number + 1) * FRAME_BYTES >= message.len();
-            self.queue(DATA, if is_last { END_STREAM } else { 0 }, stream, part);
-        }
-        self.flush()?;
-        self.receive(stream, bytes_max)
+        self.calls.insert(stream, OpenCall { bytes_max, ..OpenCall::default() });
+        Ok(stream)
     }
 
-    fn receive(&mut self, stream: u32, bytes_max: usize) -> Result<Vec<u8>, CallError> {
-        let foreign = || CallError::Io(invalid("the response is not gRPC"));
-        let mut message = Vec::new();
-        // The part of a header block that has arrived, and the fields of all complete blocks.
-        let mut block = Vec::new();
+    fn open_call(&mut self, stream: u32) -> &mut OpenCall {
+        self.calls.get_mut(&stream).expect("the call is open")
+    }
+
+    /// Queues a request, and waits for the server wherever its windows are full.
+    pub(in crate::cli::transfer) fn send(
+        &mut self,
+        stream: u32,
+        request: &[u8],
+        is_last: bool,
+    ) -> Result<(), CallError> {
+        let message = [&[0][..], &encode_u32(request.len() as u32), request].concat();
+        let mut rest = &message[..];
+        while !rest.is_empty() && !self.calls[&stream].has_ended {
+            let room = self.window.min(self.call_window - self.calls[&stream].sent);
+            if room <= 0 {
+                self.read_frame()?;
+                continue;
+            }
+            let (part, later) = rest.split_at(rest.len().min(FRAME_BYTES).min(room as usize));
+            self.queue(DATA, if is_last && later.is_empty() { END_STREAM } else { 0 }, stream, part);
+            self.window -= part.len() as i64;
+            self.open_call(stream).sent += part.len() as i64;
+            rest = later;
+        }
+        Ok(())
+    }
+
+    /// Waits for the end of a call, and returns its reply.
+    pub(super) fn finish(&mut self, stream: u32) -> Result<Vec<u8>, CallError> {
+        while !self.calls[&stream].has_ended || !self.block.is_empty() {
+            self.read_frame()?;
+        }
+        let mut call = self.calls.remove(&stream).expect("the call is open");
+        if call.received > 0 {
+            self.queue(WINDOW_UPDATE, 0, 0, &encode_u32(call.received));
+        }
+        match call.status.ok_or_else(foreign)? {
+            0 => call.take_message().ok_or_else(foreign),
+            code => Err(CallError::Status(code, call.status_text)),
+        }
+    }
+
+    /// Waits for the next reply of a stream. The end of the stream is an error.
+    pub(in crate::cli::transfer) fn next_reply(&mut self, stream: u32) -> Result<Vec<u8>, CallError> {
+        loop {
+            let call = self.calls.get_mut(&stream).ok_or_else(foreign)?;
+            if let Some(message) = call.take_message() {
+                if call.received > INITIAL_WINDOW {
+                    let received = encode_u32(std::mem::take(&mut call.received));
+                    self.queue(WINDOW_UPDATE, 0, 0, &received);
+                    self.queue(WINDOW_UPDATE, 0, stream, &received);
+                }
+                return Ok(message);
+            }
+            if call.has_ended {
+                return self.finish(stream);
+            }
+            self.read_frame()?;
+        }
+    }
+
+    /// Sends what is queued, and handles the next frame.
+    fn read_frame(&mut self) -> Result<(), CallError> {
+        self.flush()?;
+        let mut head = [0; 9];
+        self.socket.read_exact(&mut head)?;
+        let length = decode_number(&head[..3]);
+        let kind = head[3];
+        let flags = head[4];
+        let stream = decode_number(&head[5..]);
+        if length as usize > FRAME_BYTES || self.block.len() > HEADER_BYTES_MAX {
+            return Err(foreign());
+        }
+        let mut payload = vec![0; length as usize];
+        self.socket.read_exact(&mut payload)?;
+        let mut content = &payload[..];
+        let mut call = self.calls.get_mut(&stream);
+        if matches!(kind, DATA | HEADERS) {
+            if let Some(call) = &mut call {
+                call.has_ended |= flags & END_STREAM != 0;
+            }
+            if flags & PADDED != 0 {
+                let padding = content.split_off_first().ok_or_else(foreign)?;
+                let content_bytes = content.len().checked_sub(usize::from(*padding)).ok_or_else(foreign)?;
+                content = &content[..content_bytes];
+            }
+        }
+        match (kind, call) {
+            (DATA, Some(call)) => {
+                call.received += length;
+                call.data.extend_from_slice(content);
+                if call.announced_bytes() > call.bytes_max || call.received as usize > 2 * call.bytes_max {
+                    return Err(CallError::TooLarge);
+                }
+            }
+            (HEADERS | CONTINUATION, _) => {
+                let priority_bytes = if kind == HEADERS && flags & PRIORITY != 0 { 5 } else { 0 };
+                self.block.extend_from_slice(content.get(priority_bytes..).ok_or_else(foreign)?);
+                if flags & END_HEADERS != 0 {
+                    self.read_headers(stream)?;
+                }
+            }
+            (SETTINGS, _) if flags & ACK == 0 => {
+                self.read_settings(content);
+                self.queue(SETTINGS, ACK, 0, &[]);
+            }
+            (PING, _) if flags & ACK == 0 => self.queue(PING, ACK, 0, content),
+            (WINDOW_UPDATE, Some(call)) => call.sent = call.sent.saturating_sub(decode_number(content).into()),
+            (WINDOW_UPDATE, None) if stream == 0 => {
+                self.window = self.window.saturating_add(decode_number(content).into())
+            }
+            (RST_STREAM, Some(call)) if !call.has_ended => return Err(invalid("the server has reset the call").into()),
+            (GOAWAY, _) => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn read_headers(&mut self, stream: u32) -> Result<(), CallError> {
         let mut headers = Vec::new();
-        let mut received = 0;
-        let mut has_ended = false;
-        while !has_ended || !block.is_empty() {
-            let mut head = [0; 9];
-            self.socket.read_exact(&mut head)?;
-            let length = decode_number(&head[..3]) as usize;
-            let kind = head[3];
-            let flags = head[4];
-            let is_ours = decode_number(&head[5..]) == stream;
-            if length > FRAME_BYTES || block.len() > HEADER_BYTES_MAX || headers.len() > HEADER_BYTES_MAX {
-                return Err(foreign());
-            }
-            let mut payload = vec![0; length];
-            self.socket.read_exact(&mut payload)?;
-            let mut content = &payload[..];
-            if matches!(kind, DATA | HEADERS) {
-                has_ended |= is_ours && flags & END_STREAM != 0;
-                if flags & PADDED != 0 {
-                    let padding = content.split_off_first().ok_or_else(foreign)?;
-                    let content_bytes = content.len().checked_sub(usize::from(*padding)).ok_or_else(foreign)?;
-                    content = &content[..content_bytes];
-                }
-            }
-            match kind {
-                DATA if is_ours => {
-                    received += length as u32;
-                    message.extend_from_slice(content);
-                    let announced = message.get(1..MESSAGE_PREFIX).map_or(0, decode_number);
-                    if announced as usize > bytes_max || received as usize > 2 * bytes_max {
-                        return Err(CallError::TooLarge);
-                    }
-                }
-                HEADERS | CONTINUATION => {
-                    let priority_bytes = if kind == HEADERS && flags & PRIORITY != 0 { 5 } else { 0 };
-                    block.extend_from_slice(content.get(priority_bytes..).ok_or_else(foreign)?);
-                    if flags & END_HEADERS != 0 {
-                        check_fields(&block).ok_or_else(foreign)?;
-                        self.decoder.decode(&mut block, &mut headers).map_err(|_| foreign())?;
-                    }
-                }
-                SETTINGS | PING if flags & ACK == 0 => {
-                    self.queue(kind, ACK, 0, if kind == PING { content } else { &[] });
-                    self.flush()?;
-                }
-                RST_STREAM if is_ours => return Err(invalid("the server has reset the call").into()),
-                GOAWAY => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+        check_fields(&self.block).ok_or_else(foreign)?;
+        self.decoder.decode(&mut self.block, &mut headers).map_err(|_| foreign())?;
+        let Some(call) = self.calls.get_mut(&stream) else { return Ok(()) };
+        for (name, value, _) in headers {
+            let value = String::from_utf8_lossy(&value);
+            match &name[..] {
+                b"grpc-status" => call.status = value.parse().ok(),
+                b"grpc-message" => call.status_text = value.into_owned(),
                 _ => {}
             }
         }
-        if received > 0 {
-            self.queue(WINDOW_UPDATE, 0, 0, &encode_u32(received));
-        }
-        let header = |name: &str| {
-            headers.iter().find(|field| field.0 == name.as_bytes()).map(|field| String::from_utf8_lossy(&field.1))
-        };
-        match header("grpc-status").and_then(|code| code.parse().ok()).ok_or_else(foreign)? {
-            0 if message.len() >= MESSAGE_PREFIX && message[0] == 0 => Ok(message.split_off(MESSAGE_PREFIX)),
-            0 => Err(foreign()),
-            code => Err(CallError::Status(code, header("grpc-message").unwrap_or_default().into_owned())),
+        Ok(())
+    }
+
+    fn read_settings(&mut self, settings: &[u8]) {
+        for setting in settings.chunks_exact(6) {
+            let value = decode_number(&setting[2..]);
+            match setting[..2] {
+                [0, INITIAL_WINDOW_SIZE] => self.call_window = value.into(),
+                [0, MAX_CONCURRENT_STREAMS] => self.calls_max = (value as usize).clamp(1, OPEN_CALLS_MAX),
+                _ => {}
+            }
         }
     }
 }

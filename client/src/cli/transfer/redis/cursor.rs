@@ -11,12 +11,12 @@ const REPEATS_MAX: u32 = 8;
 
 /// Returns how many elements to ask for, after `count` of them had `bytes`. A scan returns them in the order of their
 /// hashes, so each page is a random sample, and one that is twice as long holds few surprises.
-pub(super) fn next_count(count: usize, bytes: usize, piece_bytes: usize) -> usize {
+pub(in crate::cli::transfer) fn next_count(count: usize, bytes: usize, piece_bytes: usize) -> usize {
     (count * piece_bytes / bytes.max(1)).clamp(1, COUNT_MAX.min(2 * count))
 }
 
 /// Converts the reply of a scan into the next cursor and the strings.
-pub(super) fn scan_page(reply: Reply) -> Option<(Bytes, Vec<Bytes>)> {
+pub(in crate::cli::transfer) fn scan_page(reply: Reply) -> Option<(Bytes, Vec<Bytes>)> {
     let [cursor, strings] = reply.array()?.try_into().ok()?;
     let cursor = match cursor {
         Reply::Int(number) => number.to_string().into_bytes(),
@@ -27,8 +27,8 @@ pub(super) fn scan_page(reply: Reply) -> Option<(Bytes, Vec<Bytes>)> {
 
 /// Notices a scan that runs in a circle, with Brent's algorithm. It compares names, because a server that has forgotten
 /// a cursor may start again with new ones.
-pub(super) struct Cursor {
-    pub(super) text: Bytes,
+pub(in crate::cli::transfer) struct Cursor {
+    pub(in crate::cli::transfer) text: Bytes,
     pages: u64,
     /// A name on an earlier page, or the cursor of an empty one.
     landmark: Bytes,
@@ -36,12 +36,16 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    pub(super) fn new() -> Cursor {
+    pub(in crate::cli::transfer) fn new() -> Cursor {
         Cursor { text: b"0".to_vec(), pages: 0, landmark: Vec::new(), repeats: 0 }
     }
 
     /// Moves past a page with these keys, fields or members. Returns whether another follows.
-    pub(super) fn advance<'a>(&mut self, next: Bytes, names: impl Iterator<Item = &'a Bytes>) -> Result<bool, Stop> {
+    pub(in crate::cli::transfer) fn advance<'a>(
+        &mut self,
+        next: Bytes,
+        names: impl Iterator<Item = &'a Bytes>,
+    ) -> Result<bool, Stop> {
         if next == b"0" {
             return Ok(false);
         }

@@ -8,7 +8,7 @@ const PIECE_BYTES_MIN: u64 = 64 << 10;
 pub(in crate::cli::transfer) struct Info(pub(in crate::cli::transfer) Result<String, String>);
 
 impl Info {
-    fn lines(&self) -> std::str::Lines<'_> {
+    pub(in crate::cli::transfer) fn lines(&self) -> std::str::Lines<'_> {
         self.0.as_deref().unwrap_or_default().lines()
     }
 

@@ -1,19 +1,20 @@
 //! Copies the keys of a running Redis or Valkey, from version 5 on, with SCAN and the usual reading commands. Small
 //! keys are read many at a time, each with one command; `pieces` reads the others.
 
-mod cursor;
+pub(super) mod cursor;
 mod databases;
 mod field_ttls;
 pub(super) mod info;
-mod pieces;
-mod server;
+pub(super) mod pieces;
+pub(super) mod server;
 mod sizes;
 
 use super::arguments::ImportArguments;
 use super::loader::Loader;
 use super::parts::Parts;
-use super::record::{Bytes, Contents, DATABASES, Element, Kind, Origin, Record, quote, too_large};
+use super::record::{Bytes, Contents, DATABASES, Element, Kind, Record, quote, too_large};
 use super::resp::encode;
+use super::sink::Sink;
 use super::source::Source;
 use super::stop::Stop;
 use crate::cli::exit::Exit;
@@ -22,15 +23,16 @@ use cursor::{Cursor, next_count, scan_page};
 use databases::SourceDatabase;
 use field_ttls::HashPiece;
 use pieces::{Pieces, elements, long_string};
-use server::{ReadError, Server, ttl};
+use server::{ReadError, Server, refused, ttl};
 use sizes::{SizedKey, UNMEASURED_COUNT};
+use std::borrow::Cow;
 use std::os::unix::ffi::OsStrExt;
 
 /// How often a key is read again because its type has changed.
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Loader<'_>) -> Result<(), Stop> {
-    let (mut server, before) = Server::connect(source)?;
+    let (mut server, before) = Server::connect(Cow::Borrowed(source))?;
     server.check_mode(&before, arguments.one_shard)?;
     if before.field("master_link_status") == Some("down") {
         loader.warn("the source is a replica without a link to its master, so its keys may be old or incomplete");
@@ -58,7 +60,7 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
     let pattern = prefix_pattern(arguments.prefix.as_bytes());
     for (SourceDatabase { number, .. }, target) in databases.into_iter().zip(targets) {
         server.select(number)?;
-        Copier { server: &mut server, loader: &mut *loader, number, target }.copy_database(&pattern)?;
+        Copier { server: &mut server, sink: &mut *loader, number, target }.copy_database(&pattern)?;
     }
     let may_have_libraries = before.number("number_of_libraries") > Some(0) || before.field("apexkv_version").is_some();
     // Libraries belong to no database.
@@ -99,7 +101,7 @@ fn copy_libraries(server: &mut Server<'_>, loader: &mut Loader<'_>) -> Result<()
 }
 
 /// Returns the pattern of SCAN for the keys with a prefix.
-fn prefix_pattern(prefix: &[u8]) -> Bytes {
+pub(super) fn prefix_pattern(prefix: &[u8]) -> Bytes {
     let mut pattern = Vec::new();
     for byte in prefix {
         if b"*?[]\\".contains(byte) {
@@ -112,15 +114,15 @@ fn prefix_pattern(prefix: &[u8]) -> Bytes {
 }
 
 /// Copies one database.
-struct Copier<'a, 's, 't> {
-    server: &'a mut Server<'s>,
-    loader: &'a mut Loader<'t>,
-    /// The database in the source, and in the cluster.
-    number: u32,
-    target: u8,
+pub(super) struct Copier<'a, 's> {
+    pub(super) server: &'a mut Server<'s>,
+    pub(super) sink: &'a mut dyn Sink,
+    /// The database in the source, and in the records.
+    pub(super) number: u32,
+    pub(super) target: u8,
 }
 
-impl Copier<'_, '_, '_> {
+impl Copier<'_, '_> {
     fn copy_database(&mut self, pattern: &[u8]) -> Result<(), Stop> {
         let mut cursor = Cursor::new();
         let mut count = UNMEASURED_COUNT;
@@ -138,7 +140,7 @@ impl Copier<'_, '_, '_> {
         }
     }
 
-    fn copy_keys(&mut self, names: Vec<Bytes>) -> Result<(), Stop> {
+    pub(super) fn copy_keys(&mut self, names: Vec<Bytes>) -> Result<(), Stop> {
         let piece_bytes = self.server.piece_bytes;
         let is_small =
             |key: &SizedKey| key.kind != Some(Kind::Stream) && key.bytes.is_some_and(|bytes| bytes <= piece_bytes);
@@ -185,7 +187,7 @@ impl Copier<'_, '_, '_> {
                     continue;
                 }
                 let record = Record { database: self.target, key, ttl_ms, is_first: true, is_last: true, contents };
-                self.loader.add(record, Origin::Server)?;
+                self.sink.store(record)?;
             } else {
                 others.push(SizedKey { name: key, ..SizedKey::default() });
             }
@@ -199,7 +201,7 @@ impl Copier<'_, '_, '_> {
 
     fn append_field_ttls(&mut self, pieces: Vec<HashPiece<'_>>) -> Result<(), Stop> {
         if let Some(error) = field_ttls::append(self.server, pieces)? {
-            self.loader.drop_field_ttls(&format!("the source refused HPTTL: {error}"));
+            self.sink.skip_field_ttls(refused(b"HPTTL", &error))?;
         }
         Ok(())
     }
@@ -209,14 +211,14 @@ impl Copier<'_, '_, '_> {
         let mut parts = Parts::new(self.target, key, Kind::Hash, true);
         if !matches!(elements.last(), Some(Element::FieldTtl(..))) {
             let contents = Contents::Collection(Kind::Hash, elements);
-            return self.loader.add(Record { ttl_ms, is_last: true, contents, ..parts.take() }, Origin::Server);
+            return self.sink.store(Record { ttl_ms, is_last: true, contents, ..parts.take() });
         }
         for element in elements {
             if let Some(record) = parts.push(element) {
-                self.loader.add(record, Origin::Server)?;
+                self.sink.store(record)?;
             }
         }
-        self.loader.add(Record { ttl_ms, is_last: true, ..parts.take() }, Origin::Server)
+        self.sink.store(Record { ttl_ms, is_last: true, ..parts.take() })
     }
 
     /// Copies a key that may be large, or may not be readable.
@@ -227,21 +229,20 @@ impl Copier<'_, '_, '_> {
             let mut is_partial = false;
             let result = self.try_copy_key(&key, &mut is_partial);
             if is_partial && !matches!(result, Err(ReadError::Stop(_))) {
-                self.loader.remove(self.target, &key.name)?;
+                self.sink.remove(self.target, &key.name)?;
             }
             match result {
                 Ok(()) => return Ok(()),
                 Err(ReadError::Changed(error)) => reason = error,
                 Err(ReadError::Stop(stop)) => return Err(stop),
-                Err(ReadError::Unreadable(error)) => {
-                    reason = Some(error);
-                    break;
-                }
+                Err(ReadError::Unreadable(error)) => return self.sink.skip(&name, &error),
             }
             key = SizedKey { name: key.name, ..SizedKey::default() };
         }
-        self.loader.skip(&name, reason.as_deref().unwrap_or("it is replaced faster than it can be read"));
-        Ok(())
+        if self.sink.postpone(&key.name) {
+            return Ok(());
+        }
+        self.sink.skip(&name, reason.as_deref().unwrap_or("it is replaced faster than it can be read"))
     }
 
     /// `is_partial` tells whether some parts of the key are stored, but not the last.
@@ -265,7 +266,7 @@ impl Copier<'_, '_, '_> {
                 self.append_field_ttls(vec![(key, &mut elements)])?;
             }
             if let Some(error) = self.server.script_refusal.take() {
-                self.loader.warn(&format!(
+                self.sink.warn(&format!(
                     "long lists and streams are read slowly, {UNMEASURED_COUNT} elements at a time, because the source \
                      refused the script that measures them (EVAL_RO or EVAL): {error}"
                 ));
@@ -273,7 +274,7 @@ impl Copier<'_, '_, '_> {
             for element in elements {
                 is_empty = false;
                 if let Some(record) = parts.push(element) {
-                    self.loader.add(record, Origin::Server)?;
+                    self.sink.store(record)?;
                     *is_partial = true;
                 }
             }
@@ -282,7 +283,7 @@ impl Copier<'_, '_, '_> {
         if is_empty {
             return Err(ReadError::Changed(None));
         }
-        self.loader.add(Record { ttl_ms, is_last: true, ..parts.take() }, Origin::Server)?;
+        self.sink.store(Record { ttl_ms, is_last: true, ..parts.take() })?;
         *is_partial = false;
         Ok(())
     }
@@ -305,6 +306,6 @@ impl Copier<'_, '_, '_> {
             is_last: true,
             contents: Contents::String(value),
         };
-        Ok(self.loader.add(record, Origin::Server)?)
+        Ok(self.sink.store(record)?)
     }
 }

@@ -200,6 +200,23 @@ impl<'a> Pieces<'a> {
     }
 }
 
+/// Reads all of a stream but its entries: the counters, then the groups with their consumers and pending entries.
+pub(in crate::cli::transfer) fn stream_state(
+    server: &mut Server<'_>,
+    key: &[u8],
+    mut take: impl FnMut(Vec<Element>) -> Result<(), Stop>,
+) -> Result<(), ReadError> {
+    let sized = SizedKey { name: key.to_vec(), bytes: Some(0), ..SizedKey::default() };
+    let mut pieces = Pieces::new(server, &sized, Kind::Stream)?;
+    if let Some(Position::Entries(_, _, counters)) = pieces.position.replace(Position::Groups) {
+        take(vec![counters])?;
+    }
+    while let Some(elements) = pieces.next(server)? {
+        take(elements)?;
+    }
+    Ok(())
+}
+
 fn entries(reply: Reply) -> Option<Vec<Element>> {
     let entry = |entry: Reply| {
         let [entry_id, fields] = entry.array()?.try_into().ok()?;

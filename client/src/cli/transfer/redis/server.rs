@@ -5,6 +5,8 @@ use crate::cli::transfer::progress::keys;
 use crate::cli::transfer::resp::{Reply, RespConnection, encode};
 use crate::cli::transfer::source::Source;
 use crate::cli::transfer::stop::Stop;
+use crate::cli::transfer::target::is_transient;
+use std::borrow::Cow;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -15,7 +17,7 @@ const LOADING_PAUSE: Duration = Duration::from_millis(100);
 const EVICTION_CHECK_INTERVAL: u32 = 64;
 
 /// Why a key was not read.
-pub(super) enum ReadError {
+pub(in crate::cli::transfer) enum ReadError {
     /// It has vanished, or has changed its type. With the error that says so, if there is one.
     Changed(Option<String>),
     /// It cannot be copied, for this reason.
@@ -37,14 +39,14 @@ pub(super) fn ttl(reply: &Reply) -> Option<Option<u64>> {
     }
 }
 
-pub(super) struct Server<'a> {
-    source: &'a Source,
+pub(in crate::cli::transfer) struct Server<'a> {
+    pub(in crate::cli::transfer) source: Cow<'a, Source>,
     connection: RespConnection,
     selected: u32,
     /// The last reply, if it was an error. It often tells why the connection ends.
     last_error: Option<String>,
     /// How many bytes to ask for at a time.
-    pub(super) piece_bytes: usize,
+    pub(in crate::cli::transfer) piece_bytes: usize,
     pub(super) serves_field_ttls: bool,
     /// The keys that the source had evicted before the import, if further evictions are to stop it.
     pub(super) evicted_before: Option<u64>,
@@ -57,7 +59,7 @@ pub(super) struct Server<'a> {
 
 impl<'a> Server<'a> {
     /// Logs in, and waits until the source has loaded its keys.
-    pub(super) fn connect(source: &'a Source) -> Result<(Server<'a>, Info), Stop> {
+    pub(in crate::cli::transfer) fn connect(source: Cow<'a, Source>) -> Result<(Server<'a>, Info), Stop> {
         let mut connection = RespConnection::new(source.connect().map_err(|error| source.unreachable(&error))?);
         // A PING goes first, so that no password is sent to a server of another kind.
         let greeting = connection.call(&[b"PING"]).map_err(|error| source.unreachable(&error))?;
@@ -73,7 +75,7 @@ impl<'a> Server<'a> {
             script_commands: &["EVAL_RO", "EVAL"],
             script_refusal: None,
         };
-        if source.passwords.is_empty()
+        if server.source.passwords.is_empty()
             && let Some(error) = greeting.error().filter(|error| error.starts_with("NOAUTH"))
         {
             return Err(Stop::denied(format!(
@@ -88,7 +90,7 @@ impl<'a> Server<'a> {
     }
 
     fn log_in(&mut self) -> Result<(), Stop> {
-        let source = self.source;
+        let source = self.source.clone();
         let mut result = Ok(());
         for password in &source.passwords {
             let mut login: Vec<&[u8]> = vec![b"AUTH"];
@@ -129,7 +131,7 @@ impl<'a> Server<'a> {
     }
 
     /// Sends commands. All earlier ones must be answered.
-    pub(super) fn send(&mut self, commands: &[u8]) -> Result<(), Stop> {
+    pub(in crate::cli::transfer) fn send(&mut self, commands: &[u8]) -> Result<(), Stop> {
         if self.evicted_before.is_some() {
             self.unchecked_round_trips += 1;
         }
@@ -139,13 +141,13 @@ impl<'a> Server<'a> {
         self.connection.send(commands).map_err(|error| self.lost(&error))
     }
 
-    pub(super) fn receive(&mut self) -> Result<Reply, Stop> {
+    pub(in crate::cli::transfer) fn receive(&mut self) -> Result<Reply, Stop> {
         let reply = self.connection.receive().map_err(|error| self.lost(&error))?;
         self.last_error = reply.error().map(str::to_owned);
         Ok(reply)
     }
 
-    pub(super) fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
+    pub(in crate::cli::transfer) fn call(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
         let mut command = Vec::new();
         encode(&mut command, args);
         self.send(&command)?;
@@ -169,14 +171,14 @@ impl<'a> Server<'a> {
     }
 
     /// Runs a command without which nothing can be copied.
-    pub(super) fn require(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
+    pub(in crate::cli::transfer) fn require(&mut self, args: &[&[u8]]) -> Result<Reply, Stop> {
         match self.call(args)? {
             Reply::Error(error) => Err(refused(args[0], &error)),
             reply => Ok(reply),
         }
     }
 
-    pub(super) fn malformed(&self, command: &[u8]) -> Stop {
+    pub(in crate::cli::transfer) fn malformed(&self, command: &[u8]) -> Stop {
         let command = String::from_utf8_lossy(command);
         Stop::failed(format!("the source {} does not reply to {command} as Redis does", self.source.address))
     }
@@ -223,7 +225,7 @@ impl<'a> Server<'a> {
     }
 
     /// Refuses a server that does not have all keys.
-    pub(super) fn check_mode(&mut self, info: &Info, accepts_shard: bool) -> Result<(), Stop> {
+    pub(in crate::cli::transfer) fn check_mode(&mut self, info: &Info, accepts_shard: bool) -> Result<(), Stop> {
         // Every user may send HELLO, but Redis 5 does not have it.
         let mode = self.call(&[b"HELLO", b"2"])?.take("mode");
         // Copying a cluster onto itself would destroy its large collections.
@@ -245,7 +247,7 @@ impl<'a> Server<'a> {
         Err(Stop::usage(reason))
     }
 
-    pub(super) fn select(&mut self, number: u32) -> Result<(), Stop> {
+    pub(in crate::cli::transfer) fn select(&mut self, number: u32) -> Result<(), Stop> {
         match self.try_select(number)? {
             Some(error) => Err(refused(b"SELECT", &error)),
             None => Ok(()),
@@ -279,6 +281,11 @@ fn without_password<'e>(error: &'e str, password: &[u8]) -> &'e str {
     }
 }
 
-pub(super) fn refused(command: &[u8], error: &str) -> Stop {
-    Stop::from_reply(&format!("the source refused {}", String::from_utf8_lossy(command)), error)
+pub(in crate::cli::transfer) fn refused(command: &[u8], error: &str) -> Stop {
+    let context = format!("the source refused {}", String::from_utf8_lossy(command));
+    if is_transient(error) {
+        Stop::unavailable(format!("{context}: {error}"))
+    } else {
+        Stop::from_reply(&context, error)
+    }
 }

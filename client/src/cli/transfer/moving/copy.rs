@@ -1,0 +1,333 @@
+//! The phases of `move copy`. The source is in charge until the marker is deleted while the fence holds.
+
+use super::arguments::CopyArguments;
+use super::consent::Situation;
+use super::fence::{self, Fence};
+use super::mover::{Mover, Round, RoundKind, Setback};
+use super::progress::Progress;
+use super::side::Route;
+use super::{marker, pause};
+use crate::cli::json;
+use crate::cli::output::{Output, warn_of_star};
+use crate::cli::transfer::stop::Stop;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Rounds begin at most this often, so that a busy key is not copied all the time.
+const ROUND_INTERVAL: Duration = Duration::from_millis(50);
+/// The move fails after so many passes in a row that no round has followed.
+const PASSES_MAX: u32 = 10;
+const PASS_PAUSE: Duration = Duration::from_millis(500);
+/// A cut-over that keeps being put off says why this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+/// After each overrun, the wait for the next attempt doubles, up to this multiple of `--max-pause`.
+const BACKOFF_MAX: u32 = 32;
+/// Longer times would overflow a deadline.
+const PAUSE_MAX: Duration = Duration::from_secs(86_400);
+
+pub(super) struct Move<'a> {
+    pub(super) arguments: &'a CopyArguments,
+    pub(super) route: &'a Route,
+    pub(super) mover: Box<dyn Mover>,
+    /// The fence of the source.
+    pub(super) fence: Box<dyn Fence>,
+    pub(super) may_be_fenced: bool,
+    pub(super) progress: Progress,
+    pub(super) output: &'a mut Output,
+}
+
+/// The result of an attempt to cut over.
+enum CutOver {
+    /// With the time that the last steps took.
+    Done(Duration),
+    /// The source was not fenced, for this reason.
+    PutOff(String),
+    /// The source was fenced in vain, for this reason.
+    Overrun(String),
+}
+
+fn exists(file: &Path) -> Result<bool, Stop> {
+    file.try_exists().map_err(|error| Stop::failed(format!("--cut-over-on {}: {error}", file.display())))
+}
+
+fn too_slow(round: Round, time: Duration) -> String {
+    let largest = round.largest.map(|key| format!(", and copied most for the {key}")).unwrap_or_default();
+    round.unfinished.unwrap_or_else(|| {
+        format!("a round took {:.2} s{largest}; raise --max-pause to over twice that time", time.as_secs_f64())
+    })
+}
+
+impl Move<'_> {
+    pub(super) fn run(mut self, mut target_fence: Box<dyn Fence>) -> Result<(), Stop> {
+        let Route { source, target, .. } = self.route;
+        self.prepare().map_err(|stop| Stop { message: format!("{}. Nothing was changed", stop.message), ..stop })?;
+        if target_fence.is_raised()? {
+            target_fence.lift()?;
+            self.note(&format!(
+                "Lifted the fence of {target}. Keep the applications away from it until the move is done."
+            ));
+        }
+        self.mover.write_marker()?;
+        if self.mover.marker_at_source()? == self.mover.marker().value {
+            self.mover.delete_marker()?;
+            return Err(Stop::failed(
+                "the URL leads to the cluster itself; --endpoints names the cluster, and the URL the other server",
+            ));
+        }
+        let pause = self.copy().map_err(|stop| self.give_up(stop))?;
+        self.progress.bar.finish_and_clear();
+        let text = match pause {
+            None => {
+                format!("{target} has a copy of {source}. If nothing has written meanwhile, switch the applications")
+            }
+            Some(_) if self.arguments.no_fence => {
+                format!(
+                    "{target} is in charge. Switch the applications to it; {source} is not fenced, so keep them away from there"
+                )
+            }
+            Some(pause) => format!(
+                "{target} is in charge, after a cut-over of {:.2} s. Switch the applications to it; {source} refuses writes",
+                pause.as_secs_f64()
+            ),
+        };
+        self.announce("done", &text, pause);
+        Ok(())
+    }
+
+    /// Makes all checks, and says what the move will do.
+    fn prepare(&mut self) -> Result<(), Stop> {
+        let file = self.arguments.cut_over_on.as_deref();
+        let survey = self.mover.survey(file.is_some())?;
+        if !survey.source_has_keys {
+            warn_of_star(&self.route.scope.prefix);
+        }
+        self.may_be_fenced = self.fence.is_raised()?;
+        let situation = Situation {
+            may_replace: self.arguments.replace,
+            cut_over_file_exists: file.map_or(Ok(false), exists)?,
+            source_has_keys: survey.source_has_keys,
+            source_has_marker: self.mover.marker_at_source()?.is_some(),
+            source_is_fenced: self.may_be_fenced,
+            source_may_reuse_identity: self.route.source.is_etcd(),
+            target_has_keys: survey.target_has_keys,
+            target_has_marker: self.mover.marker().value.is_some(),
+            is_resumed: self.mover.marker().has_same_origin(),
+        };
+        if situation.is_resumed && situation.source_is_fenced {
+            let source = &self.route.source;
+            let unfence = source.unfence_command();
+            self.progress.warn(&format!(
+                "an earlier run has left {source} fenced: writes fail until the move starts again, or until `{unfence}`"
+            ));
+        }
+        if let Some(refusal) = situation.refusal() {
+            return Err(Stop::failed(refusal.explain(self.route)));
+        }
+        if file.is_some() && !self.arguments.no_fence {
+            self.prepare_fence()?;
+        }
+        if let Some(side_effects) = survey.side_effects {
+            self.note(&side_effects);
+        }
+        self.progress.check_interrupt()
+    }
+
+    fn prepare_fence(&mut self) -> Result<(), Stop> {
+        match (self.route.source.is_etcd(), self.arguments.fence_by_alarm) {
+            (true, false) => {
+                return Err(Stop::failed(
+                    "etcd has no harmless fence. Add --no-fence, and stop all writers before you create the file; or add \
+                     --fence-by-alarm, whose side effects `move check` lists",
+                ));
+            }
+            (false, true) => return Err(Stop::usage("only an etcd has alarms: leave out --fence-by-alarm")),
+            _ => {}
+        }
+        if let Some(obstacle) = self.fence.probe()? {
+            return Err(Stop::failed(fence::impossible(&obstacle)));
+        }
+        let announcement = fence::announcement(&mut *self.fence, self.route)?;
+        self.note(&announcement);
+        Ok(())
+    }
+
+    /// Makes passes until one leads to the end. Returns the time of the cut-over, if there is one.
+    fn copy(&mut self) -> Result<Option<Duration>, Stop> {
+        let mut passes = 0;
+        loop {
+            self.lift_fence()?;
+            self.announce("copying", &format!("from {} to {}", self.route.source, self.route.target), None);
+            passes += 1;
+            let result = match &self.arguments.cut_over_on {
+                Some(file) => self.follow(file, &mut passes).map(Some),
+                None => self.copy_once().map(|()| None),
+            };
+            match result {
+                Ok(pause) => return Ok(pause),
+                Err(Setback::Stop(stop)) => return Err(stop),
+                Err(Setback::NewPass(reason)) if passes == PASSES_MAX => {
+                    return Err(Stop::failed(format!(
+                        "{PASSES_MAX} passes in a row have failed, the last because {reason}"
+                    )));
+                }
+                Err(Setback::NewPass(reason)) => self.progress.warn(&format!("copying all keys again: {reason}")),
+            }
+            thread::sleep(PASS_PAUSE * passes);
+        }
+    }
+
+    fn copy_once(&mut self) -> Result<(), Setback> {
+        self.mover.pass(false)?;
+        if let Some(reason) = self.mover.round(RoundKind::Last(self.deadline()))?.unfinished {
+            return Err(Stop::failed(format!("{reason}; stop the writers, or use --cut-over-on")).into());
+        }
+        Ok(self.mover.delete_marker()?)
+    }
+
+    /// Makes a pass and then rounds, until a cut-over succeeds. Resets `passes` once it has caught up.
+    fn follow(&mut self, file: &Path, passes: &mut u32) -> Result<Duration, Setback> {
+        self.mover.pass(true)?;
+        let mut copied_until = Instant::now();
+        self.mover.round(RoundKind::Ordinary)?;
+        *passes = 0;
+        let first_step = if self.arguments.no_fence { "stop all writers and " } else { "" };
+        self.announce("following", &format!("to cut over, {first_step}create the file {}", file.display()), None);
+        let mut next_attempt = Instant::now();
+        let mut next_warning = Instant::now();
+        let mut backoff = 1;
+        loop {
+            let began = Instant::now();
+            let round = self.mover.round(RoundKind::Ordinary)?;
+            self.progress.show_lag(copied_until.elapsed(), round.announced);
+            self.progress.check_interrupt()?;
+            copied_until = began;
+            if began >= next_attempt && exists(file)? {
+                let attempt = if self.arguments.no_fence { self.cut_over_unfenced()? } else { self.cut_over()? };
+                match attempt {
+                    CutOver::Done(pause) => return Ok(pause),
+                    CutOver::PutOff(_) if began < next_warning => {}
+                    CutOver::PutOff(reason) => {
+                        self.progress.warn(&format!("the cut-over waits: {reason}"));
+                        next_warning = began + WARNING_INTERVAL;
+                    }
+                    CutOver::Overrun(reason) => {
+                        self.lift_fence()?;
+                        self.progress
+                            .warn(&format!("the source takes writes again, and the cut-over is tried later: {reason}"));
+                        backoff = BACKOFF_MAX.min(2 * backoff);
+                        next_attempt = Instant::now() + self.max_pause() * backoff;
+                    }
+                }
+            }
+            thread::sleep(ROUND_INTERVAL.saturating_sub(began.elapsed()));
+        }
+    }
+
+    fn max_pause(&self) -> Duration {
+        self.arguments.max_pause.min(PAUSE_MAX)
+    }
+
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.max_pause()
+    }
+
+    fn cut_over(&mut self) -> Result<CutOver, Setback> {
+        let began = Instant::now();
+        let rehearsal = self.mover.round(RoundKind::Rehearsal)?;
+        if began.elapsed() > self.max_pause() / 2 {
+            return Ok(CutOver::PutOff(too_slow(rehearsal, began.elapsed())));
+        }
+        self.mover.write_marker()?;
+        let began = Instant::now();
+        let deadline = self.deadline();
+        self.may_be_fenced = true;
+        self.fence.raise()?;
+        self.require_fence()?;
+        let (round, is_in_time) =
+            pause::within(deadline, &mut *self.fence, || self.mover.round(RoundKind::Last(deadline)))?;
+        let round = round?;
+        if !is_in_time || round.unfinished.is_some() {
+            return Ok(CutOver::Overrun(too_slow(round, began.elapsed())));
+        }
+        self.require_fence()?;
+        self.progress.check_interrupt()?;
+        let (deleted, is_in_time) = pause::within(deadline, &mut *self.fence, || self.mover.delete_marker())?;
+        deleted?;
+        Ok(if is_in_time { CutOver::Done(began.elapsed()) } else { CutOver::Overrun(too_slow(round, began.elapsed())) })
+    }
+
+    fn require_fence(&mut self) -> Result<(), Stop> {
+        if self.fence.holds()? {
+            return Ok(());
+        }
+        Err(Stop::failed(format!(
+            "{} takes writes in spite of the fence: something has changed its settings",
+            self.route.source
+        )))
+    }
+
+    /// The user has promised that the writers are stopped. A second round notices at least the busy ones.
+    fn cut_over_unfenced(&mut self) -> Result<CutOver, Setback> {
+        let began = Instant::now();
+        self.mover.round(RoundKind::Last(self.deadline()))?;
+        thread::sleep(ROUND_INTERVAL);
+        let round = self.mover.round(RoundKind::Last(self.deadline()))?;
+        let writer = round.written.map(|key| format!("something still writes the {key}; stop all writers"));
+        if let Some(reason) = writer.or(round.unfinished) {
+            return Ok(CutOver::PutOff(reason));
+        }
+        self.mover.delete_marker()?;
+        Ok(CutOver::Done(began.elapsed()))
+    }
+
+    /// Lifts the fence, unless the marker shows at once that the fence may be that of another run.
+    fn lift_fence(&mut self) -> Result<(), Stop> {
+        if self.may_be_fenced {
+            let (written, _) =
+                pause::within(Instant::now() + PASS_PAUSE, &mut *self.fence, || self.mover.write_marker())?;
+            written?;
+            self.fence.lift()?;
+            self.may_be_fenced = false;
+        }
+        Ok(())
+    }
+
+    /// Lifts the fence, and adds to an error which side is in charge and what to do next.
+    fn give_up(&mut self, stop: Stop) -> Stop {
+        let Route { source, target, .. } = self.route;
+        let unfence = source.unfence_command();
+        let advice = if stop.status == marker::LOST {
+            let fence = if self.may_be_fenced { format!(", and may need `{unfence}`") } else { String::new() };
+            format!("This run has ended. Unless another run exits with 0, {source} is still in charge{fence}")
+        } else {
+            let is_fenced = self.may_be_fenced && self.fence.lift().is_err();
+            let fence =
+                if is_fenced { format!(" If the source refuses writes, run `{unfence}`.") } else { String::new() };
+            format!(
+                "Do not switch the applications: {source} is still in charge, and {target} has an incomplete copy.{fence} \
+                 Once the source is there with all its data, run this command again with --replace"
+            )
+        };
+        Stop { message: format!("{}. {advice}", stop.message), ..stop }
+    }
+
+    /// Prints a change of phase at once. Ignores errors: a closed pipe must not end a move.
+    fn announce(&mut self, phase: &str, text: &str, pause: Option<Duration>) {
+        let mut object = json::object(true, "OK");
+        object.insert("phase".to_owned(), phase.into());
+        if let Some(pause) = pause {
+            object.insert("pause_ms".to_owned(), (pause.as_millis() as u64).into());
+        }
+        let output = &mut *self.output;
+        self.progress.bar.suspend(|| {
+            let _ = if output.is_json() { output.object(object) } else { output.line(&format!("{phase}: {text}")) };
+            let _ = output.flush();
+        });
+    }
+
+    fn note(&mut self, text: &str) {
+        // Ignore errors: a closed pipe must not end a move.
+        let _ = self.progress.bar.suspend(|| self.output.note(text));
+    }
+}

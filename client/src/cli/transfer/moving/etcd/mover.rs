@@ -1,0 +1,265 @@
+//! Passes and rounds between two servers that speak etcd's protocol.
+//!
+//! The order in which leased keys were created is the queue of a lock. So each new leased key is deleted at the target,
+//! and then created in a revision of its own, in that order.
+
+use super::feed::Feed;
+use super::leases::Leases;
+use super::link::{KEYS_PER_TXN, Link, keys_of};
+use super::revisions::{self, Ascent};
+use super::writer::Writer;
+use crate::cli::transfer::etcd::messages::{KeyValue, RangeRequest};
+use crate::cli::transfer::etcd::pages::{Pages, prefix_range};
+use crate::cli::transfer::moving::differences::Difference;
+use crate::cli::transfer::moving::marker::Marker;
+use crate::cli::transfer::moving::mover::{Mover, Round, RoundKind, Setback, Survey};
+use crate::cli::transfer::moving::progress::Progress;
+use crate::cli::transfer::moving::side::Route;
+use crate::cli::transfer::record::{Bytes, quote};
+use crate::cli::transfer::stop::Stop;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// During long work, the feed is read and leases are renewed this often.
+const UPKEEP_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(in crate::cli::transfer::moving) struct EtcdMover {
+    source: Link,
+    writer: Writer,
+    prefix: Bytes,
+    progress: Progress,
+    may_replace: bool,
+    feed: Option<Feed>,
+    leases: Leases,
+    /// The revision of the source whose state the target has; 0 during a pass.
+    copied: i64,
+    /// The leased keys that were created since, with the revisions of their creation.
+    queue: BTreeSet<(i64, Bytes)>,
+    upkeep_at: Instant,
+}
+
+impl EtcdMover {
+    pub(in crate::cli::transfer::moving) fn open(
+        route: &Route,
+        progress: &Progress,
+        may_replace: bool,
+    ) -> Result<EtcdMover, Stop> {
+        let prefix = &route.scope.prefix;
+        let source = Link::open(&route.source, prefix)?;
+        let mut target = Link::open(&route.target, prefix)?;
+        let marker = Marker::new(&format!("{:x}", source.cluster_id), &route.scope, target.marker()?);
+        Ok(EtcdMover {
+            source,
+            writer: Writer::new(target, marker),
+            prefix: prefix.clone(),
+            progress: progress.clone(),
+            may_replace,
+            feed: None,
+            leases: Leases::new(prefix),
+            copied: 0,
+            queue: BTreeSet::new(),
+            upkeep_at: Instant::now(),
+        })
+    }
+
+    /// Counts finished work, and keeps the feed and the leases alive.
+    fn advance(&mut self, count: usize) -> Result<(), Setback> {
+        if self.upkeep_at.elapsed() > UPKEEP_INTERVAL {
+            self.leases.renew_due(&mut self.writer.link)?;
+            if let Some(feed) = &mut self.feed {
+                feed.catch_up(self.source.revision()?)?;
+            }
+            self.upkeep_at = Instant::now();
+        }
+        Ok(self.progress.advance(count)?)
+    }
+
+    fn raise_above(&mut self, revision: i64) -> Result<(), Setback> {
+        let mut ascent = Ascent::above(revision, &self.source, &mut self.writer.link)?;
+        if self.copied == 0 {
+            self.progress.begin("raising the revision", Some(ascent.left()));
+        }
+        while ascent.left() > 0 {
+            let count = ascent.step(&mut self.writer)?;
+            self.advance(count)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the keys that the source lacks at `revision`.
+    fn delete_extra_keys(&mut self, revision: i64) -> Result<(), Setback> {
+        self.progress.begin("looking for deleted keys", Some(self.writer.link.count(&self.prefix)?));
+        let mut pages = Pages::new(RangeRequest { keys_only: true, ..prefix_range(&self.prefix) });
+        while let Some(page) = self.writer.link.next_page(&mut pages)? {
+            self.leases.suspects.extend(page.iter().map(|pair| pair.lease).filter(|lease| *lease != 0));
+            for keys in keys_of(&page).chunks(KEYS_PER_TXN) {
+                for (key, original) in keys.iter().zip(self.source.read(keys, revision, true)?) {
+                    if original.is_none() {
+                        self.writer.delete(key)?;
+                    }
+                }
+                self.advance(keys.len())?;
+            }
+        }
+        self.writer.flush()
+    }
+
+    /// Stores keys of the source, and queues the new ones that have a lease.
+    fn store(&mut self, pairs: Vec<KeyValue>) -> Result<(), Setback> {
+        if let Some((key, difference)) = self.source.redis_keys(pairs.iter())?.first() {
+            let lacking = if *difference == Difference::Type { "collections" } else { "TTLs without a lease" };
+            let key = quote(0_u8, key);
+            return Err(Stop::failed(format!(
+                "the {key} cannot be copied, because etcd has no {lacking}; delete it, or narrow --prefix"
+            ))
+            .into());
+        }
+        self.leases.grant(&mut self.source, &mut self.writer.link, pairs.iter().map(|pair| pair.lease).collect())?;
+        for pair in pairs {
+            if pair.lease != 0 && !self.leases.contains(pair.lease) {
+                // The lease has ended since this revision, so a later revision changes the key.
+                self.writer.delete(&pair.key)?;
+            } else if pair.lease != 0 && pair.create_revision > self.copied {
+                self.writer.delete(&pair.key)?;
+                self.queue.insert((pair.create_revision, pair.key));
+            } else {
+                self.writer.put(pair)?;
+            }
+            self.advance(1)?;
+        }
+        Ok(())
+    }
+
+    /// Creates the queued keys, which completes the state of `revision`.
+    fn complete(&mut self, revision: i64) -> Result<(), Setback> {
+        self.writer.flush()?;
+        let queue = std::mem::take(&mut self.queue);
+        for keys in Vec::from_iter(queue.iter().map(|(_, key)| &key[..])).chunks(KEYS_PER_TXN) {
+            for pair in self.source.read(keys, revision, false)?.into_iter().flatten() {
+                self.writer.put(pair)?;
+                self.writer.flush()?;
+                self.advance(1)?;
+            }
+        }
+        self.copied = revision;
+        Ok(())
+    }
+
+    /// Copies the announced keys as they are at `revision`.
+    fn copy_changes(&mut self, names: &BTreeSet<Bytes>, revision: i64) -> Result<Round, Setback> {
+        let mut largest = None;
+        for keys in Vec::from_iter(names.iter().map(Vec::as_slice)).chunks(KEYS_PER_TXN) {
+            let found = self.source.read(keys, revision, false)?;
+            for (key, pair) in keys.iter().zip(&found) {
+                match pair {
+                    Some(pair) => largest = largest.max(Some((pair.value.len(), *key))),
+                    None => self.writer.delete(key)?,
+                }
+            }
+            self.store(found.into_iter().flatten().collect())?;
+            self.advance(0)?;
+        }
+        self.complete(revision)?;
+        let largest = largest.map(|(_, key)| quote(0_u8, key));
+        Ok(Round { announced: names.len(), written: largest.clone(), largest, unfinished: None })
+    }
+}
+
+impl Mover for EtcdMover {
+    fn survey(&mut self, follows: bool) -> Result<Survey, Stop> {
+        let target = &mut self.writer.link;
+        if let Some(obstacle) = revisions::obstacle(&mut self.source, target)? {
+            return Err(Stop::failed(obstacle));
+        }
+        if follows {
+            Feed::open(&mut self.source, &self.prefix).map_err(Setback::into_stop)?;
+        }
+        if self.source.is_apexkv && !self.source.side.is_cluster() {
+            self.progress
+                .warn("the source is an ApexKV, whose etcd API shows no TTLs, and collections as empty values");
+        }
+        Ok(Survey {
+            source_has_keys: self.source.count(&self.prefix)? > 0,
+            target_has_keys: target.count(&self.prefix)? > self.writer.marker.value.is_some().into(),
+            side_effects: Some(revisions::side_effects(target)),
+        })
+    }
+
+    fn marker(&self) -> &Marker {
+        &self.writer.marker
+    }
+
+    fn marker_at_source(&mut self) -> Result<Option<Bytes>, Stop> {
+        self.source.marker()
+    }
+
+    fn write_marker(&mut self) -> Result<(), Stop> {
+        self.writer.set_marker(Some(self.writer.marker.next()))
+    }
+
+    fn delete_marker(&mut self) -> Result<(), Stop> {
+        self.writer.confirm_marker()?;
+        self.writer.set_marker(None)
+    }
+
+    fn pass(&mut self, follows: bool) -> Result<(), Setback> {
+        self.feed = None;
+        self.copied = 0;
+        self.queue.clear();
+        self.leases.reset();
+        self.writer.take_batch();
+        // The first ascent may take minutes, in which the source could compact the revision of the pass.
+        let revision = self.source.revision()?;
+        self.raise_above(revision)?;
+        self.writer.compact()?;
+        let revision = if follows {
+            self.feed.insert(Feed::open(&mut self.source, &self.prefix)?).position
+        } else {
+            self.source.revision()?
+        };
+        self.raise_above(revision)?;
+        self.delete_extra_keys(revision)?;
+        // The cluster's other leases may hold keys of other databases, which the etcd API does not show.
+        if self.may_replace && self.prefix.is_empty() && !self.writer.link.is_apexkv {
+            self.leases.suspects.extend(self.writer.link.leases()?);
+        }
+        self.leases.follow(&mut self.source, &mut self.writer.link)?;
+        self.progress.begin("copying keys", Some(self.source.count(&self.prefix)?));
+        let mut pages = Pages::new(RangeRequest { revision, ..prefix_range(&self.prefix) });
+        while let Some(page) = self.source.next_page(&mut pages)? {
+            self.store(page)?;
+        }
+        self.progress.begin("creating leased keys", Some(self.queue.len() as u64));
+        self.complete(revision)?;
+        if !follows && !self.source.is_apexkv && self.source.revision()? > revision {
+            self.progress.warn(
+                "the source was written to during the copy, which lacks these writes; --cut-over-on follows them",
+            );
+        }
+        Ok(())
+    }
+
+    fn round(&mut self, kind: RoundKind) -> Result<Round, Setback> {
+        let mut revision = self.source.revision()?;
+        let mut names = BTreeSet::new();
+        if let Some(feed) = &mut self.feed {
+            feed.catch_up(revision)?;
+            revision = feed.position;
+            names = feed.changes.take();
+        }
+        self.raise_above(revision)?;
+        let round = self.copy_changes(&names, revision)?;
+        // Changes of leases cannot compare the marker.
+        self.writer.confirm_marker()?;
+        self.leases.follow(&mut self.source, &mut self.writer.link)?;
+        if kind == RoundKind::Ordinary {
+            self.leases.renew_due(&mut self.writer.link)?;
+        } else {
+            self.leases.renew_all(&mut self.source, &mut self.writer.link)?;
+        }
+        if let RoundKind::Last(_) = kind {
+            self.writer.compact()?;
+        }
+        Ok(round)
+    }
+}

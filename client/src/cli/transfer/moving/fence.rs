@@ -1,0 +1,52 @@
+//! A fence makes a whole server refuse writes, also after the tool has ended.
+
+use super::scope::Scope;
+use super::side::Route;
+use crate::cli::transfer::progress::keys;
+use crate::cli::transfer::stop::Stop;
+
+/// Each fence has a connection of its own, and all its methods are safe to repeat.
+pub(super) trait Fence: Send {
+    /// Returns why the server cannot be fenced, as far as reading tells.
+    fn obstacle(&mut self) -> Result<Option<String>, Stop>;
+
+    /// Like [`Fence::obstacle`], but may also try commands that change nothing.
+    fn probe(&mut self) -> Result<Option<String>, Stop> {
+        self.obstacle()
+    }
+
+    /// Returns the command that raises the fence, and each of its effects.
+    fn describe(&mut self) -> Result<(String, &'static [&'static str]), Stop>;
+
+    fn count_keys_outside(&mut self, scope: &Scope) -> Result<u64, Stop>;
+
+    /// A server that does not show this user its settings counts as not fenced.
+    fn is_raised(&mut self) -> Result<bool, Stop>;
+
+    fn raise(&mut self) -> Result<(), Stop>;
+
+    /// Whether the server refuses to delete an absent key.
+    fn holds(&mut self) -> Result<bool, Stop>;
+
+    /// Returns whether the fence was raised.
+    fn lift(&mut self) -> Result<bool, Stop>;
+}
+
+pub(super) fn impossible(obstacle: &str) -> String {
+    format!(
+        "the source cannot be fenced: {obstacle}. Cut over with --no-fence, and stop all writers before you create the file"
+    )
+}
+
+/// Says what the fence will do to the source, and how to undo that.
+pub(super) fn announcement(fence: &mut dyn Fence, route: &Route) -> Result<String, Stop> {
+    let source = &route.source;
+    let (command, effects) = fence.describe()?;
+    let mut text = format!("The cut-over fences {source} with {command}:\n");
+    for effect in effects {
+        text += &format!("  * {effect}\n");
+    }
+    let outside = fence.count_keys_outside(&route.scope)?;
+    text += &format!("  * The fence stops the whole server, which has {} outside this move.\n", keys(outside));
+    Ok(text + &format!("  * The fence stays until `{}`, or a move back.", source.unfence_command()))
+}

@@ -1,0 +1,62 @@
+//! The progress bar on standard error, and Ctrl-C.
+
+use crate::cli::exit::Exit;
+use crate::cli::output::warn;
+use crate::cli::transfer::progress;
+use crate::cli::transfer::stop::Stop;
+use apexkv_client::Cancel;
+use indicatif::{ProgressBar, ProgressStyle};
+use std::time::Duration;
+
+#[derive(Clone)]
+pub(super) struct Progress {
+    pub(super) bar: ProgressBar,
+    cancel: Option<Cancel>,
+}
+
+impl Progress {
+    pub(super) fn new(cancel: Option<Cancel>) -> Progress {
+        Progress { bar: progress::start(true), cancel }
+    }
+
+    fn show(&self, template: &str, message: String) {
+        self.bar.set_style(ProgressStyle::with_template(template).expect("the template is valid"));
+        self.bar.set_message(message);
+    }
+
+    /// Begins to count from 0. `total` is an estimate.
+    pub(super) fn begin(&self, activity: &str, total: Option<u64>) {
+        self.bar.reset();
+        self.bar.set_length(total.unwrap_or(0));
+        let template = match total {
+            Some(_) => "{msg} {wide_bar} {human_pos} of {human_len}, {eta} left",
+            None => "{spinner} {msg}: {human_pos} in {elapsed}",
+        };
+        self.show(template, activity.to_owned());
+    }
+
+    pub(super) fn show_lag(&self, lag: Duration, changed_keys: usize) {
+        let changed = progress::keys(changed_keys as u64);
+        self.show(
+            "{spinner} {msg}",
+            format!("following: {:.2} s behind, {changed} in the last round", lag.as_secs_f64()),
+        );
+    }
+
+    /// Counts finished work. Fails after Ctrl-C.
+    pub(super) fn advance(&self, count: usize) -> Result<(), Stop> {
+        self.bar.inc(count as u64);
+        self.check_interrupt()
+    }
+
+    pub(super) fn check_interrupt(&self) -> Result<(), Stop> {
+        if self.cancel.as_ref().is_some_and(Cancel::is_cancelled) {
+            return Err(Stop { exit: Exit::Interrupted, ..Stop::failed("the move was interrupted") });
+        }
+        Ok(())
+    }
+
+    pub(super) fn warn(&self, text: &str) {
+        self.bar.suspend(|| warn(text));
+    }
+}
