@@ -22,7 +22,7 @@ LEVEL_1_RELEASE := 5d66a8e
 .PHONY: audit lint-js doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests restart-test etcd-tests etcd-differential browser-test
 .PHONY: differential differential-build record bench-stability bench-archive scale-test memory-test chart-test help-all sanitize sanitize-quick
-.PHONY: kubernetes-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test
+.PHONY: kubernetes-test compose-test recipes-test bench-beside-redis bench-waiters bench-cold eviction-test move-test bench-move
 
 help:
 	@echo 'make cluster    run three nodes in this terminal; connect at localhost:9001'
@@ -88,6 +88,7 @@ help-all:
 	@echo '  restart-test       run Redis libraries, job queues and a gRPC client through 30 restarts behind HAProxy: ten minutes;'
 	@echo '                     needs haproxy, and downloads the rest; ARGS=--help lists more parts'
 	@echo '  etcd-tests         check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them from conda-forge'
+	@echo '  move-test          move Redis and etcd in and back, with faults and under BullMQ, Sidekiq and kube-apiserver; needs etcd and Sidekiq'
 	@echo '  scale-test         very large commands and replies against Redis and etcd, with killed leaders and power cuts: twelve minutes;'
 	@echo '                     ARGS=--help lists the parts'
 	@echo '  chart-test         lint and render the Helm chart; downloads Helm from conda-forge'
@@ -108,6 +109,7 @@ help-all:
 	@echo '  bench-coordination watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo '  bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo '  bench-import       import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
+	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: two minutes'
 	@echo '  bench-archive      SET beside a continuous backup; restores of one and ten million changes: five minutes'
 	@echo '  bench-capacity     20 million keys on three nodes: memory, restarts, replacing a node; needs 8 GiB of memory and 20 GB of disk'
 	@echo '  bench-stability    new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
@@ -298,6 +300,9 @@ bench-collections: bench-build
 bench-import: $(if $(NEW),,build)
 	@python3 -B tests/bench/transfer.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
+bench-move: $(if $(NEW),,build)
+	@$(USE_REDIS) python3 -B tests/bench/move_pause.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+
 bench-archive: $(if $(NEW),,build)
 	@python3 -B tests/bench/archive.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
@@ -405,6 +410,12 @@ etcd-differential: differential-build
 queue-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER); tests/external/queues/run.sh $(BUILD)/queues --server $(or $(NEW),$(BIN))/apexkv \
 	--kube-apiserver "$$apiserver" --scratch-in $(SCRATCH) $(ARGS)
+
+move-test: $(if $(NEW),,build) bullmq
+	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && $(USE_BOTH_REDIS) \
+	NODE_PATH=$(abspath $(BUILD))/queues/node_modules PYTHONPATH=tests/bench:tests/external/queues \
+	python3 -B tests/external/moving/moving.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --redis-8 "$$newer" \
+	--etcd $(ETCD) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 restart-test: $(if $(NEW),,build)
 	@$(if $(filter redis-restarts redis-kills,$(ARGS)),$(USE_REDIS)) tests/external/queues/run.sh $(BUILD)/queues \

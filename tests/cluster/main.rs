@@ -10,7 +10,7 @@
 //! | `clients` | large values, many connections, users, hostile clients |
 //! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
 //! | `recorded`, `comparison` | the recorded replies of Redis and etcd, at followers and across faults; imports from both |
-//! | `transfer` | `export` and `import` |
+//! | `transfer` | `export`, `import` and `move` |
 //! | `operators` | settings, signals, tools, health and metrics |
 //! | `releases` | compatibility with the interface of all releases |
 

@@ -1,6 +1,8 @@
 //! `apexkv-client export` and `import`, on real nodes. `recorded` has the imports from Redis and etcd.
 
 mod lookalikes;
+mod moving;
+pub(crate) mod running_move;
 
 use crate::comparison::client::{client, client_of, expect, hold_back, import, key_lines, listen, output_of};
 use crate::comparison::faults::kill_leader;

@@ -38,7 +38,7 @@ pub(super) fn next(redis: &mut Redis) -> Reply {
 }
 
 /// Returns the strings and numbers of a reply in their order, with brackets around each array.
-pub(super) fn shown(reply: &Reply) -> String {
+pub(crate) fn shown(reply: &Reply) -> String {
     match reply {
         Reply::Nil => "nil".to_owned(),
         Reply::Text(text) | Reply::Error(text) => text.clone(),

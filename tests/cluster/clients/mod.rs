@@ -28,6 +28,7 @@
 //! | `field_ttls` | TTLs of hash fields: the sweep, users, and copies |
 //! | `eviction` | a cache beside a queue and locks |
 //! | `outages` | TTLs across outages, and with wrong clocks |
+//! | `read_only` | the fence of a move |
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, and in the largest entries |
@@ -63,7 +64,8 @@ mod notifications;
 mod outages;
 mod outsiders;
 mod pools;
-mod redelivery;
+mod read_only;
+pub(crate) mod redelivery;
 mod replies;
 mod restarts;
 mod role;

@@ -10,7 +10,7 @@ use std::net::{Shutdown, TcpStream};
 
 const ENABLE: &str = "CONFIG SET pop-redelivery yes";
 /// With these, a leader redelivers after a second. Its own clients could time out.
-const SHORT_TIMEOUTS: [&str; 4] = ["--request-timeout", "500ms", "--redis-timeout", "500ms"];
+pub(super) const SHORT_TIMEOUTS: [&str; 4] = ["--request-timeout", "500ms", "--redis-timeout", "500ms"];
 /// An item that does not fit into the buffers of a socket.
 const LARGE_BYTES: usize = 8 << 20;
 
@@ -55,7 +55,13 @@ fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() 
 }
 
 /// Pushes a large item and pops it, on a connection that never reads the reply.
-fn pop_without_reading(node: &Node, select: &str, [push, pop]: [&str; 2], key: &str, before_pop: &str) -> Redis {
+pub(crate) fn pop_without_reading(
+    node: &Node,
+    select: &str,
+    [push, pop]: [&str; 2],
+    key: &str,
+    before_pop: &str,
+) -> Redis {
     let (mut redis, mut observer) = (node.redis(), node.redis());
     run_all(&mut redis, select);
     assert_eq!(redis.call(&[push, key, &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::Number(1)));

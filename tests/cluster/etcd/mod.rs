@@ -11,6 +11,7 @@
 //! | `kubeadm` | its CA and its client certificates |
 //! | `leases`, `locks` | the Lease service; the Lock and Election services |
 //! | `maintenance` | the calls of operators' tools |
+//! | `moving` | `apexkv-client move` |
 //! | `port` | sockets, TLS, the connection limit, stopping |
 //! | `scripts` | calls beside long Redis scripts |
 //! | `users` | tokens, certificates and each permission |
@@ -26,6 +27,7 @@ mod kv;
 mod leases;
 mod locks;
 mod maintenance;
+mod moving;
 mod port;
 mod scripts;
 mod users;

@@ -20,13 +20,13 @@ const ROOT: &str = "the secret of root, of more than 32 bytes";
 const SECRET: &str = "the secret of all other users of these tests";
 const WRONG_LOGIN: &str = "authentication failed, invalid user ID or password";
 
-fn user(grants: &[(&str, &str)]) -> User {
+pub(super) fn user(grants: &[(&str, &str)]) -> User {
     let grants = grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix.as_bytes())).collect();
     User { secrets: vec![Hash::of(SECRET.as_bytes())], grants, ..User::default() }
 }
 
 /// Starts nodes with a root secret and these users. Also returns a follower.
-fn protected(users: &[(&str, User)]) -> (Etcd, usize) {
+pub(super) fn protected(users: &[(&str, User)]) -> (Etcd, usize) {
     let mut etcd = Etcd::new(3);
     let file = etcd.cluster.scratch().join("root.secret");
     std::fs::write(&file, ROOT).expect("the scratch directory is writable");
@@ -52,7 +52,7 @@ fn token(etcd: &Etcd, node: usize, name: &str) -> String {
     reply["token"].as_str().expect("a token").to_owned()
 }
 
-fn logged_in(etcd: &Etcd, node: usize, name: &str) -> Client {
+pub(super) fn logged_in(etcd: &Etcd, node: usize, name: &str) -> Client {
     etcd.gateway(node).with_header("Authorization", &token(etcd, node, name))
 }
 

@@ -23,6 +23,8 @@ const PASS_PAUSE: Duration = Duration::from_millis(500);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// After each overrun, the wait for the next attempt doubles, up to this multiple of `--max-pause`.
 const BACKOFF_MAX: u32 = 32;
+/// A fence that must go waits this long for a target that does not answer.
+const MARKER_WAIT: Duration = Duration::from_millis(500);
 /// Longer times would overflow a deadline.
 const PAUSE_MAX: Duration = Duration::from_secs(86_400);
 
@@ -154,9 +156,9 @@ impl Move<'_> {
 
     /// Makes passes until one leads to the end. Returns the time of the cut-over, if there is one.
     fn copy(&mut self) -> Result<Option<Duration>, Stop> {
+        self.lift_fence()?;
         let mut passes = 0;
         loop {
-            self.lift_fence()?;
             self.announce("copying", &format!("from {} to {}", self.route.source, self.route.target), None);
             passes += 1;
             let result = match &self.arguments.cut_over_on {
@@ -173,6 +175,7 @@ impl Move<'_> {
                 }
                 Err(Setback::NewPass(reason)) => self.progress.warn(&format!("copying all keys again: {reason}")),
             }
+            self.lift_fence()?;
             thread::sleep(PASS_PAUSE * passes);
         }
     }
@@ -213,6 +216,7 @@ impl Move<'_> {
                     }
                     CutOver::Overrun(reason) => {
                         self.lift_fence()?;
+                        self.progress.check_interrupt()?;
                         self.progress
                             .warn(&format!("the source takes writes again, and the cut-over is tried later: {reason}"));
                         backoff = BACKOFF_MAX.min(2 * backoff);
@@ -245,14 +249,14 @@ impl Move<'_> {
         self.fence.raise()?;
         self.require_fence()?;
         let (round, is_in_time) =
-            pause::within(deadline, &mut *self.fence, || self.mover.round(RoundKind::Last(deadline)))?;
+            pause::within(deadline, &mut *self.fence, &self.progress, || self.mover.round(RoundKind::Last(deadline)))?;
         let round = round?;
         if !is_in_time || round.unfinished.is_some() {
             return Ok(CutOver::Overrun(too_slow(round, began.elapsed())));
         }
         self.require_fence()?;
-        self.progress.check_interrupt()?;
-        let (deleted, is_in_time) = pause::within(deadline, &mut *self.fence, || self.mover.delete_marker())?;
+        let (deleted, is_in_time) =
+            pause::within(deadline, &mut *self.fence, &self.progress, || self.mover.delete_marker())?;
         deleted?;
         Ok(if is_in_time { CutOver::Done(began.elapsed()) } else { CutOver::Overrun(too_slow(round, began.elapsed())) })
     }
@@ -284,8 +288,9 @@ impl Move<'_> {
     /// Lifts the fence, unless the marker shows at once that the fence may be that of another run.
     fn lift_fence(&mut self) -> Result<(), Stop> {
         if self.may_be_fenced {
-            let (written, _) =
-                pause::within(Instant::now() + PASS_PAUSE, &mut *self.fence, || self.mover.write_marker())?;
+            let (written, _) = pause::within(Instant::now() + MARKER_WAIT, &mut *self.fence, &self.progress, || {
+                self.mover.write_marker()
+            })?;
             written?;
             self.fence.lift()?;
             self.may_be_fenced = false;
