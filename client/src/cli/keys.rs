@@ -178,8 +178,8 @@ fn get_versioned_string(client: &mut Client, output: &mut Output, key: &OsStr, t
     let state = if ttl { Some(client.state(bytes(key))?) } else { None };
     let (version, value) = match &state {
         Some(KeyState { version: 0, .. }) => return Err(CliError::NotFound),
-        Some(KeyState { version, value: Some(value), .. }) => (*version, value.clone()),
-        // A node omits a value that it cannot read.
+        Some(KeyState { version, value: Some(value), .. }) if !value.is_empty() => (*version, value.clone()),
+        // A node omits a value that it cannot read, and shows a collection as an empty value.
         _ => client.get_versioned(bytes(key))?.ok_or(CliError::NotFound)?,
     };
     let remaining = state.map(|state| state.life);

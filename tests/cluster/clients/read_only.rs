@@ -38,7 +38,7 @@ fn every_leader_refuses_changes_while_reads_and_expiry_go_on() {
 
 #[test]
 fn a_restart_keeps_the_fence_and_redelivers_while_a_restore_drops_the_fence() {
-    let mut cluster = Cluster::for_redis(1, &["--request-timeout", "600s"]);
+    let mut cluster = Cluster::single(&["--request-timeout", "600s"]);
     let mut redis = cluster.nodes[0].redis();
     run_all(&mut redis, "CONFIG SET pop-redelivery yes");
     pop_without_reading(&cluster.nodes[0], "SELECT 0", ["LPUSH", "BLPOP"], "jobs", "PING");

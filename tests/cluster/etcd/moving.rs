@@ -7,6 +7,12 @@ use crate::transfer::running_move::{RunningMove, expect_move};
 use apexkv_chaos::etcd::{Client, decode, list, number};
 use serde_json::json;
 
+/// A sole voter needs no long election timeout, and starts sooner without one.
+fn single_node() -> Etcd {
+    let Etcd { cluster, addresses } = Etcd::new(1);
+    Etcd { cluster: cluster.with_flags(&["--election-timeout", "300ms"]), addresses }
+}
+
 fn put_leased(client: &mut Client, key: &str, lease: i64) {
     call(client, "lease/grant", &json!({"ID": lease, "TTL": 900}));
     call(client, "kv/put", &with(pair(key, ""), "lease", lease));
@@ -27,7 +33,7 @@ fn granted_ttl(client: &mut Client, lease: i64) -> i64 {
 
 #[test]
 fn locks_keep_their_queues_and_revisions_rise_in_both_directions_although_the_leader_dies() {
-    let other = Etcd::started(1);
+    let other = single_node().start();
     let url = format!("etcd://{}", other.addresses[0]);
     let mut etcd = Etcd::started(3);
     let mut old = other.gateway(0);
@@ -78,7 +84,7 @@ fn locks_keep_their_queues_and_revisions_rise_in_both_directions_although_the_le
 
 #[test]
 fn whoever_may_write_its_keys_renews_a_moved_lease() {
-    let other = Etcd::started(1);
+    let other = single_node().start();
     put_leased(&mut other.gateway(0), "shop/lock", 7);
     let (etcd, follower) =
         protected(&[("shop", user(&[("read-write", "shop/")])), ("blog", user(&[("read-write", "blog/")]))]);
@@ -95,12 +101,12 @@ fn whoever_may_write_its_keys_renews_a_moved_lease() {
 
 #[test]
 fn what_etcd_cannot_take_fails_the_move_back() {
-    let other = Etcd::started(1);
-    let etcd = Etcd::started(1);
+    let other = single_node().start();
+    let etcd = single_node().start();
     etcd.cluster.nodes[0].redis().pipeline(&["RPUSH list a", "SET session a EX 900"]);
     let copy = format!("copy --to etcd://{}", other.addresses[0]);
     expect_move(&etcd.cluster, &format!("{copy} --prefix l"), 1, "etcd has no collections");
     expect_move(&etcd.cluster, &format!("{copy} --prefix s"), 1, "etcd has no TTLs without a lease");
-    let restored = Etcd::new(1).at_level(3).start();
+    let restored = single_node().at_level(3).start();
     expect_move(&restored.cluster, &copy, 1, "over ten minutes");
 }

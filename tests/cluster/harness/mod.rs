@@ -111,6 +111,13 @@ impl Cluster {
         cluster
     }
 
+    /// Like [`Cluster::for_redis`] with one node, which needs no long election timeout and so starts sooner.
+    pub(crate) fn single(flags: &[&str]) -> Cluster {
+        let mut cluster = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS).with_flags(flags);
+        cluster.start_all();
+        cluster
+    }
+
     /// Sets flags on every node. `flags` holds name-value pairs, and each replaces an earlier value.
     pub(crate) fn with_flags(mut self, flags: &[&str]) -> Cluster {
         for node in &mut self.nodes {

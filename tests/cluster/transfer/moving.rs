@@ -20,7 +20,7 @@ const LIBRARY: &str = "#!lua name=shop\nredis.register_function('price', functio
 
 /// Starts the other server with these commands done, and returns it with its URL and a connection.
 fn other_server(commands: &str) -> (Cluster, String, Redis) {
-    let server = Cluster::for_redis(1, &["--request-timeout", "600s"]);
+    let server = Cluster::single(&["--request-timeout", "600s"]);
     let url = format!("redis://{}", server.nodes[0].client_address);
     let mut redis = server.nodes[0].redis();
     run_all(&mut redis, commands);
@@ -73,7 +73,7 @@ fn no_acknowledged_write_is_lost_in_either_direction_although_the_leader_dies() 
 #[test]
 fn a_cut_over_that_overruns_or_is_killed_leaves_the_source_in_charge() {
     let (other, url, mut redis) = other_server("CONFIG SET pop-redelivery yes; SET a 1");
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     // The drain waits for the receipt of this pop.
     let mut worker = pop_without_reading(&other.nodes[0], "SELECT 0", ["LPUSH", "BLPOP"], "jobs", "PING");
     let mut running = RunningMove::start(&cluster, &format!("--from {url} --max-pause 1s"));
@@ -99,7 +99,7 @@ fn a_cut_over_that_overruns_or_is_killed_leaves_the_source_in_charge() {
 #[test]
 fn a_finished_move_does_not_run_again() {
     let (_other, url, mut redis) = other_server("SET a old");
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     RunningMove::start(&cluster, &format!("--from {url}")).cut_over();
     replies(&cluster, &["SET a new"]);
     let again = format!("copy --from {url} --replace");
@@ -119,7 +119,7 @@ fn a_finished_move_does_not_run_again() {
 fn a_broken_feed_begins_a_new_pass_and_a_restarted_source_ends_the_move() {
     let (mut other, _, mut redis) = other_server("MSET a 1 b 1");
     let proxy = Proxy::start(other.nodes[0].client_address.clone());
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     let mut running = RunningMove::start(&cluster, &format!("--from redis://{}", proxy.address));
     proxy.set_partitioned(true);
     run_all(&mut redis, "DEL a; SET c 1");
@@ -140,7 +140,7 @@ fn a_broken_feed_begins_a_new_pass_and_a_restarted_source_ends_the_move() {
 #[test]
 fn neither_an_earlier_tool_nor_a_stuck_batch_writes_later() {
     let (other, url, mut redis) = other_server("PING");
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     replies(&cluster, &["SET a outdated"]);
     let earlier = RunningMove::start(&cluster, &format!("--to {url}"));
     let (address, held) = hold_back(&other.nodes[0], b"outdated");
@@ -157,7 +157,7 @@ fn neither_an_earlier_tool_nor_a_stuck_batch_writes_later() {
 fn keys_that_do_not_fit_are_obstacles_and_fail_the_move() {
     let (_other, url, mut redis) = other_server(&format!("SET large {}", "v".repeat(3_000)));
     redis.pipeline(&Vec::from_iter((0..10_000).map(|number| format!("SETEX cache:{number} 9000 v"))));
-    let cluster = Cluster::for_redis(1, &["--max-index-bytes", "1MiB", "--max-value-bytes", "2KiB"]);
+    let cluster = Cluster::single(&["--max-index-bytes", "1MiB", "--max-value-bytes", "2KiB"]);
     let report = expect_move(&cluster, &format!("check --from {url}"), 1, "obstacle: key 'large'");
     assert!(report.contains("raise --max-index-bytes"), "{report}");
     expect_move(&cluster, &format!("check --from {url} --prefix cache:999"), 0, "9990 keys outside this move");
@@ -169,7 +169,7 @@ fn keys_that_do_not_fit_are_obstacles_and_fail_the_move() {
 #[test]
 fn a_move_stays_within_its_scope() {
     let (other, url, _) = other_server("SET a:0 0; SELECT 2; MSET a:1 1 b 1");
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     replies(&cluster, &["SET a:own 1", "SELECT 7", "MSET a:old 1 c 1"]);
     let scope = format!("{url}/2 --into-db 7 --prefix a: --replace");
     RunningMove::start(&cluster, &format!("--from {scope} --no-fence")).cut_over();
@@ -181,7 +181,7 @@ fn a_move_stays_within_its_scope() {
 #[test]
 fn the_last_round_copies_leased_keys_again() {
     let (_other, url, mut redis) = other_server("PING");
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     let lease = expect(output_of(&mut client(&cluster, &["lease", "grant", "1h"])), 0, "");
     let script = String::from_iter((0..300).map(|number| format!("set {number} v --lease {lease}")));
     let file = cluster.scratch().join("script");
@@ -198,7 +198,7 @@ fn the_last_round_copies_leased_keys_again() {
 #[test]
 fn verify_names_each_kind_of_difference() {
     let (_other, url, _) = other_server(ALL_TYPES);
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     expect_move(&cluster, &format!("copy --from {url}"), 0, "done:");
     let mut redis = cluster.nodes[0].redis();
     run_all(&mut redis, "SET brief a EX 5; HSETEX hash EX 5 FIELDS 1 brief a");
@@ -227,7 +227,7 @@ fn getv_and_a_stale_get_print_a_collection() {
 
 #[test]
 fn a_user_keeps_a_short_password_only_on_request() {
-    let cluster = Cluster::for_redis(1, &[]);
+    let cluster = Cluster::single(&[]);
     std::fs::write(cluster.scratch().join("password"), "from-redis\n").expect("the scratch directory is writable");
     let mut add = client(&cluster, &["user", "add", "default", "--admin", "--secret-from", "password"]);
     expect(output_of(&mut add), 2, "add --allow-short");

@@ -1,6 +1,7 @@
 """Moves from and to a real Redis, with faults."""
 
 import signal
+import time
 
 from moves import RunningMove, expect_move
 from processes import HOST
@@ -62,6 +63,27 @@ def redis_kills(stage: Stage) -> None:
     expect_move(stage.cluster, f"verify {side}")
 
 
+def redis_suspended_tool(stage: Stage) -> None:
+    """A tool that wakes up after another has finished the move neither writes nor lifts the fence."""
+    port, _ = stage.start_redis()
+    run_redis(port, "SET key old")
+    board = Switchboard(stage.scratch, port)
+    suspended = RunningMove(stage.cluster, f"--from redis://{HOST}:{board.port}").following()
+    board.hold_at(RAISES_FENCE, b"commandstats")
+    suspended.file.touch()
+    board.wait_holding()
+    suspended.process.child.send_signal(signal.SIGSTOP)
+    RunningMove(stage.cluster, f"--from redis://{HOST}:{port} --replace").following().cut_over()
+    run_redis(stage.port, "SET key new")
+    # The suspension must outlast the default of --max-pause.
+    time.sleep(5)
+    board.is_released.set()
+    suspended.process.child.send_signal(signal.SIGTERM)
+    suspended.process.child.send_signal(signal.SIGCONT)
+    suspended.expect_end(1, "which marks this move")
+    require(is_fenced(port) and strings(run_redis(stage.port, "GET key")) == [b"new"], "the finished move stands")
+
+
 def redis_silent_changes(stage: Stage) -> None:
     """What Redis 8 does not announce by name arrives all the same, and so do the TTLs of hash fields."""
     port, _ = stage.start_redis(program=stage.options.redis_8)
@@ -75,7 +97,7 @@ def redis_silent_changes(stage: Stage) -> None:
     run_redis(port, "SWAPDB 0 1")
     stage.scratch.wait_for("the swap", lambda: run_redis(stage.port, "EXISTS jobs; EXISTS swapped") == b":1\r\n:0\r\n")
     run_redis(port, "XGROUP DESTROY jobs old; XGROUP CREATE jobs new 0; XREADGROUP GROUP new ann STREAMS jobs >; XACK jobs new 1-1")
-    run_redis(port, "XSETID jobs 9-9; HEXPIRE hash 9000 FIELDS 1 a")
+    run_redis(port, "XSETID jobs 9-9; XGROUP CREATE empty new 0 MKSTREAM; HEXPIRE hash 9000 FIELDS 1 a")
     ask(port, command("FUNCTION LOAD", "#!lua name=shop\nredis.register_function('price', function() return 7 end)"))
     move.cut_over()
     expect_move(stage.cluster, f"verify --from {url}")
@@ -145,4 +167,4 @@ def redis_slow_and_full(stage: Stage) -> None:
     expect_move(stage.cluster, f"copy --to redis://{HOST}:{cache}", 1, "has evicted keys")
 
 
-CASES = [redis_kills, redis_silent_changes, redis_lost_source, redis_managed, redis_slow_and_full]
+CASES = [redis_kills, redis_suspended_tool, redis_silent_changes, redis_lost_source, redis_managed, redis_slow_and_full]

@@ -62,8 +62,9 @@ impl Refusal {
                 marker::key(&route.scope.prefix).escape_ascii()
             ),
             Refusal::FencedSource => format!(
-                "{source} is fenced, so a move from it has finished, and the target of that move is in charge: switch the \
-                 applications to it. Another copy would undo their writes. To start over all the same, run `{}` first",
+                "{source} is fenced, as after a finished move, and another copy would undo the writes to {target} since. \
+                 If the applications have not switched yet, switch them once `move verify` agrees. To put {source} back \
+                 in charge instead, run `{}`",
                 source.unfence_command()
             ),
             Refusal::FileExists => format!(

@@ -245,18 +245,20 @@ impl Move<'_> {
         self.mover.write_marker()?;
         let began = Instant::now();
         let deadline = self.deadline();
+        let progress = self.progress.clone();
+        let is_interrupted = || progress.check_interrupt().is_err();
         self.may_be_fenced = true;
         self.fence.raise()?;
         self.require_fence()?;
         let (round, is_in_time) =
-            pause::within(deadline, &mut *self.fence, &self.progress, || self.mover.round(RoundKind::Last(deadline)))?;
+            pause::within(deadline, &mut *self.fence, is_interrupted, || self.mover.round(RoundKind::Last(deadline)))?;
         let round = round?;
         if !is_in_time || round.unfinished.is_some() {
             return Ok(CutOver::Overrun(too_slow(round, began.elapsed())));
         }
         self.require_fence()?;
         let (deleted, is_in_time) =
-            pause::within(deadline, &mut *self.fence, &self.progress, || self.mover.delete_marker())?;
+            pause::within(deadline, &mut *self.fence, is_interrupted, || self.mover.delete_marker())?;
         deleted?;
         Ok(if is_in_time { CutOver::Done(began.elapsed()) } else { CutOver::Overrun(too_slow(round, began.elapsed())) })
     }
@@ -288,30 +290,40 @@ impl Move<'_> {
     /// Lifts the fence, unless the marker shows at once that the fence may be that of another run.
     fn lift_fence(&mut self) -> Result<(), Stop> {
         if self.may_be_fenced {
-            let (written, _) = pause::within(Instant::now() + MARKER_WAIT, &mut *self.fence, &self.progress, || {
-                self.mover.write_marker()
-            })?;
-            written?;
+            let (written, _) =
+                pause::within(Instant::now() + MARKER_WAIT, &mut *self.fence, || false, || self.mover.write_marker())?;
+            if written.as_ref().is_err_and(|stop| stop.status == marker::LOST) {
+                return written;
+            }
             self.fence.lift()?;
             self.may_be_fenced = false;
+            written?;
         }
         Ok(())
     }
 
     /// Lifts the fence, and adds to an error which side is in charge and what to do next.
-    fn give_up(&mut self, stop: Stop) -> Stop {
+    fn give_up(&mut self, mut stop: Stop) -> Stop {
         let Route { source, target, .. } = self.route;
-        let unfence = source.unfence_command();
-        let advice = if stop.status == marker::LOST {
-            let fence = if self.may_be_fenced { format!(", and may need `{unfence}`") } else { String::new() };
-            format!("This run has ended. Unless another run exits with 0, {source} is still in charge{fence}")
+        if stop.status != marker::LOST
+            && let Err(later) = self.lift_fence()
+            && later.status == marker::LOST
+        {
+            stop = later;
+        }
+        let fence = if self.may_be_fenced {
+            format!(" (if it refuses writes, run `{}`)", source.unfence_command())
         } else {
-            let is_fenced = self.may_be_fenced && self.fence.lift().is_err();
-            let fence =
-                if is_fenced { format!(" If the source refuses writes, run `{unfence}`.") } else { String::new() };
+            String::new()
+        };
+        let advice = if stop.status == marker::LOST {
             format!(
-                "Do not switch the applications: {source} is still in charge, and {target} has an incomplete copy.{fence} \
-                 Once the source is there with all its data, run this command again with --replace"
+                "If another run exits with 0, {target} is in charge: stop {source} then. Otherwise {source} is still in charge{fence}"
+            )
+        } else {
+            format!(
+                "Do not switch the applications: {source} is still in charge{fence}, and {target} has an incomplete \
+                 copy. Once the source is there with all its data, run this command again with --replace"
             )
         };
         Stop { message: format!("{}. {advice}", stop.message), ..stop }

@@ -2,7 +2,6 @@
 //! fence.
 
 use super::fence::Fence;
-use super::progress::Progress;
 use crate::cli::transfer::stop::Stop;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
@@ -17,14 +16,14 @@ const LATENESS_MAX: Duration = Duration::from_secs(1);
 pub(super) fn within<T>(
     deadline: Instant,
     fence: &mut dyn Fence,
-    progress: &Progress,
+    is_interrupted: impl Fn() -> bool + Send,
     work: impl FnOnce() -> T,
 ) -> Result<(T, bool), Stop> {
     thread::scope(|scope| {
         let (working, is_working) = channel();
         let spawned = thread::Builder::new()
             .name("pause".to_owned())
-            .spawn_scoped(scope, move || guard(deadline, fence, progress, &is_working));
+            .spawn_scoped(scope, move || guard(deadline, fence, is_interrupted, &is_working));
         let thread = spawned.map_err(|error| Stop::failed(format!("cannot start a thread: {error}")))?;
         let result = work();
         drop(working);
@@ -33,15 +32,25 @@ pub(super) fn within<T>(
 }
 
 /// Returns whether the channel has closed in time.
-fn guard(deadline: Instant, fence: &mut dyn Fence, progress: &Progress, is_working: &Receiver<()>) -> bool {
-    while Instant::now() < deadline && progress.check_interrupt().is_ok() {
+fn guard(
+    deadline: Instant,
+    fence: &mut dyn Fence,
+    is_interrupted: impl Fn() -> bool,
+    is_working: &Receiver<()>,
+) -> bool {
+    let mut awake_at = Instant::now();
+    loop {
         if is_working.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
             return true;
         }
+        if awake_at.elapsed() > LATENESS_MAX || deadline.elapsed() > LATENESS_MAX {
+            return false;
+        }
+        awake_at = Instant::now();
+        if awake_at >= deadline || is_interrupted() {
+            // Ignore errors: the caller lifts the fence again.
+            let _ = fence.lift();
+            return false;
+        }
     }
-    if deadline.elapsed() < LATENESS_MAX {
-        // Ignore errors: the caller lifts the fence again.
-        let _ = fence.lift();
-    }
-    false
 }

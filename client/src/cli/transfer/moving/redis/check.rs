@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 /// Operators, replicas and monitoring run these commands. Applications do not depend on them.
 const ADMINISTRATIVE: &str = "acl bgrewriteaof bgsave debug failover hotkeys lastsave latency lolwut migrate module \
     pfdebug pfselftest psync replconf replicaof restore-asking save shutdown slaveof sync commandlog post host";
-const SCRIPTING: [&str; 6] = ["eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro"];
+/// EVAL_RO is left out, because a check runs it itself.
+const SCRIPTING: [&str; 5] = ["eval", "evalsha", "evalsha_ro", "fcall", "fcall_ro"];
 /// A busy collection of this length makes a round take a noticeable time.
 const LONG_COLLECTION: usize = 50_000;
 
