@@ -323,7 +323,7 @@ impl Move<'_> {
         } else {
             format!(
                 "Do not switch the applications: {source} is still in charge{fence}, and {target} has an incomplete \
-                 copy. Once the source is there with all its data, run this command again with --replace"
+                 copy. If the source still has its data, remove the cause and run this command again with --replace"
             )
         };
         Stop { message: format!("{}. {advice}", stop.message), ..stop }

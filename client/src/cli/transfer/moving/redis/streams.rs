@@ -56,8 +56,7 @@ fn replace_groups(
     source.once(|server| {
         server.select(database.source)?;
         let mut is_first = true;
-        match stream_state(server, key, |elements| writer.add_to_stream(key, &elements, std::mem::take(&mut is_first)))
-        {
+        match stream_state(server, key, |elements| writer.add_to_stream(key, elements, std::mem::take(&mut is_first))) {
             Ok(()) => {}
             Err(ReadError::Stop(stop)) => return Err(stop),
             Err(ReadError::Changed(_) | ReadError::Unreadable(_)) => {

@@ -23,6 +23,8 @@ pub(super) struct Writer {
     marker_database: u32,
     /// `None` for a Redis.
     capacity: Option<Capacity>,
+    /// Redis 6 counts neither the added nor the read entries of a stream.
+    lacks_stream_counters: bool,
     progress: Progress,
     database: u32,
     batch: Batch,
@@ -46,11 +48,13 @@ impl Writer {
         let found = link.get(database, &marker::key(&route.scope.prefix))?;
         let marker = Marker::new(source_identity, &route.scope, found);
         let capacity = if link.is_apexkv { Some(Capacity::new(link.move_info()?)) } else { None };
+        let major = link.info("server")?.field("redis_version").and_then(|text| text.split('.').next()?.parse().ok());
         Ok(Writer {
             link,
             marker,
             marker_database: database,
             capacity,
+            lacks_stream_counters: major.is_some_and(|major: u32| major < 7),
             progress: progress.clone(),
             database,
             batch: Batch::for_one_transaction(),
@@ -95,12 +99,29 @@ impl Writer {
     }
 
     /// Adds counters, groups or pending entries to an existing stream. `is_first` begins the count of its bytes.
-    pub(super) fn add_to_stream(&mut self, key: &[u8], elements: &[Element], is_first: bool) -> Result<(), Stop> {
+    pub(super) fn add_to_stream(&mut self, key: &[u8], mut elements: Vec<Element>, is_first: bool) -> Result<(), Stop> {
+        self.drop_unknown_counters(&mut elements);
         let start = self.batch.bytes.len();
         let part = Part { is_first: false, is_last: false, offset: 0 };
-        self.batch.add_part(key, Kind::Stream, elements, part, None, Origin::Server);
+        self.batch.add_part(key, Kind::Stream, &elements, part, None, Origin::Server);
         self.note_size(key, start, is_first);
         self.flush_if_full()
+    }
+
+    fn drop_unknown_counters(&self, elements: &mut [Element]) {
+        if !self.lacks_stream_counters {
+            return;
+        }
+        for element in elements {
+            match element {
+                Element::Counters { max_deleted_id, entries_added, .. } => {
+                    *max_deleted_id = None;
+                    *entries_added = None;
+                }
+                Element::Group { entries_read, .. } => *entries_read = None,
+                _ => {}
+            }
+        }
     }
 
     /// Counts the bytes of the batch from `start` on for `key`.
@@ -266,11 +287,12 @@ impl Sink for Writer {
         if let Some(objection) = self.capacity.as_ref().and_then(|capacity| capacity.objection(&record)) {
             return self.skip(&quote(self.database, &record.key), &objection);
         }
-        let Record { key, ttl_ms, is_first, is_last, contents, .. } = record;
+        let Record { key, ttl_ms, is_first, is_last, mut contents, .. } = record;
         let start = self.batch.bytes.len();
-        match &contents {
+        match &mut contents {
             Contents::String(value) => self.batch.add_string(key.clone(), value, ttl_ms, Origin::Server),
             Contents::Collection(kind, elements) => {
+                self.drop_unknown_counters(elements);
                 let part = Part { is_first, is_last, offset: if is_first { 0 } else { self.offset } };
                 self.offset = self.batch.add_part(&key, *kind, elements, part, ttl_ms, Origin::Server);
             }
