@@ -109,7 +109,7 @@ help-all:
 	@echo '  bench-coordination watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo '  bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo '  bench-import       import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
-	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: two minutes'
+	@echo '  bench-move         the pause of writes while a Redis with a million keys moves in and back: four minutes'
 	@echo '  bench-archive      SET beside a continuous backup; restores of one and ten million changes: five minutes'
 	@echo '  bench-capacity     20 million keys on three nodes: memory, restarts, replacing a node; needs 8 GiB of memory and 20 GB of disk'
 	@echo '  bench-stability    new terms and failed writes beside 24 busy loops, and with 1,000 connections: eleven minutes'
