@@ -26,6 +26,10 @@ impl Changes {
         Ok(())
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(super) fn take(&mut self) -> BTreeSet<Bytes> {
         std::mem::take(self).names
     }

@@ -79,6 +79,11 @@ impl Feed {
         self.intact_state().map(drop)
     }
 
+    /// The memory of the names that [`Feed::take`] would return.
+    pub(super) fn bytes(&self) -> usize {
+        self.shared.lock().changes.bytes()
+    }
+
     pub(super) fn take(&self) -> Result<BTreeSet<Bytes>, Setback> {
         Ok(self.intact_state()?.changes.take())
     }

@@ -19,6 +19,8 @@ use std::time::{Duration, Instant};
 
 /// So many announced keys are read together.
 const NAMES_PER_STEP: usize = 1_000;
+/// A pass makes a round once the announced names take this much memory.
+const PASS_BACKLOG_BYTES: usize = 512 << 10;
 /// How often the last round copies the doubtful keys again.
 const REPEATS_MAX: usize = 5;
 const DRAIN_PAUSE: Duration = Duration::from_millis(2);
@@ -30,6 +32,8 @@ pub(in crate::cli::transfer::moving) struct RedisMover {
     progress: Progress,
     may_replace: bool,
     feed: Option<Feed>,
+    /// A pass makes no round before this time.
+    next_round: Instant,
     /// The databases that have had keys on either side, each with its streams. A feed names no database.
     databases: BTreeMap<Database, BTreeSet<Bytes>>,
     /// The source's statistics of SWAPDB at the start of the pass. No feed announces that command.
@@ -52,6 +56,7 @@ impl RedisMover {
             progress: progress.clone(),
             may_replace,
             feed: None,
+            next_round: Instant::now(),
             databases: BTreeMap::new(),
             swaps: None,
             evicted: BTreeMap::new(),
@@ -177,6 +182,7 @@ impl RedisMover {
             while let Some(names) = self.source.next_names(&mut scan)? {
                 self.copy_keys(database, &names)?;
                 self.check_target()?;
+                self.keep_up()?;
                 self.progress.advance(names.len())?;
             }
         }
@@ -191,6 +197,16 @@ impl RedisMover {
         Ok(())
     }
 
+    /// Makes a round within a pass, so that a long pass does not fill the feed. Rounds get at most half of the time.
+    fn keep_up(&mut self) -> Result<(), Setback> {
+        let began = Instant::now();
+        if began >= self.next_round && self.feed.as_ref().is_some_and(|feed| feed.bytes() > PASS_BACKLOG_BYTES) {
+            self.try_round(RoundKind::Ordinary)?;
+            self.next_round = Instant::now() + began.elapsed();
+        }
+        Ok(())
+    }
+
     /// A save resets this count, and ApexKV has none.
     fn count_changes(&mut self) -> Result<Option<u64>, Stop> {
         Ok(self.source.info("persistence")?.number("rdb_changes_since_last_save"))
@@ -199,13 +215,14 @@ impl RedisMover {
     fn delete_extra_keys(&mut self) -> Result<(), Setback> {
         self.progress.begin("looking for deleted keys", self.writer.link.scope_size(&self.scope)?);
         for database in self.writer.link.databases(&self.scope)? {
-            // A Redis may have fewer databases than the cluster, and refuse to select this one.
-            let is_in_source = self.databases.contains_key(&database);
             let mut scan = Scan::new(database.target, &self.scope.prefix);
             while let Some(names) = self.writer.link.next_names(&mut scan)? {
                 self.progress.advance(names.len())?;
+                // A Redis may have fewer databases than the cluster, and refuse to select this one.
+                let is_in_source = self.databases.contains_key(&database);
                 let extra = if is_in_source { self.source.absent(database.source, names)? } else { names };
                 self.delete(database, extra.iter())?;
+                self.keep_up()?;
             }
         }
         Ok(())
