@@ -39,13 +39,20 @@ const NO_OWNER: &[u8] = b"*";
 const MALFORMED: &str = "the record of this lease is malformed; let it expire";
 const NO_MEMORY: &str = "the list does not fit into the memory that this node has free for replies; try again later";
 const NOT_OWNER: &str = "this lease belongs to another user; only its owner or an admin may renew or revoke it";
-const NOT_WRITER: &str = "this lease has no owner; only a user who may write all its keys may renew or revoke it";
+const NOT_WRITER: &str =
+    "this lease has no owner; renewing it needs the permission to write one of its keys, and revoking it all";
 const KEYS_REMAIN: &str = "the lease is gone, but its keys are not deleted yet; revoke it again to wait for them";
 
 struct Lease {
     version: u64,
     ttl_ms: u64,
     value: Vec<u8>,
+}
+
+#[derive(Clone, Copy)]
+enum Purpose {
+    Renewal,
+    Revocation,
 }
 
 /// Grants a lease, and returns its id.
@@ -108,7 +115,8 @@ pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure>
     let mut seen = None;
     let mut changes = 0;
     loop {
-        let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
+        let (lease, permissions) =
+            request.check(|request, permissions| find(request, id, permissions, Purpose::Renewal))?;
         if seen.is_some_and(|seen| seen != lease.version) {
             changes += 1;
         }
@@ -149,9 +157,10 @@ pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
     for _ in 0..ATOMIC_ATTEMPTS {
         let mut memory = request.node.outlet.memory.output.reservation();
         // Only its owner may have the keys listed. It may renew the lease meanwhile.
-        request.check(|request, permissions| find(request, id, permissions))?;
+        request.check(|request, permissions| find(request, id, permissions, Purpose::Revocation))?;
         let Some(keys) = keys_to_delete(request, id, &mut memory) else { break };
-        let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
+        let (lease, permissions) =
+            request.check(|request, permissions| find(request, id, permissions, Purpose::Revocation))?;
         let key = lease_key(id);
         let mut operations = vec![Operation::End { key: &key, version: lease.version }];
         operations.extend(keys.iter().map(|(key, &version)| Operation::End { key, version }));
@@ -164,7 +173,8 @@ pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
         }
     }
     loop {
-        let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
+        let (lease, permissions) =
+            request.check(|request, permissions| find(request, id, permissions, Purpose::Revocation))?;
         let end = Operation::End { key: &lease_key(id), version: lease.version };
         let committed = request.commit(&[end], permissions)?;
         if committed.is_some() {
@@ -200,7 +210,7 @@ fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> 
 }
 
 /// Looks up a lease that the client may renew or revoke.
-fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Lease, Fault> {
+fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions, purpose: Purpose) -> Result<Lease, Fault> {
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
     let (ttl_ms, owner) = split(&value)?;
     if owner != owner_name(request) && !permissions.include(Need::Admin) {
@@ -208,24 +218,30 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Le
         if owner != NO_OWNER {
             return Err(Fault::new(forbidden, NOT_OWNER));
         }
-        if !may_write_keys_of(&request.attached.values.store, id, permissions) {
+        if !may_use_unowned(&request.attached.values.store, id, permissions, purpose) {
             return Err(Fault::new(forbidden, NOT_WRITER));
         }
     }
     Ok(Lease { version, ttl_ms, value })
 }
 
-/// Whether the client may write each key of a lease. For a lease without keys, any permission to write will do.
-fn may_write_keys_of(store: &Store, id: u64, permissions: &Permissions) -> bool {
+/// Judges a client by the keys of a lease without an owner. One key suffices for a renewal, because any user may attach
+/// a key, and must not make the holder's renewals fail. For a lease without keys, any permission to write will do.
+fn may_use_unowned(store: &Store, id: u64, permissions: &Permissions, purpose: Purpose) -> bool {
+    let mut has_forbidden_key = false;
     let mut cursor = Some(0);
     while let Some(from) = cursor {
         let mut page = Vec::new();
         cursor = store.page_of_leased_keys(id, from, PAGE_KEYS, &mut page);
-        if !page.iter().filter_map(|key| split_database(key)).all(|(_, name)| permissions.include(Need::Write(name))) {
-            return false;
+        for (_, name) in page.iter().filter_map(|key| split_database(key)) {
+            match (permissions.include(Need::Write(name)), purpose) {
+                (true, Purpose::Renewal) => return true,
+                (true, Purpose::Revocation) => {}
+                (false, _) => has_forbidden_key = true,
+            }
         }
     }
-    permissions.may_write_some_key()
+    !has_forbidden_key && permissions.may_write_some_key()
 }
 
 /// Returns the TTL and the owner in the value of a lease.
@@ -275,7 +291,11 @@ pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation
     keys.dedup();
     let ((), permissions) = request.check(|request, permissions| {
         let may_read = keys.iter().all(|key| permissions.include(Need::Read(key)));
-        if may_read || find(request, id, permissions).is_ok() { Ok(()) } else { Err(Fault::FORBIDDEN) }
+        if may_read || find(request, id, permissions, Purpose::Renewal).is_ok() {
+            Ok(())
+        } else {
+            Err(Fault::FORBIDDEN)
+        }
     })?;
     keys.retain(|key| permissions.include(Need::Read(key)));
     Ok(keys)

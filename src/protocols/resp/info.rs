@@ -4,7 +4,6 @@ use crate::commands::settings::{EVICTION_POLICY, READ_ONLY};
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::protocols::resp::node::RespNode;
-use crate::protocols::resp::state::require_admin;
 use crate::runtime::metrics::MetricValue;
 use crate::service::activity::command_stats::CommandTotals;
 use crate::service::activity::error_stats;
@@ -14,6 +13,7 @@ use crate::service::replies::reply::Reply;
 use crate::service::session::SocketAddresses;
 use crate::storage::files::feature::Feature;
 use crate::storage::index::store::DatabaseStats;
+use apexkv_client::user::Need;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
@@ -140,7 +140,7 @@ fn move_facts(context: &Context<'_>) -> String {
         ("tracking_position", shared.caches.position()),
         ("leases", store.leases() as u64),
         ("feature_level", context.level.into()),
-        ("is_admin", require_admin(context).is_ok().into()),
+        ("is_admin", context.caller.permissions().include(Need::Admin).into()),
         ("max_key_bytes", shared.limits.key_bytes_max.into()),
         ("max_value_bytes", shared.limits.value_bytes_max.into()),
         ("index_bytes", store.index_bytes()),

@@ -92,11 +92,29 @@ fn whoever_may_write_its_keys_renews_a_moved_lease() {
     expect_move(&etcd.cluster, &copy, 0, "done:");
     let mut shop = logged_in(&etcd, follower, "shop");
     let mut blog = logged_in(&etcd, follower, "blog");
+    assert!(blog.stream("lease/keepalive", &[json!({"ID": 7})]).and_then(|mut stream| stream.receive()).is_err());
+    call(&mut blog, "kv/put", &with(pair("blog/intruder", ""), "lease", 7));
     let renewal = shop.stream("lease/keepalive", &[json!({"ID": 7})]).and_then(|mut stream| stream.receive());
     assert_eq!(number(&renewal.expect("the user may write the key")["TTL"]), 900);
     assert_eq!(attempt(&mut blog, "lease/revoke", &json!({"ID": 7})), refusal(7, "permission denied"));
     call(&mut shop, "lease/grant", &json!({"ID": 8, "TTL": 900, "without_owner": true}));
     assert_eq!(attempt(&mut blog, "lease/revoke", &json!({"ID": 8})), refusal(7, "permission denied"));
+}
+
+#[test]
+fn a_move_with_a_prefix_revokes_only_the_leases_of_its_keys() {
+    let other = single_node().start();
+    let etcd = single_node().start();
+    let mut old = other.gateway(0);
+    put_leased(&mut old, "a/lock", 1);
+    put_leased(&mut old, "b/lock", 2);
+    let running =
+        RunningMove::start(&etcd.cluster, &format!("--from etcd://{} --prefix b/ --no-fence", other.addresses[0]));
+    for lease in [1, 2] {
+        call(&mut old, "lease/revoke", &json!({"ID": lease}));
+    }
+    running.cut_over();
+    assert_eq!([1, 2].map(|lease| granted_ttl(&mut etcd.gateway(0), lease)), [900, 0]);
 }
 
 #[test]

@@ -179,6 +179,56 @@ fn a_move_stays_within_its_scope() {
 }
 
 #[test]
+fn moves_of_different_scopes_respect_the_markers_and_fences_of_each_other() {
+    let (_other, url, mut redis) = other_server("SET a:1 1; SELECT 2; SET b 1; SELECT 3; SET c 1");
+    let cluster = Cluster::single(&[]);
+    let rehearsal = RunningMove::start(&cluster, &format!("--from {url}/0 --prefix a:"));
+    expect_move(&cluster, &format!("copy --to {url} --replace"), 1, r#"type `del "a:\x00apexkv-move"`"#);
+    expect_move(&cluster, &format!("copy --from {url} --prefix a:1 --replace"), 1, "these and other keys");
+    expect_move(&cluster, &format!("copy --from {url}/2 --cut-over-on now"), 1, "the fence of the other");
+    RunningMove::start(&cluster, &format!("--from {url}/0 --replace")).cut_over();
+    rehearsal.expect_end(1, "which marks this move");
+    expect_move(&cluster, &format!("copy --from {url}/0 --prefix a: --replace"), 1, "as after a finished move");
+
+    expect_move(&cluster, &format!("copy --from {url}/2 --cut-over-on now"), 1, "leave out --cut-over-on");
+    expect_move(&cluster, &format!("copy --from {url}/2"), 0, "done:");
+    drop(RunningMove::start(&cluster, &format!("--from {url}/3 --no-fence")));
+    expect_move(&cluster, &format!("copy --from {url}/3 --replace"), 0, "done:");
+    assert!(redis.run("DEL c").is_error("READONLY"));
+    expect_move(&cluster, &format!("verify --from {url}"), 0, "the same 3 keys");
+}
+
+#[test]
+fn one_pass_waits_for_an_item_that_is_redelivered() {
+    let (_other, url, mut redis) = other_server("PING");
+    let cluster = Cluster::single(&["--request-timeout", "2s", "--redis-timeout", "2s"]);
+    replies(&cluster, &["CONFIG SET pop-redelivery yes"]);
+    pop_without_reading(&cluster.nodes[0], "SELECT 0", ["LPUSH", "BLPOP"], "jobs", "PING");
+    expect_move(&cluster, &format!("copy --to {url}"), 0, "done:");
+    assert_eq!(redis.run("LLEN jobs"), Reply::Number(1));
+}
+
+#[test]
+fn without_consent_a_move_changes_only_the_libraries_that_it_has_loaded() {
+    let (_other, url, mut redis) = other_server("PING");
+    let cluster = Cluster::single(&[]);
+    let load =
+        |redis: &mut Redis, code: &str| assert!(matches!(redis.call(&["FUNCTION", "LOAD", code]), Ok(Reply::Text(_))));
+    load(&mut cluster.nodes[0].redis(), LIBRARY);
+    load(&mut redis, &LIBRARY.replace("price", "cost"));
+    expect_move(&cluster, &format!("copy --from {url}"), 1, "another library named 'shop'");
+    let named = |name| LIBRARY.replace("price", "cost").replace("shop", name);
+    run_all(&mut redis, "FUNCTION FLUSH");
+    load(&mut redis, &named("old"));
+    let running = RunningMove::start(&cluster, &format!("--from {url}"));
+    run_all(&mut redis, "FUNCTION FLUSH");
+    load(&mut redis, &named("new"));
+    running.cut_over();
+    let reads = ["FCALL price 0", "FCALL cost 0", "FUNCTION LIST LIBRARYNAME old"];
+    assert_eq!(replies(&cluster, &reads), "[7 7 []]");
+}
+
+#[test]
 fn the_last_round_copies_leased_keys_again() {
     let (_other, url, mut redis) = other_server("PING");
     let cluster = Cluster::single(&[]);

@@ -127,6 +127,9 @@ def redis_lost_source(stage: Stage) -> None:
             redis.start()
         move.expect_end(code, text)
         require(len(strings(run_redis(stage.port, "KEYS key:*"))) == 100, f"the keys outlast the fault {fault}")
+        if fault == "restart":
+            run_redis(port, "SET heartbeat 1")
+            expect_move(stage.cluster, f"copy --from redis://{HOST}:{port} --replace", 1, "may be the only copy")
 
 
 def redis_managed(stage: Stage) -> None:

@@ -28,7 +28,7 @@ pub(crate) enum MoveCommand {
     ///
     /// Without --cut-over-on, copies once: stop the writers first. With it, follows the source until FILE exists, makes
     /// the source refuse writes, and copies the rest. Switch the applications only after the exit code 0. After any
-    /// other end the source is still in charge, and the same command with --replace starts again.
+    /// other end, run the same command with --replace: it starts again, or says that the move has finished.
     Copy(CopyArguments),
     /// Compare both sides while nothing writes to them, and name the keys that differ
     ///

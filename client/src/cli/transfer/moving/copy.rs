@@ -3,10 +3,12 @@
 use super::arguments::CopyArguments;
 use super::consent::Situation;
 use super::fence::{self, Fence};
-use super::mover::{Mover, Round, RoundKind, Setback};
+use super::marker::{self, Overlap};
+use super::mover::{Mover, Round, RoundKind, Setback, Survey};
+use super::pause::{Guarded, GuardedFence};
 use super::progress::Progress;
 use super::side::Route;
-use super::{marker, pause};
+use crate::cli::exit::Exit;
 use crate::cli::json;
 use crate::cli::output::{Output, warn_of_star};
 use crate::cli::transfer::stop::Stop;
@@ -23,8 +25,6 @@ const PASS_PAUSE: Duration = Duration::from_millis(500);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// After each overrun, the wait for the next attempt doubles, up to this multiple of `--max-pause`.
 const BACKOFF_MAX: u32 = 32;
-/// A fence that must go waits this long for a target that does not answer.
-const MARKER_WAIT: Duration = Duration::from_millis(500);
 /// Longer times would overflow a deadline.
 const PAUSE_MAX: Duration = Duration::from_secs(86_400);
 
@@ -32,9 +32,7 @@ pub(super) struct Move<'a> {
     pub(super) arguments: &'a CopyArguments,
     pub(super) route: &'a Route,
     pub(super) mover: Box<dyn Mover>,
-    /// The fence of the source.
-    pub(super) fence: Box<dyn Fence>,
-    pub(super) may_be_fenced: bool,
+    pub(super) source: GuardedFence,
     pub(super) progress: Progress,
     pub(super) output: &'a mut Output,
 }
@@ -47,6 +45,17 @@ enum CutOver {
     PutOff(String),
     /// The source was fenced in vain, for this reason.
     Overrun(String),
+}
+
+/// Completes an error from before the first write.
+pub(super) fn not_begun(stop: Stop) -> Stop {
+    let fence = match stop.exit {
+        Exit::Unavailable => {
+            "; if an unfinished run has left the source fenced, `apexkv-client move unfence` puts it back in charge"
+        }
+        _ => "",
+    };
+    Stop { message: format!("{}. Nothing was changed{fence}", stop.message), ..stop }
 }
 
 fn exists(file: &Path) -> Result<bool, Stop> {
@@ -63,30 +72,22 @@ fn too_slow(round: Round, time: Duration) -> String {
 impl Move<'_> {
     pub(super) fn run(mut self, mut target_fence: Box<dyn Fence>) -> Result<(), Stop> {
         let Route { source, target, .. } = self.route;
-        self.prepare().map_err(|stop| Stop { message: format!("{}. Nothing was changed", stop.message), ..stop })?;
-        if target_fence.is_raised()? {
-            target_fence.lift()?;
-            self.note(&format!(
-                "Lifted the fence of {target}. Keep the applications away from it until the move is done."
-            ));
-        }
-        self.mover.write_marker()?;
-        if self.mover.marker_at_source()? == self.mover.marker().value {
+        let survey = self.prepare().map_err(not_begun)?;
+        let is_itself = self.claim_target(&mut *target_fence).map_err(|stop| self.give_up(stop))?;
+        if is_itself {
             self.mover.delete_marker()?;
             return Err(Stop::failed(
                 "the URL leads to the cluster itself; --endpoints names the cluster, and the URL the other server",
             ));
         }
-        let pause = self.copy().map_err(|stop| self.give_up(stop))?;
+        let pause = self.copy(&survey).map_err(|stop| self.give_up(stop))?;
         self.progress.bar.finish_and_clear();
         let text = match pause {
             None => {
                 format!("{target} has a copy of {source}. If nothing has written meanwhile, switch the applications")
             }
             Some(_) if self.arguments.no_fence => {
-                format!(
-                    "{target} is in charge. Switch the applications to it; {source} is not fenced, so keep them away from there"
-                )
+                format!("{target} is in charge. Switch the applications to it; this run has not fenced {source}")
             }
             Some(pause) => format!(
                 "{target} is in charge, after a cut-over of {:.2} s. Switch the applications to it; {source} refuses writes",
@@ -98,41 +99,49 @@ impl Move<'_> {
     }
 
     /// Makes all checks, and says what the move will do.
-    fn prepare(&mut self) -> Result<(), Stop> {
+    fn prepare(&mut self) -> Result<Survey, Stop> {
+        let Route { source, target, scope, .. } = self.route;
         let file = self.arguments.cut_over_on.as_deref();
+        let fences = file.is_some() && !self.arguments.no_fence;
+        let is_resumed = self.mover.marker().has_same_origin();
+        let source_is_fenced = self.source.fence.is_raised()?;
+        if is_resumed && source_is_fenced {
+            // A move of other keys may rely on the fence.
+            self.source.is_owed = fences || self.route.is_whole_server();
+            let restart = if self.source.is_owed { "the move starts again, or until " } else { "" };
+            self.progress.warn(&format!("{source} is fenced: writes fail until {restart}{}", source.unfence_command()));
+        }
         let survey = self.mover.survey(file.is_some())?;
-        if !survey.source_has_keys {
-            warn_of_star(&self.route.scope.prefix);
+        if survey.source_keys == 0 {
+            warn_of_star(&scope.prefix);
         }
-        self.may_be_fenced = self.fence.is_raised()?;
-        let situation = Situation {
-            may_replace: self.arguments.replace,
-            cut_over_file_exists: file.map_or(Ok(false), exists)?,
-            source_has_keys: survey.source_has_keys,
-            source_has_marker: self.mover.marker_at_source()?.is_some(),
-            source_is_fenced: self.may_be_fenced,
-            source_may_reuse_identity: self.route.source.is_etcd(),
-            target_has_keys: survey.target_has_keys,
-            target_has_marker: self.mover.marker().value.is_some(),
-            is_resumed: self.mover.marker().has_same_origin(),
-        };
-        if situation.is_resumed && situation.source_is_fenced {
-            let source = &self.route.source;
-            let unfence = source.unfence_command();
-            self.progress.warn(&format!(
-                "an earlier run has left {source} fenced: writes fail until the move starts again, or until `{unfence}`"
-            ));
-        }
+        let may_replace = self.arguments.replace;
+        let cut_over_file_exists = file.map_or(Ok(false), exists)?;
+        let situation =
+            Situation { survey: &survey, may_replace, fences, cut_over_file_exists, source_is_fenced, is_resumed };
         if let Some(refusal) = situation.refusal() {
             return Err(Stop::failed(refusal.explain(self.route)));
         }
-        if file.is_some() && !self.arguments.no_fence {
+        if fences {
             self.prepare_fence()?;
         }
-        if let Some(side_effects) = survey.side_effects {
-            self.note(&side_effects);
+        if let Some(side_effects) = &survey.side_effects {
+            self.note(side_effects);
         }
-        self.progress.check_interrupt()
+        let keys = if self.route.is_whole_server() { "" } else { " within this move's prefix and database" };
+        self.note(&format!("Until the move is done, it may delete whatever others write to {target}{keys}."));
+        self.progress.check_interrupt()?;
+        Ok(survey)
+    }
+
+    /// Writes the marker. Returns whether the source shows it, and so is the target itself.
+    fn claim_target(&mut self, fence: &mut dyn Fence) -> Result<bool, Stop> {
+        if fence.is_raised()? {
+            fence.lift()?;
+            self.note(&format!("Lifted the fence of {}.", self.route.target));
+        }
+        self.mover.write_marker()?;
+        Ok(self.mover.marker_at_source()? == self.mover.marker().value)
     }
 
     fn prepare_fence(&mut self) -> Result<(), Stop> {
@@ -146,16 +155,19 @@ impl Move<'_> {
             (false, true) => return Err(Stop::usage("only an etcd has alarms: leave out --fence-by-alarm")),
             _ => {}
         }
-        if let Some(obstacle) = self.fence.probe()? {
+        if let Some(obstacle) = self.source.fence.probe()? {
             return Err(Stop::failed(fence::impossible(&obstacle)));
         }
-        let announcement = fence::announcement(&mut *self.fence, self.route)?;
+        let announcement = fence::announcement(&mut *self.source.fence, self.route)?;
         self.note(&announcement);
         Ok(())
     }
 
     /// Makes passes until one leads to the end. Returns the time of the cut-over, if there is one.
-    fn copy(&mut self) -> Result<Option<Duration>, Stop> {
+    fn copy(&mut self, survey: &Survey) -> Result<Option<Duration>, Stop> {
+        for marker in survey.target_markers.iter().filter(|marker| marker.overlap == Overlap::Within) {
+            self.mover.end_other_move(marker)?;
+        }
         self.lift_fence()?;
         let mut passes = 0;
         loop {
@@ -182,7 +194,15 @@ impl Move<'_> {
 
     fn copy_once(&mut self) -> Result<(), Setback> {
         self.mover.pass(false)?;
-        if let Some(reason) = self.mover.round(RoundKind::Last(self.deadline()))?.unfinished {
+        // The cluster may take two timeouts to redeliver an item that a stopped worker has popped.
+        let deadline = Instant::now() + self.route.source.patience().min(PAUSE_MAX);
+        let round = self.mover.round(RoundKind::Last(deadline))?;
+        if let Some(key) = round.written {
+            self.progress.warn(&format!(
+                "the {key} has changed during the copy, which lacks any later writes; --cut-over-on follows them"
+            ));
+        }
+        if let Some(reason) = round.unfinished {
             return Err(Stop::failed(format!("{reason}; stop the writers, or use --cut-over-on")).into());
         }
         Ok(self.mover.delete_marker()?)
@@ -242,29 +262,40 @@ impl Move<'_> {
         if began.elapsed() > self.max_pause() / 2 {
             return Ok(CutOver::PutOff(too_slow(rehearsal, began.elapsed())));
         }
+        if self.source.fence.is_raised()? {
+            return Err(Stop::failed(format!(
+                "something else has fenced {}, and could lift that fence at any time",
+                self.route.source
+            ))
+            .into());
+        }
         self.mover.write_marker()?;
         let began = Instant::now();
         let deadline = self.deadline();
         let progress = self.progress.clone();
         let is_interrupted = || progress.check_interrupt().is_err();
-        self.may_be_fenced = true;
-        self.fence.raise()?;
+        self.source.is_owed = true;
+        self.source.fence.raise()?;
         self.require_fence()?;
-        let (round, is_in_time) =
-            pause::within(deadline, &mut *self.fence, is_interrupted, || self.mover.round(RoundKind::Last(deadline)))?;
+        let (round, guarded) =
+            self.source.guard(deadline, is_interrupted, || Ok(self.mover.round(RoundKind::Last(deadline))))?;
         let round = round?;
-        if !is_in_time || round.unfinished.is_some() {
+        if guarded != Guarded::InTime || round.unfinished.is_some() {
             return Ok(CutOver::Overrun(too_slow(round, began.elapsed())));
         }
         self.require_fence()?;
-        let (deleted, is_in_time) =
-            pause::within(deadline, &mut *self.fence, is_interrupted, || self.mover.delete_marker())?;
-        deleted?;
-        Ok(if is_in_time { CutOver::Done(began.elapsed()) } else { CutOver::Overrun(too_slow(round, began.elapsed())) })
+        let ((), guarded) = self.source.guard(deadline, is_interrupted, || self.mover.delete_marker())?;
+        match guarded {
+            Guarded::InTime => {}
+            Guarded::Lifted => return Ok(CutOver::Overrun(too_slow(round, began.elapsed()))),
+            // The move has looked finished meanwhile, so the applications may have switched.
+            Guarded::Suspended => self.require_fence().map_err(|stop| Stop { status: marker::LOST, ..stop })?,
+        }
+        Ok(CutOver::Done(began.elapsed()))
     }
 
     fn require_fence(&mut self) -> Result<(), Stop> {
-        if self.fence.holds()? {
+        if self.source.fence.holds()? {
             return Ok(());
         }
         Err(Stop::failed(format!(
@@ -287,19 +318,8 @@ impl Move<'_> {
         Ok(CutOver::Done(began.elapsed()))
     }
 
-    /// Lifts the fence, unless the marker shows at once that the fence may be that of another run.
     fn lift_fence(&mut self) -> Result<(), Stop> {
-        if self.may_be_fenced {
-            let (written, _) =
-                pause::within(Instant::now() + MARKER_WAIT, &mut *self.fence, || false, || self.mover.write_marker())?;
-            if written.as_ref().is_err_and(|stop| stop.status == marker::LOST) {
-                return written;
-            }
-            self.fence.lift()?;
-            self.may_be_fenced = false;
-            written?;
-        }
-        Ok(())
+        self.source.release(|| self.mover.write_marker())
     }
 
     /// Lifts the fence, and adds to an error which side is in charge and what to do next.
@@ -311,8 +331,8 @@ impl Move<'_> {
         {
             stop = later;
         }
-        let fence = if self.may_be_fenced {
-            format!(" (if it refuses writes, run `{}`)", source.unfence_command())
+        let fence = if self.source.is_owed {
+            format!(" (if it refuses writes, run {})", source.unfence_command())
         } else {
             String::new()
         };
@@ -323,7 +343,8 @@ impl Move<'_> {
         } else {
             format!(
                 "Do not switch the applications: {source} is still in charge{fence}, and {target} has an incomplete \
-                 copy. If the source still has its data, remove the cause and run this command again with --replace"
+                 copy. Remove the cause, and run this command again with --replace. But if the source has lost its data, \
+                 back that copy up first"
             )
         };
         Stop { message: format!("{}. {advice}", stop.message), ..stop }

@@ -48,5 +48,5 @@ pub(super) fn announcement(fence: &mut dyn Fence, route: &Route) -> Result<Strin
     }
     let outside = fence.count_keys_outside(&route.scope)?;
     text += &format!("  * The fence stops the whole server, which has {} outside this move.\n", keys(outside));
-    Ok(text + &format!("  * The fence stays until `{}`, or a move back.", source.unfence_command()))
+    Ok(text + &format!("  * The fence stays until a move back, or {}.", source.unfence_command()))
 }

@@ -4,7 +4,6 @@ use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
 use crate::cli::output::Output;
 use crate::cli::transfer::progress::keys;
-use apexkv_client::text::escape;
 use indicatif::HumanBytes;
 use serde_json::json;
 
@@ -51,7 +50,7 @@ impl Findings {
         } else {
             for (label, texts) in [("warning", &self.warnings), ("obstacle", &self.obstacles)] {
                 for text in texts {
-                    output.line(&format!("{label}: {}", escape(text.as_bytes())))?;
+                    output.line(&format!("{label}: {}", text.replace(char::is_control, " ")))?;
                 }
             }
             output.line(&format!(

@@ -4,7 +4,8 @@
 //! Each batch is one transaction that compares the marker and advances the count. So a batch takes effect at most once,
 //! the marker tells whether a batch without a reply has, and neither a stuck batch nor a second tool can write later.
 
-use super::scope::Scope;
+use super::scope::{ALL_DATABASES, Scope};
+use super::side::Side;
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::stop::Stop;
 use std::hash::{BuildHasher, RandomState};
@@ -29,6 +30,61 @@ pub(super) fn is_marker(key: &[u8]) -> bool {
 
 fn origin_in(value: &[u8]) -> &[u8] {
     &value[..value.iter().rposition(|byte| *byte == b' ').unwrap_or(0)]
+}
+
+/// How the scope of another move relates to that of this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Overlap {
+    None,
+    /// This move has all keys of the other.
+    Within,
+    Partial,
+}
+
+/// The marker of any unfinished move.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct FoundMarker {
+    pub(super) database: u32,
+    pub(super) key: Bytes,
+    /// The identity of that move's source.
+    pub(super) source: String,
+    pub(super) overlap: Overlap,
+}
+
+impl FoundMarker {
+    /// This move has the keys with `own_prefix`, in `own_database` of this side or in all.
+    pub(super) fn new(
+        database: u32,
+        key: Bytes,
+        value: &[u8],
+        own_prefix: &[u8],
+        own_database: Option<u32>,
+    ) -> FoundMarker {
+        let value = String::from_utf8_lossy(value);
+        let (source, scope) = value.split_once(' ').unwrap_or_default();
+        let has_all_databases = scope.starts_with(ALL_DATABASES);
+        let prefix = key.strip_suffix(SUFFIX).unwrap_or_default();
+        let is_in_own_databases = own_database.is_none_or(|own| own == database && !has_all_databases);
+        let shares_prefix = prefix.starts_with(own_prefix) || own_prefix.starts_with(prefix);
+        let overlap = if is_in_own_databases && prefix.starts_with(own_prefix) {
+            Overlap::Within
+        } else if shares_prefix && (is_in_own_databases || has_all_databases) {
+            Overlap::Partial
+        } else {
+            Overlap::None
+        };
+        FoundMarker { database, key, source: source.to_owned(), overlap }
+    }
+
+    /// Says how to delete the marker. No argument of a program can hold its key.
+    pub(super) fn removal(&self, side: &Side) -> String {
+        let prompt = if side.is_etcd() {
+            "as the success request of `etcdctl txn -i`".to_owned()
+        } else {
+            format!("into `redis-cli -n {}`", self.database)
+        };
+        format!("delete the marker of that move: type `del \"{}\"` {prompt} for {side}", self.key.escape_ascii())
+    }
 }
 
 /// What the target's marker says about a batch.

@@ -13,7 +13,7 @@
 //! | `mover`, `fence` | what the steps need from a protocol |
 //! | `marker` | the key at the target on which every batch is conditional |
 //! | `changes` | the names that a feed has announced |
-//! | `pause` | lifts the fence when the last round takes too long |
+//! | `pause` | lifts the fence when the last round takes too long or fails |
 //! | `redis`, `etcd` | the two protocols |
 //! | `findings`, `capacity`, `differences` | the result of `check`; whether the keys fit; the result of `verify` |
 //! | `progress` | the progress bar, and Ctrl-C |
@@ -43,12 +43,13 @@ use super::stop::Stop;
 use crate::cli::cluster::ConnectionOptions;
 use crate::cli::exit::{CliError, Exit};
 use crate::cli::json;
-use crate::cli::output::Output;
+use crate::cli::output::{Output, complain};
 use crate::cli::signals::Interruptible;
 use arguments::{CopyArguments, Direction, ScopeArguments};
 use fence::Fence;
 use findings::Findings;
 use mover::Mover;
+use pause::GuardedFence;
 use progress::Progress;
 use scope::Scope;
 use side::{Route, Side};
@@ -59,7 +60,22 @@ pub(crate) fn run_move(
     output: &mut Output,
     command: &MoveCommand,
 ) -> Result<Exit, CliError> {
-    let result = match command {
+    match run(options, output, command).and_then(|exit| output.flush().map(|()| exit)) {
+        // The keys in these messages are escaped already.
+        Err(CliError::Other { exit, message, .. }) if !output.is_json() => {
+            complain(&message);
+            Ok(exit)
+        }
+        // Elsewhere a closed pipe is a success. Here the exit code 0 permits switching the applications.
+        Err(CliError::BrokenPipe) if !matches!(command, MoveCommand::Copy(_)) => {
+            Err(CliError::LocalIo("write to standard output", std::io::ErrorKind::BrokenPipe.into()))
+        }
+        result => result,
+    }
+}
+
+fn run(options: &ConnectionOptions, output: &mut Output, command: &MoveCommand) -> Result<Exit, CliError> {
+    match command {
         MoveCommand::Check { from, scope } => check(&route(options, from, false, scope)?)?.print(output),
         MoveCommand::Copy(arguments) => Ok(copy(options, output, arguments)?),
         MoveCommand::Verify { direction, scope } => {
@@ -69,13 +85,6 @@ pub(crate) fn run_move(
             differences.print(output)
         }
         MoveCommand::Unfence { from, login } => unfence(options, output, from.as_deref(), login),
-    };
-    // Elsewhere a closed pipe is a success. Here the exit code 0 permits switching the applications.
-    match result.and_then(|exit| output.flush().map(|()| exit)) {
-        Err(CliError::BrokenPipe) if !matches!(command, MoveCommand::Copy(_)) => {
-            Err(CliError::LocalIo("write to standard output", std::io::ErrorKind::BrokenPipe.into()))
-        }
-        result => result,
     }
 }
 
@@ -111,9 +120,7 @@ fn check(route: &Route) -> Result<Findings, Stop> {
     let mut findings = check(route, &Progress::new(None))?;
     let mut fence = open_fence(&route.source, &route.scope.prefix)?;
     if fence.is_raised()? {
-        findings
-            .warnings
-            .push(format!("the source is fenced; `{}` lets it take writes", route.source.unfence_command()));
+        findings.warnings.push(format!("the source is fenced; {} lets it take writes", route.source.unfence_command()));
     }
     match fence.obstacle()? {
         Some(obstacle) => findings.warnings.push(fence::impossible(&obstacle)),
@@ -123,17 +130,22 @@ fn check(route: &Route) -> Result<Findings, Stop> {
 }
 
 fn copy(options: &ConnectionOptions, output: &mut Output, arguments: &CopyArguments) -> Result<Exit, Stop> {
-    let route = directed_route(options, &arguments.direction, &arguments.scope)?;
+    let route = directed_route(options, &arguments.direction, &arguments.scope).map_err(copy::not_begun)?;
     let interrupt = Interruptible::new();
     let progress = Progress::new(Some(interrupt.cancel.clone()));
-    let mover: Box<dyn Mover> = match route.product {
-        Product::Redis => Box::new(redis::RedisMover::open(&route, &progress, arguments.replace)?),
-        Product::Etcd => Box::new(etcd::EtcdMover::open(&route, &progress, arguments.replace)?),
-    };
-    let fence = open_fence(&route.source, &route.scope.prefix)?;
-    let target_fence = open_fence(&route.target, &route.scope.prefix)?;
-    copy::Move { arguments, route: &route, mover, fence, may_be_fenced: false, progress, output }.run(target_fence)?;
+    let mover = open_mover(&route, &progress, arguments.replace).map_err(copy::not_begun)?;
+    let fence = open_fence(&route.source, &route.scope.prefix).map_err(copy::not_begun)?;
+    let target_fence = open_fence(&route.target, &route.scope.prefix).map_err(copy::not_begun)?;
+    let source = GuardedFence::new(fence);
+    copy::Move { arguments, route: &route, mover, source, progress, output }.run(target_fence)?;
     Ok(Exit::Success)
+}
+
+fn open_mover(route: &Route, progress: &Progress, may_replace: bool) -> Result<Box<dyn Mover>, Stop> {
+    Ok(match route.product {
+        Product::Redis => Box::new(redis::RedisMover::open(route, progress, may_replace)?),
+        Product::Etcd => Box::new(etcd::EtcdMover::open(route, progress, may_replace)?),
+    })
 }
 
 fn unfence(

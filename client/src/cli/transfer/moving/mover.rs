@@ -1,6 +1,6 @@
 //! What `move copy` needs from a protocol.
 
-use super::marker::Marker;
+use super::marker::{FoundMarker, Marker};
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::stop::Stop;
 use std::time::Instant;
@@ -29,9 +29,17 @@ impl Setback {
 }
 
 /// Both sides before the first write.
+#[derive(Default)]
 pub(super) struct Survey {
-    pub(super) source_has_keys: bool,
-    pub(super) target_has_keys: bool,
+    pub(super) source_identity: String,
+    /// Whether the source may keep its identity when it loses its data, as an etcd does.
+    pub(super) may_reuse_identity: bool,
+    /// The keys in the scope. Unless the target has markers, these may be any positive numbers if there are keys.
+    pub(super) source_keys: u64,
+    pub(super) target_keys: u64,
+    /// The markers of all scopes that the user may read.
+    pub(super) source_markers: Vec<FoundMarker>,
+    pub(super) target_markers: Vec<FoundMarker>,
     /// What the move does to the target outside the scope.
     pub(super) side_effects: Option<String>,
 }
@@ -73,7 +81,10 @@ pub(super) trait Mover {
     /// Deletes the marker, which finishes the move.
     fn delete_marker(&mut self) -> Result<(), Stop>;
 
-    /// Makes a pass. If the move `follows`, opens a new feed first.
+    /// Deletes the marker of an earlier move at the target, unless this run's marker has taken its place.
+    fn end_other_move(&mut self, marker: &FoundMarker) -> Result<(), Stop>;
+
+    /// Makes a pass. If the move `follows`, or its source is ApexKV, opens a new feed first.
     fn pass(&mut self, follows: bool) -> Result<(), Setback>;
 
     fn round(&mut self, kind: RoundKind) -> Result<Round, Setback>;

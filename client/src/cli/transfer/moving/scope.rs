@@ -5,6 +5,9 @@ use crate::cli::transfer::source::{Product, Source};
 use crate::cli::transfer::stop::Stop;
 use std::fmt;
 
+/// The text of a scope with all databases begins like this.
+pub(super) const ALL_DATABASES: &str = "*/";
+
 /// The number of a database on each side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Database {
@@ -44,6 +47,10 @@ impl Scope {
         Scope { database, ..self }
     }
 
+    pub(super) fn everything() -> Scope {
+        Scope { prefix: Vec::new(), database: None, has_libraries: true }
+    }
+
     /// The database of the marker.
     pub(super) fn first_database(&self) -> Database {
         self.database.unwrap_or_default()
@@ -54,7 +61,7 @@ impl fmt::Display for Scope {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.database {
             Some(Database { source, target }) => write!(out, "{source}>{target}/{}", self.prefix.escape_ascii()),
-            None => write!(out, "*/{}", self.prefix.escape_ascii()),
+            None => write!(out, "{ALL_DATABASES}{}", self.prefix.escape_ascii()),
         }
     }
 }

@@ -20,6 +20,13 @@ pub(super) struct Route {
     pub(super) scope: Scope,
 }
 
+impl Route {
+    /// Whether all keys move that the protocol shows.
+    pub(super) fn is_whole_server(&self) -> bool {
+        self.scope.prefix.is_empty() && (self.scope.database.is_none() || self.product == Product::Etcd)
+    }
+}
+
 #[derive(Clone)]
 enum Place {
     Cluster { options: ConnectionOptions, id: String },
@@ -117,11 +124,8 @@ impl Side {
     }
 
     pub(super) fn unfence_command(&self) -> String {
-        if self.is_cluster() {
-            "apexkv-client move unfence".to_owned()
-        } else {
-            format!("apexkv-client move unfence --from {self}")
-        }
+        let from = if self.is_cluster() { String::new() } else { format!(" --from {self}") };
+        format!("`apexkv-client move unfence{from}` with the same connection flags")
     }
 }
 

@@ -1,31 +1,55 @@
-use super::{Refusal, Situation};
+use super::{FoundMarker, Overlap, Refusal, Situation, Survey};
 
-#[test]
-fn only_the_marker_of_the_same_source_overrides_the_signs_of_a_finished_move() {
-    let rehearsed =
-        Situation { may_replace: true, source_has_keys: true, target_has_keys: true, ..Situation::default() };
-    assert_eq!(rehearsed.refusal(), None);
-    let signs = [
-        (Situation { source_is_fenced: true, ..rehearsed }, Refusal::FencedSource),
-        (Situation { cut_over_file_exists: true, ..rehearsed }, Refusal::FileExists),
-        (Situation { source_has_keys: false, ..rehearsed }, Refusal::EmptySource),
-    ];
-    for (situation, refusal) in signs {
-        let marked = Situation { target_has_marker: true, ..situation };
-        assert_eq!(marked.refusal(), Some(refusal));
-        assert_eq!(Situation { is_resumed: true, ..marked }.refusal(), None);
-        assert_eq!(Situation { is_resumed: true, may_replace: false, ..marked }.refusal(), Some(Refusal::Unfinished));
+fn marker(overlap: Overlap) -> FoundMarker {
+    FoundMarker { database: 0, key: Vec::new(), source: "run".to_owned(), overlap }
+}
+
+fn survey(source_keys: u64, target_keys: u64, overlap: Overlap) -> Survey {
+    Survey {
+        source_identity: "run".to_owned(),
+        source_keys,
+        target_keys,
+        target_markers: vec![marker(overlap)],
+        ..Survey::default()
+    }
+}
+
+fn replacing(survey: &Survey) -> Situation<'_> {
+    Situation {
+        survey,
+        may_replace: true,
+        fences: true,
+        cut_over_file_exists: false,
+        source_is_fenced: false,
+        is_resumed: false,
     }
 }
 
 #[test]
-fn an_etcd_that_has_lost_its_disks_does_not_empty_the_copy() {
-    let resumed = Situation {
-        may_replace: true,
-        target_has_keys: true,
-        target_has_marker: true,
-        is_resumed: true,
-        ..Situation::default()
-    };
-    assert_eq!(Situation { source_may_reuse_identity: true, ..resumed }.refusal(), Some(Refusal::EmptySource));
+fn only_the_marker_of_the_same_source_overrides_the_signs_of_a_finished_move_or_of_lost_data() {
+    let [whole, shrunk, empty] = [100, 1, 0].map(|keys| survey(keys, 100, Overlap::Within));
+    assert_eq!(replacing(&whole).refusal(), None);
+    let signs = [
+        (Situation { source_is_fenced: true, ..replacing(&whole) }, Refusal::FencedSource),
+        (Situation { cut_over_file_exists: true, ..replacing(&whole) }, Refusal::FileExists),
+        (replacing(&empty), Refusal::EmptySource),
+        (replacing(&shrunk), Refusal::ShrunkSource(&shrunk.target_markers[0])),
+    ];
+    for (situation, refusal) in signs {
+        assert_eq!(situation.refusal(), Some(refusal));
+        assert_eq!(Situation { is_resumed: true, ..situation }.refusal(), None);
+        assert_eq!(
+            Situation { is_resumed: true, may_replace: false, ..situation }.refusal(),
+            Some(Refusal::Unfinished)
+        );
+    }
+}
+
+#[test]
+fn a_resumed_move_trusts_neither_an_identity_that_outlasts_the_data_nor_an_old_promise() {
+    let wiped = Survey { may_reuse_identity: true, ..survey(0, 100, Overlap::Within) };
+    assert_eq!(Situation { is_resumed: true, ..replacing(&wiped) }.refusal(), Some(Refusal::EmptySource));
+    let whole = survey(100, 100, Overlap::Within);
+    let unfenced = Situation { is_resumed: true, fences: false, cut_over_file_exists: true, ..replacing(&whole) };
+    assert_eq!(unfenced.refusal(), Some(Refusal::FileExists));
 }

@@ -18,6 +18,7 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
     let prefix = &route.scope.prefix;
     let mut source = Link::open(&route.source, prefix)?;
     let mut cluster = Link::open(&route.target, prefix)?;
+    cluster.require_admin()?;
     let capacity = Capacity::new(redis::Link::open(&route.target)?.move_info()?);
     let mut findings = Findings::default();
     for alarm in real_alarms(&mut source)? {

@@ -26,8 +26,9 @@ struct CopiedLease {
 pub(super) struct Leases {
     prefix: Bytes,
     copied: BTreeMap<i64, CopiedLease>,
-    /// Leases of the target that go unless the source has them. Their holders would believe that they have their locks.
-    pub(super) suspects: BTreeSet<i64>,
+    /// The leases that are revoked once the source lacks them, or their holders would believe that they have their
+    /// locks. With a prefix, a lease that has had no key under it may belong to an application that has moved earlier.
+    in_scope: BTreeSet<i64>,
 }
 
 /// Whether a lease was granted with the same TTL on both sides.
@@ -50,7 +51,12 @@ impl Leases {
 
     /// Begins a new pass, which trusts no earlier grant.
     pub(super) fn reset(&mut self) {
-        self.suspects.extend(std::mem::take(&mut self.copied).into_keys());
+        self.copied.clear();
+    }
+
+    /// Notes that these leases belong to the move. 0 stands for no lease.
+    pub(super) fn include(&mut self, ids: impl IntoIterator<Item = i64>) {
+        self.in_scope.extend(ids.into_iter().filter(|id| *id != 0));
     }
 
     pub(super) fn contains(&self, id: i64) -> bool {
@@ -60,15 +66,18 @@ impl Leases {
     /// Grants the source's new leases, also those without keys, and revokes those that have ended.
     pub(super) fn follow(&mut self, source: &mut Link, target: &mut Link) -> Result<(), Setback> {
         let listed = source.leases()?;
-        self.suspects.extend(self.copied.keys());
-        let unlisted = Vec::from_iter(self.suspects.difference(&listed).copied());
-        // The list is not linearizable, and ApexKV shows only an admin all leases.
+        if self.prefix.is_empty() {
+            self.in_scope.extend(&listed);
+        }
+        let known = BTreeSet::from_iter(self.copied.keys().chain(&self.in_scope).copied());
+        let unlisted = Vec::from_iter(known.difference(&listed).copied());
+        // The list is not linearizable.
         for (&id, times) in unlisted.iter().zip(source.lease_times(&unlisted)?) {
             if times.granted_ttl == 0 {
                 self.revoke(target, id)?;
+                self.in_scope.remove(&id);
             }
         }
-        self.suspects.clear();
         self.grant(source, target, listed)
     }
 
@@ -88,7 +97,7 @@ impl Leases {
                 if !is_same_ttl(ttl, present_ttl) {
                     if present_ttl > 0 && !self.revoke(target, id)? {
                         return Err(Stop::failed(format!(
-                            "the target uses the lease {id:x} for keys outside this move; revoke it on one side"
+                            "the target uses the lease {id:x} outside this move; revoke it on one side"
                         ))
                         .into());
                     }
@@ -102,9 +111,12 @@ impl Leases {
         Ok(())
     }
 
-    /// Returns false, and leaves the lease to expire, if it has keys outside the scope.
+    /// Returns false, and leaves the lease to expire, unless only the scope uses it.
     fn revoke(&mut self, target: &mut Link, id: i64) -> Result<bool, Stop> {
         self.copied.remove(&id);
+        if !self.in_scope.contains(&id) {
+            return Ok(false);
+        }
         let lease: LeaseTimeToLiveResponse =
             target.call(TIME_TO_LIVE, &LeaseTimeToLiveRequest { id, keys: !self.prefix.is_empty() })?;
         if !lease.keys.iter().all(|key| key.starts_with(&self.prefix)) {

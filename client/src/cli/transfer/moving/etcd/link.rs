@@ -1,5 +1,6 @@
 //! Calls to one side: an etcd, or the etcd port of the cluster's leader.
 
+use crate::cli::exit::Exit;
 use crate::cli::transfer::etcd::messages::{
     KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse,
     RequestOp, ResponseHeader, TxnRequest, TxnResponse,
@@ -7,9 +8,10 @@ use crate::cli::transfer::etcd::messages::{
 use crate::cli::transfer::etcd::pages::{KEY_BYTES_MAX, PAGE_BYTES_MAX, Pages, RANGE, prefix_range};
 use crate::cli::transfer::etcd::session::{Answer, Session};
 use crate::cli::transfer::moving::differences::Difference;
+use crate::cli::transfer::moving::marker::{self, FoundMarker};
 use crate::cli::transfer::moving::mover::Setback;
+use crate::cli::transfer::moving::redis;
 use crate::cli::transfer::moving::side::Side;
-use crate::cli::transfer::moving::{marker, redis};
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::source::{Product, Source};
 use crate::cli::transfer::stop::Stop;
@@ -144,14 +146,47 @@ impl Link {
 
     /// Returns the next keys, without markers, or `None` at the end.
     pub(super) fn next_page(&mut self, pages: &mut Pages) -> Result<Option<Vec<KeyValue>>, Setback> {
+        let mut page = self.next_page_with_markers(pages)?;
+        if let Some(pairs) = &mut page {
+            pairs.retain(|pair| !marker::is_marker(&pair.key));
+        }
+        Ok(page)
+    }
+
+    fn next_page_with_markers(&mut self, pages: &mut Pages) -> Result<Option<Vec<KeyValue>>, Setback> {
         if !pages.has_more {
             return Ok(None);
         }
         let page = pages.next(&mut self.session, Some(COMPACTED)).map_err(|stop| self.side.reword(stop))?;
-        let mut page = page.ok_or_else(|| self.compacted())?;
+        let page = page.ok_or_else(|| self.compacted())?;
         self.check_identity(page.header.as_ref())?;
-        page.kvs.retain(|pair| !marker::is_marker(&pair.key));
         Ok(Some(page.kvs))
+    }
+
+    /// Finds all markers, or those with the prefix if the user may read no more.
+    pub(super) fn markers(&mut self, prefix: &[u8]) -> Result<Vec<FoundMarker>, Stop> {
+        let searched = if self.count(b"").is_err_and(|stop| stop.exit == Exit::Denied) { prefix } else { b"" };
+        let mut pages = Pages::new(RangeRequest { keys_only: true, ..prefix_range(searched) });
+        let mut markers = Vec::new();
+        while let Some(page) = self.next_page_with_markers(&mut pages).map_err(Setback::into_stop)? {
+            for key in keys_of(&page).into_iter().filter(|key| marker::is_marker(key)) {
+                let found = self.call::<RangeResponse>(RANGE, &single(key))?.kvs.pop();
+                markers.extend(found.map(|pair| FoundMarker::new(0, pair.key, &pair.value, prefix, Some(0))));
+            }
+        }
+        Ok(markers)
+    }
+
+    /// Fails if this side is the cluster, and the user is no admin.
+    pub(super) fn require_admin(&mut self) -> Result<(), Stop> {
+        if let Some(client_port) = &mut self.client_port
+            && client_port.move_info()?.number("is_admin") != Some(1)
+        {
+            return Err(Stop::denied(
+                "only an admin can list and grant the leases of other users: log in to the cluster as one",
+            ));
+        }
+        Ok(())
     }
 
     /// Reads up to [`KEYS_PER_TXN`] keys at a revision, or at the latest one if that is 0.

@@ -11,7 +11,7 @@ use super::writer::Writer;
 use crate::cli::transfer::etcd::messages::{KeyValue, RangeRequest};
 use crate::cli::transfer::etcd::pages::{Pages, prefix_range};
 use crate::cli::transfer::moving::differences::Difference;
-use crate::cli::transfer::moving::marker::Marker;
+use crate::cli::transfer::moving::marker::{FoundMarker, Marker};
 use crate::cli::transfer::moving::mover::{Mover, Round, RoundKind, Setback, Survey};
 use crate::cli::transfer::moving::progress::Progress;
 use crate::cli::transfer::moving::side::Route;
@@ -38,6 +38,10 @@ pub(in crate::cli::transfer::moving) struct EtcdMover {
     upkeep_at: Instant,
 }
 
+fn identity(link: &Link) -> String {
+    link.side.cluster_id().map_or_else(|| format!("{:x}", link.cluster_id), str::to_owned)
+}
+
 impl EtcdMover {
     pub(in crate::cli::transfer::moving) fn open(
         route: &Route,
@@ -47,7 +51,7 @@ impl EtcdMover {
         let prefix = &route.scope.prefix;
         let source = Link::open(&route.source, prefix)?;
         let mut target = Link::open(&route.target, prefix)?;
-        let marker = Marker::new(&format!("{:x}", source.cluster_id), &route.scope, target.marker()?);
+        let marker = Marker::new(&identity(&source), &route.scope, target.marker()?);
         Ok(EtcdMover {
             source,
             writer: Writer::new(target, marker),
@@ -91,7 +95,7 @@ impl EtcdMover {
         self.progress.begin("looking for deleted keys", Some(self.writer.link.count(&self.prefix)?));
         let mut pages = Pages::new(RangeRequest { keys_only: true, ..prefix_range(&self.prefix) });
         while let Some(page) = self.writer.link.next_page(&mut pages)? {
-            self.leases.suspects.extend(page.iter().map(|pair| pair.lease).filter(|lease| *lease != 0));
+            self.leases.include(page.iter().map(|pair| pair.lease));
             for keys in keys_of(&page).chunks(KEYS_PER_TXN) {
                 for (key, original) in keys.iter().zip(self.source.read(keys, revision, true)?) {
                     if original.is_none() {
@@ -114,6 +118,7 @@ impl EtcdMover {
             ))
             .into());
         }
+        self.leases.include(pairs.iter().map(|pair| pair.lease));
         self.leases.grant(&mut self.source, &mut self.writer.link, pairs.iter().map(|pair| pair.lease).collect())?;
         for pair in pairs {
             if pair.lease != 0 && !self.leases.contains(pair.lease) {
@@ -168,6 +173,8 @@ impl EtcdMover {
 impl Mover for EtcdMover {
     fn survey(&mut self, follows: bool) -> Result<Survey, Stop> {
         let target = &mut self.writer.link;
+        self.source.require_admin()?;
+        target.require_admin()?;
         if let Some(obstacle) = revisions::obstacle(&mut self.source, target)? {
             return Err(Stop::failed(obstacle));
         }
@@ -178,9 +185,15 @@ impl Mover for EtcdMover {
             self.progress
                 .warn("the source is an ApexKV, whose etcd API shows no TTLs, and collections as empty values");
         }
+        let target_markers = target.markers(&self.prefix)?;
+        let counted_markers = target_markers.iter().filter(|marker| marker.key.starts_with(&self.prefix)).count();
         Ok(Survey {
-            source_has_keys: self.source.count(&self.prefix)? > 0,
-            target_has_keys: target.count(&self.prefix)? > self.writer.marker.value.is_some().into(),
+            source_identity: identity(&self.source),
+            may_reuse_identity: !self.source.is_apexkv,
+            source_keys: self.source.count(&self.prefix)?,
+            target_keys: target.count(&self.prefix)?.saturating_sub(counted_markers as u64),
+            source_markers: self.source.markers(&self.prefix)?,
+            target_markers,
             side_effects: Some(revisions::side_effects(target)),
         })
     }
@@ -202,6 +215,13 @@ impl Mover for EtcdMover {
         self.writer.set_marker(None)
     }
 
+    fn end_other_move(&mut self, marker: &FoundMarker) -> Result<(), Stop> {
+        if marker.key != self.writer.marker.key {
+            self.writer.delete(&marker.key).map_err(Setback::into_stop)?;
+        }
+        self.writer.flush().map_err(Setback::into_stop)
+    }
+
     fn pass(&mut self, follows: bool) -> Result<(), Setback> {
         self.feed = None;
         self.copied = 0;
@@ -212,7 +232,8 @@ impl Mover for EtcdMover {
         let revision = self.source.revision()?;
         self.raise_above(revision)?;
         self.writer.compact()?;
-        let revision = if follows {
+        // The revision of ApexKV rises without writers too, so only a feed notices them.
+        let revision = if follows || self.source.is_apexkv {
             self.feed.insert(Feed::open(&mut self.source, &self.prefix)?).position
         } else {
             self.source.revision()?
@@ -221,7 +242,7 @@ impl Mover for EtcdMover {
         self.delete_extra_keys(revision)?;
         // The cluster's other leases may hold keys of other databases, which the etcd API does not show.
         if self.may_replace && self.prefix.is_empty() && !self.writer.link.is_apexkv {
-            self.leases.suspects.extend(self.writer.link.leases()?);
+            self.leases.include(self.writer.link.leases()?);
         }
         self.leases.follow(&mut self.source, &mut self.writer.link)?;
         self.progress.begin("copying keys", Some(self.source.count(&self.prefix)?));
@@ -231,7 +252,7 @@ impl Mover for EtcdMover {
         }
         self.progress.begin("creating leased keys", Some(self.queue.len() as u64));
         self.complete(revision)?;
-        if !follows && !self.source.is_apexkv && self.source.revision()? > revision {
+        if self.feed.is_none() && self.source.revision()? > revision {
             self.progress.warn(
                 "the source was written to during the copy, which lacks these writes; --cut-over-on follows them",
             );

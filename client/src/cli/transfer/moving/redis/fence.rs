@@ -63,6 +63,9 @@ impl MinReplicas {
 
 impl Fence for MinReplicas {
     fn obstacle(&mut self) -> Result<Option<String>, Stop> {
+        if self.link.is_before_redis_7 {
+            return Ok(Some(format!("before Redis 7, scripts write in spite of {MIN_REPLICAS}")));
+        }
         Ok(match self.link.setting("min-replicas-max-lag")? {
             Ok(lag) if lag == "0" => Some(format!("its min-replicas-max-lag is 0, which turns {MIN_REPLICAS} off")),
             Ok(_) => self.link.setting(MIN_REPLICAS)?.err(),
@@ -167,6 +170,8 @@ impl Fence for ReadOnly {
     }
 
     fn lift(&mut self) -> Result<bool, Stop> {
+        // The last round may have overrun because the leader hangs.
+        self.link.disconnect();
         let was_raised = self.is_raised()?;
         self.set(b"no")?;
         Ok(was_raised)

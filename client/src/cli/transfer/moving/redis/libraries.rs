@@ -2,48 +2,101 @@
 
 use super::link::Link;
 use super::writer::Writer;
+use crate::cli::transfer::moving::scope::Scope;
 use crate::cli::transfer::record::Bytes;
 use crate::cli::transfer::resp::Reply;
 use crate::cli::transfer::stop::Stop;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the source code of each library, by name.
-pub(super) fn list(link: &mut Link) -> Result<BTreeMap<Bytes, Bytes>, Stop> {
+/// The source code of each library, by name.
+type Codes = BTreeMap<Bytes, Bytes>;
+
+pub(super) fn list(link: &mut Link) -> Result<Codes, Stop> {
     let may_have_some = if link.is_apexkv {
         link.move_info()?.number("feature_level") >= Some(4)
     } else {
         link.info("memory")?.number("number_of_libraries") > Some(0)
     };
     if !may_have_some {
-        return Ok(BTreeMap::new());
+        return Ok(Codes::new());
     }
     let libraries = link.require(&[b"FUNCTION", b"LIST", b"WITHCODE"])?.array().unwrap_or_default();
     let entry = |mut library: Reply| library.take("library_name").bytes().zip(library.take("library_code").bytes());
     Ok(libraries.into_iter().filter_map(entry).collect())
 }
 
-/// Loads the libraries that differ. If it `deletes_others`, the target keeps only those of the source.
-pub(super) fn copy(source: &mut Link, writer: &mut Writer, deletes_others: bool) -> Result<(), Stop> {
-    let originals = list(source)?;
-    if originals.is_empty() && !deletes_others {
-        return Ok(());
-    }
-    let copies = list(&mut writer.link)?;
-    // All deletions come first, because a function may have moved to another library.
-    for (name, code) in &copies {
-        if originals.get(name).map_or(deletes_others, |original| original != code) {
-            let reply = writer.run(&[b"FUNCTION", b"DELETE", name])?;
-            check(name, reply)?;
+pub(super) struct Libraries {
+    is_in_scope: bool,
+    may_replace: bool,
+    /// Whether the target keeps only the source's libraries.
+    deletes_others: bool,
+    /// The libraries that this run has brought to the target.
+    loaded: BTreeSet<Bytes>,
+}
+
+/// What makes the target's libraries equal to the source's.
+#[derive(Default)]
+pub(super) struct LibraryChanges {
+    deletions: Vec<Bytes>,
+    loads: Codes,
+}
+
+impl Libraries {
+    pub(super) fn new(scope: &Scope, may_replace: bool) -> Libraries {
+        Libraries {
+            is_in_scope: scope.has_libraries,
+            may_replace,
+            deletes_others: may_replace && scope.database.is_none(),
+            loaded: BTreeSet::new(),
         }
     }
-    for (name, code) in originals.iter().filter(|(name, code)| copies.get(*name) != Some(code)) {
-        let mut reply = None;
-        while reply.is_none() {
-            reply = writer.run(&[b"FUNCTION", b"LOAD", b"REPLACE", code])?;
+
+    /// Only reads. Fails if a change needs `--replace`.
+    pub(super) fn plan(&self, source: &mut Link, target: &mut Link) -> Result<LibraryChanges, Stop> {
+        if !self.is_in_scope {
+            return Ok(LibraryChanges::default());
         }
-        check(name, reply)?;
+        let mut changes = LibraryChanges { deletions: Vec::new(), loads: list(source)? };
+        if changes.loads.is_empty() && self.loaded.is_empty() && !self.deletes_others {
+            return Ok(changes);
+        }
+        for (name, code) in list(target)? {
+            let is_own = self.loaded.contains(&name);
+            match changes.loads.get(&name) {
+                Some(original) if *original == code => {
+                    changes.loads.remove(&name);
+                }
+                Some(_) if is_own || self.may_replace => changes.deletions.push(name),
+                Some(_) => {
+                    let name = name.escape_ascii();
+                    return Err(Stop::failed(format!(
+                        "the target has another library named '{name}'; --replace overwrites it"
+                    )));
+                }
+                None if is_own || self.deletes_others => changes.deletions.push(name),
+                None => {}
+            }
+        }
+        Ok(changes)
     }
-    Ok(())
+
+    pub(super) fn copy(&mut self, source: &mut Link, writer: &mut Writer) -> Result<(), Stop> {
+        let changes = self.plan(source, &mut writer.link)?;
+        // All deletions come first, because a function may have moved to another library.
+        for name in changes.deletions {
+            let reply = writer.run(&[b"FUNCTION", b"DELETE", &name])?;
+            check(&name, reply)?;
+        }
+        for (name, code) in changes.loads {
+            let mut reply = None;
+            while reply.is_none() {
+                reply = writer.run(&[b"FUNCTION", b"LOAD", b"REPLACE", &code])?;
+            }
+            check(&name, reply)?;
+            self.loaded.insert(name);
+        }
+        Ok(())
+    }
 }
 
 fn check(name: &[u8], reply: Option<Reply>) -> Result<(), Stop> {

@@ -1,7 +1,7 @@
 //! A connection to one side. After a failure it comes back only to the same run of a Redis, or to the same cluster.
 
 use crate::cli::exit::Exit;
-use crate::cli::transfer::moving::marker::is_marker;
+use crate::cli::transfer::moving::marker::{self, FoundMarker, is_marker};
 use crate::cli::transfer::moving::scope::{Database, Scope};
 use crate::cli::transfer::moving::side::Side;
 use crate::cli::transfer::record::{Bytes, DATABASES};
@@ -14,6 +14,7 @@ use crate::cli::transfer::sink::Sink;
 use crate::cli::transfer::stop::Stop;
 use crate::cli::transfer::target::is_transient;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,9 @@ pub(in crate::cli::transfer::moving) struct Link {
     pub(super) side: Side,
     server: Option<Server<'static>>,
     pub(super) identity: String,
+    /// Without a `run_id`, the identity is the address, and a restart goes unnoticed.
+    pub(super) has_run_id: bool,
+    pub(super) is_before_redis_7: bool,
     /// A URL may name a node of another ApexKV cluster.
     pub(super) is_apexkv: bool,
     /// Whether the side has stayed away for too long.
@@ -74,7 +78,16 @@ impl Link {
         if !is_apexkv {
             server.check_mode(&info, false).map_err(|stop| side.reword(Stop::failed(stop.message)))?;
         }
-        Ok(Link { side: side.clone(), server: Some(server), identity, is_apexkv, is_gone: false })
+        let major = info.field("redis_version").and_then(|text| text.split('.').next()?.parse::<u32>().ok());
+        Ok(Link {
+            side: side.clone(),
+            server: Some(server),
+            identity,
+            has_run_id: info.field("run_id").is_some(),
+            is_before_redis_7: major.is_some_and(|major| major < 7),
+            is_apexkv,
+            is_gone: false,
+        })
     }
 
     /// Runs `work` once. After an error, replies may be unread, so the connection is closed.
@@ -218,19 +231,51 @@ impl Link {
 
     /// Returns the next names, without markers, or `None` at the end. A page may be empty.
     pub(super) fn next_names(&mut self, scan: &mut Scan) -> Result<Option<Vec<Bytes>>, Stop> {
+        let mut page = self.next_page(scan)?;
+        if let Some(names) = &mut page {
+            names.retain(|name| !is_marker(name));
+        }
+        Ok(page)
+    }
+
+    fn next_page(&mut self, scan: &mut Scan) -> Result<Option<Vec<Bytes>>, Stop> {
         let Some(mut cursor) = scan.cursor.take() else { return Ok(None) };
         let count = scan.count.to_string();
         self.retry(|server| {
             server.select(scan.database)?;
             let page = server.require(&[b"SCAN", &cursor.text, b"MATCH", &scan.pattern, b"COUNT", count.as_bytes()])?;
-            let (next, mut names) = scan_page(page).ok_or_else(|| server.malformed(b"SCAN"))?;
+            let (next, names) = scan_page(page).ok_or_else(|| server.malformed(b"SCAN"))?;
             if cursor.advance(next, names.iter())? {
                 scan.cursor = Some(std::mem::replace(&mut cursor, Cursor::new()));
             }
             scan.count = next_count(scan.count, names.iter().map(Vec::len).sum(), server.piece_bytes);
-            names.retain(|name| !is_marker(name));
             Ok(Some(names))
         })
+    }
+
+    /// Finds all markers, or those within the scope if the server refuses to show more.
+    pub(super) fn markers(&mut self, scope: &Scope) -> Result<Vec<FoundMarker>, Stop> {
+        match self.markers_in(&Scope::everything(), scope) {
+            Err(stop) if stop.exit != Exit::Unavailable => self.markers_in(scope, scope),
+            result => result,
+        }
+    }
+
+    fn markers_in(&mut self, searched: &Scope, own: &Scope) -> Result<Vec<FoundMarker>, Stop> {
+        let own_database = own.database.map(|database| self.own_number(database));
+        let mut numbers = BTreeSet::from_iter(own_database);
+        numbers.extend(self.databases(searched)?.into_iter().map(|database| self.own_number(database)));
+        let mut markers = Vec::new();
+        for number in numbers {
+            let mut scan = Scan { pattern: marker::key(&prefix_pattern(&searched.prefix)), ..Scan::new(number, b"") };
+            while let Some(keys) = self.next_page(&mut scan)? {
+                for key in keys.into_iter().filter(|key| is_marker(key)) {
+                    let value = self.get(number, &key)?;
+                    markers.extend(value.map(|value| FoundMarker::new(number, key, &value, &own.prefix, own_database)));
+                }
+            }
+        }
+        Ok(markers)
     }
 
     /// Counts the keys of the scope, and stops once it has found `enough`.

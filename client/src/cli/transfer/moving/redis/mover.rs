@@ -1,11 +1,12 @@
 //! Passes and rounds between two servers that speak the Redis protocol.
 
 use super::feed::Feed;
+use super::libraries::Libraries;
 use super::link::{Link, Scan};
+use super::streams;
 use super::writer::Writer;
-use super::{libraries, streams};
 use crate::cli::exit::Exit;
-use crate::cli::transfer::moving::marker::Marker;
+use crate::cli::transfer::moving::marker::{FoundMarker, Marker};
 use crate::cli::transfer::moving::mover::{Mover, Round, RoundKind, Setback, Survey};
 use crate::cli::transfer::moving::progress::Progress;
 use crate::cli::transfer::moving::scope::{Database, Scope, beyond_last_database};
@@ -30,7 +31,7 @@ pub(in crate::cli::transfer::moving) struct RedisMover {
     writer: Writer,
     scope: Scope,
     progress: Progress,
-    may_replace: bool,
+    libraries: Libraries,
     feed: Option<Feed>,
     /// A pass makes no round before this time.
     next_round: Instant,
@@ -54,7 +55,7 @@ impl RedisMover {
             source,
             scope: route.scope.clone(),
             progress: progress.clone(),
-            may_replace,
+            libraries: Libraries::new(&route.scope, may_replace),
             feed: None,
             next_round: Instant::now(),
             databases: BTreeMap::new(),
@@ -165,11 +166,20 @@ impl RedisMover {
     }
 
     fn try_pass(&mut self, follows: bool) -> Result<(), Setback> {
+        let is_repeated = !self.databases.is_empty();
+        if is_repeated && !self.source.has_run_id {
+            return Err(Stop::failed(format!(
+                "{} has no run_id, so it may have restarted and lost data",
+                self.source.side
+            ))
+            .into());
+        }
         self.feed = None;
         self.databases.clear();
         self.writer.reset();
         self.swaps = self.swaps()?;
-        if follows {
+        // Even without writers, the cluster changes a list when it redelivers an item.
+        if follows || self.source.is_apexkv {
             self.feed = Some(self.open_feed()?);
         }
         let changes_before = self.count_changes()?;
@@ -189,7 +199,7 @@ impl RedisMover {
         if !is_fresh {
             self.delete_extra_keys()?;
         }
-        if !follows && self.count_changes()? > changes_before {
+        if self.feed.is_none() && ![changes_before, Some(0)].contains(&self.count_changes()?) {
             self.progress.warn(
                 "the source was written to during the copy, which may lack these writes; --cut-over-on follows them",
             );
@@ -207,7 +217,7 @@ impl RedisMover {
         Ok(())
     }
 
-    /// A save resets this count, and ApexKV has none.
+    /// A save resets this count.
     fn count_changes(&mut self) -> Result<Option<u64>, Stop> {
         Ok(self.source.info("persistence")?.number("rdb_changes_since_last_save"))
     }
@@ -229,10 +239,7 @@ impl RedisMover {
     }
 
     fn copy_libraries(&mut self) -> Result<(), Stop> {
-        if !self.scope.has_libraries {
-            return Ok(());
-        }
-        libraries::copy(&mut self.source, &mut self.writer, self.may_replace && self.scope.database.is_none())
+        self.libraries.copy(&mut self.source, &mut self.writer)
     }
 
     fn try_round(&mut self, kind: RoundKind) -> Result<Round, Setback> {
@@ -277,7 +284,7 @@ impl RedisMover {
                 if info.number("pop_receipts") == Some(0) {
                     applied = applied.or(info.number("applied_index"));
                 }
-                if applied.is_some() && (self.feed.is_none() || info.number("tracking_position") >= applied) {
+                if applied.is_some() && info.number("tracking_position") >= applied {
                     break;
                 }
                 if Instant::now() > deadline {
@@ -337,8 +344,14 @@ impl Mover for RedisMover {
         self.check_source().map_err(Setback::into_stop)?;
         self.check_target()?;
         if self.source.is_apexkv {
-            self.source.move_info()?;
+            let info = self.source.move_info()?;
+            if info.number("leases") > Some(0) && info.number("is_admin") != Some(1) {
+                return Err(Stop::denied(
+                    "the source has leases, and only an admin may list their keys: log in as one",
+                ));
+            }
         }
+        self.libraries.plan(&mut self.source, &mut self.writer.link)?;
         if follows {
             self.open_feed()?;
         }
@@ -348,9 +361,15 @@ impl Mover for RedisMover {
                 return Err(Stop::failed(beyond_last_database(database.source)));
             }
         }
+        let target_markers = self.writer.link.markers(&self.scope)?;
+        let enough = if target_markers.is_empty() { 1 } else { u64::MAX };
         Ok(Survey {
-            source_has_keys: self.source.has_keys(&self.scope)?,
-            target_has_keys: self.writer.link.has_keys(&self.scope)?,
+            source_identity: self.source.identity.clone(),
+            may_reuse_identity: !self.source.has_run_id,
+            source_keys: self.source.count_keys(&self.scope, enough)?,
+            target_keys: self.writer.link.count_keys(&self.scope, enough)?,
+            source_markers: self.source.markers(&self.scope)?,
+            target_markers,
             side_effects: None,
         })
     }
@@ -379,6 +398,15 @@ impl Mover for RedisMover {
     fn delete_marker(&mut self) -> Result<(), Stop> {
         self.writer.confirm_marker()?;
         self.writer.set_marker(None)
+    }
+
+    fn end_other_move(&mut self, marker: &FoundMarker) -> Result<(), Stop> {
+        if marker.key == self.writer.marker.key && marker.database == self.scope.first_database().target {
+            return Ok(());
+        }
+        self.writer.select(marker.database)?;
+        self.writer.delete(&marker.key)?;
+        self.writer.flush()
     }
 
     fn pass(&mut self, follows: bool) -> Result<(), Setback> {

@@ -23,8 +23,6 @@ pub(super) struct Writer {
     marker_database: u32,
     /// `None` for a Redis.
     capacity: Option<Capacity>,
-    /// Redis 6 counts neither the added nor the read entries of a stream.
-    lacks_stream_counters: bool,
     progress: Progress,
     database: u32,
     batch: Batch,
@@ -48,13 +46,11 @@ impl Writer {
         let found = link.get(database, &marker::key(&route.scope.prefix))?;
         let marker = Marker::new(source_identity, &route.scope, found);
         let capacity = if link.is_apexkv { Some(Capacity::new(link.move_info()?)) } else { None };
-        let major = link.info("server")?.field("redis_version").and_then(|text| text.split('.').next()?.parse().ok());
         Ok(Writer {
             link,
             marker,
             marker_database: database,
             capacity,
-            lacks_stream_counters: major.is_some_and(|major: u32| major < 7),
             progress: progress.clone(),
             database,
             batch: Batch::for_one_transaction(),
@@ -108,8 +104,9 @@ impl Writer {
         self.flush_if_full()
     }
 
+    /// Redis 6 counts neither the added nor the read entries of a stream.
     fn drop_unknown_counters(&self, elements: &mut [Element]) {
-        if !self.lacks_stream_counters {
+        if !self.link.is_before_redis_7 {
             return;
         }
         for element in elements {
