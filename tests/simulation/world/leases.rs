@@ -150,6 +150,7 @@ impl World {
             (_, Reply::Error(Fault { kind: FaultKind::NotLeader | FaultKind::Busy(_) | FaultKind::Unknown, .. })) => {
                 self.lease_client.server = self.choose_server();
             }
+            (_, Reply::Error(Fault { kind: FaultKind::ReadOnly, .. })) if self.plan.turns_read_only => {}
             (_, Reply::Error(Fault { kind: FaultKind::Failed, .. })) if self.members[node].is_corrupt() => {}
             (LeaseRequest::Other, Reply::Error(Fault { kind: FaultKind::Invalid, text })) if text == "no such key" => {}
             (LeaseRequest::Other, Reply::Version(_) | Reply::Int(_) | Reply::Simple(_) | Reply::Nil) => {}

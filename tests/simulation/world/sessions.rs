@@ -197,6 +197,9 @@ impl World {
             (Reply::Error(Fault { kind: FaultKind::Failed, .. }), Some(write)) if self.members[node].is_corrupt() => {
                 self.write_refused(number, write);
             }
+            (Reply::Error(Fault { kind: FaultKind::ReadOnly, .. }), Some(write)) if self.plan.turns_read_only => {
+                self.write_refused(number, write);
+            }
             _ => panic!("{write:?} is answered with {reply:?}"),
         }
     }

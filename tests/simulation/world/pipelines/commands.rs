@@ -66,7 +66,9 @@ fn encode(out: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {
     match reply {
         Reply::Error(fault) if fault.lacks_leader() => return Status::NotLeader,
         Reply::Error(fault) if matches!(fault.kind, FaultKind::Unknown) => return Status::Unknown,
-        Reply::Error(fault) if matches!(fault.kind, FaultKind::Busy(_) | FaultKind::Failed) => return Status::Busy,
+        Reply::Error(fault) if matches!(fault.kind, FaultKind::Busy(_) | FaultKind::Failed | FaultKind::ReadOnly) => {
+            return Status::Busy;
+        }
         Reply::Nil => out.bytes.extend_from_slice(b"nil"),
         Reply::Simple(_) | Reply::Version(_) => out.bytes.extend_from_slice(b"OK"),
         Reply::Int(number) => out.bytes.extend_from_slice(number.to_string().as_bytes()),
