@@ -48,3 +48,18 @@ fn the_first_election_of_a_cluster_waits_for_a_peer_and_a_segment_only() {
         assert!(sent.iter().any(|envelope| matches!(envelope.message, Message::PreVote { .. })), "{sent:?}");
     }
 }
+
+#[test]
+fn a_pre_vote_that_falls_due_while_a_term_is_stored_is_repeated_soon() {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let hard_state = HardState { term: 1, vote: None };
+    let recovered = Recovered { hard_state, outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    let mut node = Node::new(NodeId(1), Settings::default(), 7, recovered);
+    let from = |peer, term, message| Envelope { from: NodeId(peer), to: NodeId(1), term, message };
+    node.step(from(2, 1, Message::Heartbeat { commit: 0, round: 0 }), true);
+    node.link_down(NodeId(2));
+    node.step(from(3, 2, Message::PreVoteReply { proposed_term: 2, granted: false }), true);
+    node.tick(RETRY_TICKS_MAX);
+    assert!(node.is_storing());
+    assert!(node.ticks_to_deadline() <= RETRY_TICKS_MAX);
+}

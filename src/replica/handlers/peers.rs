@@ -20,7 +20,12 @@ impl<C: Clone> Replica<C> {
                 && !self.must_apply_first()
                 && self.has_space_for_append(first_sent, &records));
         let is_campaigning = matches!(envelope.message, Message::PreVote { .. } | Message::Vote { .. });
+        let is_bulk = envelope.message.is_bulk();
         let plan = self.node.step(envelope, has_space);
+        if is_bulk && self.unlinked_peers.contains(&from) {
+            // The last appends of a dead leader may arrive after its control link has ended.
+            self.node.link_down(from);
+        }
         if term == self.node.term() && !is_campaigning {
             self.contact.hear(&self.node, from, self.age.now);
         }
@@ -82,11 +87,13 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn on_link(&mut self, peer: NodeId, change: LinkChange) {
         match change {
             LinkChange::Up { fresh } => {
+                self.unlinked_peers.remove(&peer);
                 self.age.forget(peer);
                 self.node.begin();
                 self.node.link_up(peer, fresh);
             }
             LinkChange::Down => {
+                self.unlinked_peers.insert(peer);
                 self.contact.lose(peer);
                 self.node.link_down(peer);
             }

@@ -1,6 +1,6 @@
 //! The rules of read leases, one by one. The replica is node 1, and the test plays the other nodes.
 
-use crate::raft::{Envelope, Message, NodeId, Settings};
+use crate::raft::{Entries, Envelope, Message, NodeId, Settings};
 use crate::replica::Replica;
 use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::event::{Event, Incoming, LinkChange};
@@ -215,6 +215,21 @@ fn a_promise_outlasts_a_broken_link_to_the_leader() {
     let mut follower = TestNode::bound_follower();
     follower.replica().handle(Event::Link(SECOND, LinkChange::Down));
     follower.assert_bound_for_the_promise_time();
+}
+
+#[test]
+fn without_a_promise_a_broken_link_starts_an_election_despite_a_late_append() {
+    let mut follower = TestNode::elected(3);
+    follower.is_followed = false;
+    let term = follower.term() + 1;
+    follower.receive(SECOND, term, Message::Heartbeat { commit: 0, round: 0 });
+    follower.pass(2);
+    follower.sent.clear();
+    follower.replica().handle(Event::Link(SECOND, LinkChange::Down));
+    let prev = follower.replica().node().last();
+    follower.receive(SECOND, term, Message::Append { prev, entries: Entries::default(), commit: 0, round: 0 });
+    follower.pass(Settings::default().suspicion_ticks.into());
+    assert!(follower.has_campaigned());
 }
 
 #[test]
