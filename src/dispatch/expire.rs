@@ -63,20 +63,6 @@ pub(crate) fn overdue_time(attached: &Attached) -> Option<(u64, ExpiryTime)> {
     overdue.map(|(term, leader)| (term, ExpiryTime { leader, real: 0 }))
 }
 
-/// For reads that have arrived before this leader served: whether a key may have expired during the outage.
-pub(super) fn may_name_expired_key(attached: &Attached, reads: &[Request<'_>]) -> bool {
-    let store = &attached.values.store;
-    if attached.is_embedded || store.next_real_deadline().is_none() {
-        return false;
-    }
-    let real = match attached.raft.read_index.serving() {
-        0 => u64::MAX,
-        _ => overdue_time(attached).map_or(0, |(_, time)| time.real),
-    };
-    let time = ExpiryTime { leader: 0, real };
-    reads.iter().filter_map(Request::call).any(|call| !overdue_keys(store, call, time).is_empty())
-}
-
 /// Proposes the removal of the overdue keys that newly arrived requests name. Takes no lock while no key is overdue.
 pub(super) fn remove_overdue(
     pipeline: &mut Pipeline,

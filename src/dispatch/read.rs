@@ -12,7 +12,6 @@
 //! runs in the executor.
 
 use crate::dispatch::emit::Emitter;
-use crate::dispatch::expire::may_name_expired_key;
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Scope, Ticket, WritePath};
 use crate::dispatch::request::Request;
@@ -183,14 +182,7 @@ pub(super) fn run(
         confirm(pipeline, attached, slot, &ticket);
         return Ok(reads.len());
     }
-    pipeline.push([ReplySlot::Awaited { cost: pending.cost }]);
-    confirm(pipeline, attached, slot, &ticket);
-    pipeline.replies.wait(Wait::Writes)?;
-    let (_, mut outcome) = pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered");
-    if matches!(outcome, Outcome::Proceed) && ticket.term == 0 && may_name_expired_key(attached, reads) {
-        outcome = Outcome::Busy(Busy::new(Cause::Leader, TIME_UNKNOWN));
-    }
-    match outcome {
+    match wait_for_confirmation(pipeline, attached, &ticket)? {
         Outcome::Proceed => emit(pipeline, slot, reader, pending, evaluate_all(reader, reads)),
         outcome => {
             let fault = fault(&outcome, false, node.outlet.cluster.as_ref());
@@ -204,6 +196,41 @@ pub(super) fn run(
             fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
         }
     }
+}
+
+/// Adds a slot, which the caller must fill, and waits for its ReadIndex round.
+fn wait_for_confirmation(pipeline: &mut Pipeline, attached: &Attached, ticket: &Ticket) -> Result<Outcome, Interrupt> {
+    let slot = pipeline.replies.next_slot();
+    pipeline.push([ReplySlot::Awaited { cost: REQUEST_OVERHEAD as u32 }]);
+    confirm(pipeline, attached, slot, ticket);
+    pipeline.replies.wait(Wait::Writes)?;
+    let (_, outcome) = pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered");
+    Ok(outcome)
+}
+
+/// Waits until a newly elected leader serves. Only then is it known which keys have expired during the outage. The inner
+/// error is the reply, which on a follower names the leader.
+pub(super) fn wait_until_serving(
+    pipeline: &mut Pipeline,
+    attached: &Attached,
+    timeout_ms: u32,
+) -> Result<Result<(), Fault>, Interrupt> {
+    pipeline.switch_to(WritePath::None)?;
+    let ticket = match pipeline.admit(REQUEST_OVERHEAD, false, timeout_ms)? {
+        Ok(ticket) => ticket,
+        Err(fault) => return Ok(Err(fault)),
+    };
+    let slot = pipeline.replies.next_slot();
+    let outcome = wait_for_confirmation(pipeline, attached, &ticket)?;
+    let mut emitter = Emitter::new(pipeline, &attached.values);
+    emitter.complete(slot);
+    emitter.finish();
+    let refusal = match outcome {
+        Outcome::Proceed if pipeline.node.serving() > 0 => return Ok(Ok(())),
+        Outcome::Proceed => Outcome::Busy(Busy::new(Cause::Leader, TIME_UNKNOWN)),
+        refusal => refusal,
+    };
+    Ok(Err(fault(&refusal, false, pipeline.node.outlet.cluster.as_ref())))
 }
 
 /// Returns the term in which this node holds a read lease now, if requests with this scope may run in it.

@@ -1,6 +1,6 @@
 //! Chooses the path of the next requests of a client.
 
-use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::write::{WriteBatch, WriteNumbers};
 use crate::dispatch::{execute, expire, read};
@@ -61,6 +61,15 @@ fn choose_path(
     };
     if !is_user {
         return read::run(pipeline, attached, requests, sender);
+    }
+    // The other scopes run requests only while this node serves.
+    if pipeline.scope == Scope::Redirected && node.serving() == 0 && !attached.is_embedded {
+        let count = requests.iter().take_while(|request| !request.has(STALE)).count();
+        if count > 0
+            && let Err(fault) = read::wait_until_serving(pipeline, attached, first.timeout_ms)?
+        {
+            return Ok(pipeline.answer(&requests[..count], fault));
+        }
     }
     expire::remove_overdue(pipeline, attached, arrived)?;
     if execute::takes(pipeline, first) {

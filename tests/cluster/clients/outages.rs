@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 const HOUR: i64 = 3_600;
 
 /// Kills all nodes, and starts the first ones with clocks that are ahead by these hours.
-fn restart_with_clocks(cluster: &mut Cluster, hours: &[i64]) {
+pub(crate) fn restart_with_clocks(cluster: &mut Cluster, hours: &[i64]) {
     let library = cluster.scratch().join("wall_clock.so");
     for node in &mut cluster.nodes {
         if node.is_running() {
@@ -60,9 +60,12 @@ fn cluster_with_ttls(nodes: usize, flags: &[&str]) -> Cluster {
 fn no_node_serves_a_token_that_ran_out_in_an_outage() {
     let mut cluster = cluster_with_ttls(3, &[]);
     let Reply::Number(date) = first_reply(&cluster.nodes[0], "EXPIRETIME day") else { panic!("no date") };
+    first_reply(&cluster.nodes[0], "SET lock old EX 3600");
     restart_with_clocks(&mut cluster, &[2, 100, 2]);
     let mut native = cluster.client(TIMEOUT);
+    let mut locker = cluster.client(TIMEOUT);
     std::thread::scope(|scope| {
+        scope.spawn(|| locker.compare_and_set(b"lock", 0, b"new").expect("the old lock has expired"));
         for node in &cluster.nodes {
             scope.spawn(|| assert_eq!(first_reply(node, "EXISTS token login"), Reply::Number(0)));
         }
