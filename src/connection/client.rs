@@ -160,7 +160,7 @@ pub(crate) struct ConnectedClient {
     pub(crate) is_turned_away: bool,
     /// The client has its last reply. No further request runs, and the connection is closed.
     pub(crate) has_ended: bool,
-    /// The current local request has arrived together with writes before it.
+    /// The current request has arrived together with writes or blocking pops before it.
     pub(crate) follows_writes: bool,
     /// The writes since the last quiet point that may have taken effect, or still may. They are counted only for a client
     /// with [retryable refusals](Forwarding::as_retryable).

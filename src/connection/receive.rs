@@ -193,11 +193,13 @@ impl ReceiveLoop<'_> {
                 Pause::Full => {}
                 Pause::Local => {
                     self.client.settle(self.protocol.forwarding())?;
+                    let has_more_requests = !self.input.bytes().is_empty();
                     if self.client.has_ended
                         || self.protocol.run_local(&mut self.client, &mut self.input)? == Flow::Close
                     {
                         return self.close_gracefully();
                     }
+                    self.client.follows_writes &= has_more_requests;
                     self.protocol.after_requests(&mut self.client)?;
                     self.client.pipeline.wait_for_capacity()?;
                 }
@@ -253,7 +255,8 @@ impl ReceiveLoop<'_> {
                 request.timeout_ms = request.timeout_ms.max(bulk_ms);
             }
         }
-        client.follows_writes = matches!(pause, Pause::Local) && requests.iter().any(Request::writes);
+        let is_last_batch = used == input.len() && !matches!(pause, Pause::Local);
+        client.follows_writes = !is_last_batch && (client.follows_writes || requests.iter().any(Request::writes));
         self.protocol.before_requests(client);
         let protocol = self.protocol.forwarding();
         let principal = client.session.caller.principal();

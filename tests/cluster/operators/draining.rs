@@ -99,7 +99,10 @@ fn only_clients_without_state_are_asked_to_move() {
     blocked.send(&["BLPOP queue 0"]).expect("the connection is open");
     let mut caller = node.redis();
     caller.send(&["RPUSH calls 1", "BLPOP result 600"]).expect("the connection is open");
-    wait_until("the clients wait", || node.metric("blocked_clients") == 2);
+    let mut worker = node.redis();
+    worker.send(&["BLPOP calls 600", "BLPOP other 600", "BLPOP other 600"]).expect("the connection is open");
+    assert_eq!(worker.next_wire(), "*2 $5 calls $1 1");
+    wait_until("the clients wait", || node.metric("blocked_clients") == 3);
 
     node.signal(Signal::TERM);
     let push = plain.next_wire();
@@ -112,6 +115,7 @@ fn only_clients_without_state_are_asked_to_move() {
     assert_eq!(transaction.wire("EXEC"), "*1 :1");
     assert_eq!(transaction.next_wire(), push);
     assert_eq!([caller.next_wire(), caller.next_wire()], [":1", "*-1"]);
+    assert_eq!([worker.next_wire(), worker.next_wire()], ["*-1", "*-1"]);
 }
 
 /// Asks for the removal of a node until it drains, and then kills the leader. Returns the request.

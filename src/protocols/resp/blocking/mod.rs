@@ -86,6 +86,7 @@ pub(super) fn run(
         None if matches!(route, Route::Relay) => attempts.reply(Fault::failed(NO_LINKS)),
         None => serve(&mut attempts, sleeper, input, deadline)?,
     };
+    attempts.client.follows_writes = true;
     let read_ahead = input.bytes().len() - buffered;
     attempts.client.node().outlet.metrics.client_bytes_in.add(read_ahead as u64);
     attempts.acknowledge(input.socket())?;
