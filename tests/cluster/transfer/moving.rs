@@ -97,6 +97,17 @@ fn a_cut_over_that_overruns_or_is_killed_leaves_the_source_in_charge() {
 }
 
 #[test]
+fn a_resumed_move_keeps_a_fence_that_it_has_not_raised() {
+    let (_other, url, mut redis) = other_server("SET a 1");
+    let cluster = Cluster::single(&[]);
+    drop(RunningMove::start(&cluster, &format!("--from {url}")));
+    run_all(&mut redis, "CONFIG SET read-only yes");
+    expect_move(&cluster, &format!("copy --from {url} --replace --cut-over-on now"), 1, "not by this move");
+    expect_move(&cluster, &format!("copy --from {url} --replace"), 0, "done:");
+    assert!(redis.run("SET a 2").is_error("READONLY"));
+}
+
+#[test]
 fn a_finished_move_does_not_run_again() {
     let (_other, url, mut redis) = other_server("SET a old");
     let cluster = Cluster::single(&[]);

@@ -1,7 +1,7 @@
 //! Decides whether `move copy` may begin. A finished move that is started again would replace the applications' new
 //! writes with old values, and a source that has lost its data would empty the only copy.
 
-use super::marker::{FoundMarker, Overlap};
+use super::marker::{FenceUse, FoundMarker, Overlap};
 use super::mover::Survey;
 use super::side::Route;
 
@@ -14,6 +14,8 @@ pub(super) struct Situation<'a> {
     pub(super) fences: bool,
     pub(super) cut_over_file_exists: bool,
     pub(super) source_is_fenced: bool,
+    /// An earlier run of this move has raised that fence.
+    pub(super) owes_fence: bool,
     /// The target's marker names this source and this scope.
     pub(super) is_resumed: bool,
 }
@@ -48,15 +50,16 @@ impl<'a> Situation<'a> {
         if let Some(marker) = self.target_markers(Overlap::Partial).next() {
             return Some(Refusal::WiderMove(marker));
         }
-        let sibling = self.target_markers(Overlap::None).find(|marker| marker.source == self.survey.source_identity);
-        sibling.filter(|_| self.fences).map(Refusal::SharedFence)
+        let fences_same_source =
+            |marker: &&FoundMarker| marker.source == self.survey.source_identity && marker.fence != FenceUse::Never;
+        self.target_markers(Overlap::None).find(fences_same_source).filter(|_| self.fences).map(Refusal::SharedFence)
     }
 
     fn finished_move(self) -> Option<Refusal<'a>> {
-        let has_other_fence = self.source_is_fenced && !self.is_resumed;
+        let has_other_fence = self.source_is_fenced && !self.owes_fence;
         // Without a fence, an old file does not show that the writers are still stopped.
         let trusts_file = self.is_resumed && self.fences;
-        if has_other_fence && self.survey.target_keys > 0 {
+        if has_other_fence && !self.is_resumed && self.survey.target_keys > 0 {
             Some(Refusal::FencedSource)
         } else if has_other_fence && self.fences {
             Some(Refusal::FencedForOtherKeys)
@@ -110,13 +113,13 @@ impl Refusal<'_> {
             ),
             Refusal::FencedSource => format!(
                 "{source} is fenced, as after a finished move, and another copy would undo the writes to {target} since. \
-                 If the applications have not switched yet, switch them once `move verify` agrees. To put {source} back \
-                 in charge instead, run {}",
+                 If the applications have not switched yet, switch them once `move verify` agrees. If only other keys have \
+                 moved, delete these keys in {target}, and copy without --cut-over-on. To put {source} back in \
+                 charge instead, run {}",
                 source.unfence_command()
             ),
             Refusal::FencedForOtherKeys => format!(
-                "{source} is fenced already, but {target} has none of these keys. To copy them and keep the fence, leave \
-                 out --cut-over-on"
+                "{source} is fenced already, but not by this move. To copy the keys and keep the fence, leave out --cut-over-on"
             ),
             Refusal::FileExists => format!(
                 "the file of --cut-over-on exists from an earlier run. If that run has finished, another copy would undo \

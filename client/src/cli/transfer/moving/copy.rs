@@ -3,7 +3,7 @@
 use super::arguments::CopyArguments;
 use super::consent::Situation;
 use super::fence::{self, Fence};
-use super::marker::{self, Overlap};
+use super::marker::{self, FenceUse, Overlap};
 use super::mover::{Mover, Round, RoundKind, Setback, Survey};
 use super::pause::{Guarded, GuardedFence};
 use super::progress::Progress;
@@ -102,13 +102,14 @@ impl Move<'_> {
     fn prepare(&mut self) -> Result<Survey, Stop> {
         let Route { source, target, scope, .. } = self.route;
         let file = self.arguments.cut_over_on.as_deref();
-        let fences = file.is_some() && !self.arguments.no_fence;
+        let fences = self.planned_fence() == FenceUse::Planned;
         let is_resumed = self.mover.marker().has_same_origin();
         let source_is_fenced = self.source.fence.is_raised()?;
+        let owes_fence = source_is_fenced && self.mover.marker().is_in_cut_over();
+        self.source.is_owed = owes_fence;
+        self.mover.marker().fence = if owes_fence { FenceUse::Raised } else { self.planned_fence() };
         if is_resumed && source_is_fenced {
-            // A move of other keys may rely on the fence.
-            self.source.is_owed = fences || self.route.is_whole_server();
-            let restart = if self.source.is_owed { "the move starts again, or until " } else { "" };
+            let restart = if owes_fence { "the move starts again, or until " } else { "" };
             self.progress.warn(&format!("{source} is fenced: writes fail until {restart}{}", source.unfence_command()));
         }
         let survey = self.mover.survey(file.is_some())?;
@@ -117,8 +118,15 @@ impl Move<'_> {
         }
         let may_replace = self.arguments.replace;
         let cut_over_file_exists = file.map_or(Ok(false), exists)?;
-        let situation =
-            Situation { survey: &survey, may_replace, fences, cut_over_file_exists, source_is_fenced, is_resumed };
+        let situation = Situation {
+            survey: &survey,
+            may_replace,
+            fences,
+            cut_over_file_exists,
+            source_is_fenced,
+            owes_fence,
+            is_resumed,
+        };
         if let Some(refusal) = situation.refusal() {
             return Err(Stop::failed(refusal.explain(self.route)));
         }
@@ -269,6 +277,7 @@ impl Move<'_> {
             ))
             .into());
         }
+        self.mover.marker().fence = FenceUse::Raised;
         self.mover.write_marker()?;
         let began = Instant::now();
         let deadline = self.deadline();
@@ -277,6 +286,9 @@ impl Move<'_> {
         self.source.is_owed = true;
         self.source.fence.raise()?;
         self.require_fence()?;
+        if Instant::now() >= deadline {
+            return Ok(CutOver::Overrun("raising the fence took all of --max-pause".to_owned()));
+        }
         let (round, guarded) =
             self.source.guard(deadline, is_interrupted, || Ok(self.mover.round(RoundKind::Last(deadline))))?;
         let round = round?;
@@ -319,7 +331,20 @@ impl Move<'_> {
     }
 
     fn lift_fence(&mut self) -> Result<(), Stop> {
-        self.source.release(|| self.mover.write_marker())
+        if !self.source.is_owed {
+            return Ok(());
+        }
+        self.source.release(|| self.mover.write_marker())?;
+        self.mover.marker().fence = self.planned_fence();
+        self.mover.write_marker()
+    }
+
+    fn planned_fence(&self) -> FenceUse {
+        if self.arguments.cut_over_on.is_some() && !self.arguments.no_fence {
+            FenceUse::Planned
+        } else {
+            FenceUse::Never
+        }
     }
 
     /// Lifts the fence, and adds to an error which side is in charge and what to do next.

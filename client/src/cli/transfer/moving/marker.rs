@@ -1,5 +1,5 @@
 //! The marker: a key at the target that exists while a move is unfinished. Its value is the *origin* (the source's
-//! identity and the scope), a random number of this run, and a count of batches.
+//! identity and the scope), a random number of this run, a count of batches, and its use of the fence.
 //!
 //! Each batch is one transaction that compares the marker and advances the count. So a batch takes effect at most once,
 //! the marker tells whether a batch without a reply has, and neither a stuck batch nor a second tool can write later.
@@ -41,6 +41,30 @@ pub(super) enum Overlap {
     Partial,
 }
 
+/// What a move does with the fence of its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FenceUse {
+    Never,
+    Planned,
+    /// Stored before the fence is raised. A resumed move lifts a fence only if it finds this.
+    Raised,
+}
+
+impl FenceUse {
+    fn suffix(self) -> &'static str {
+        match self {
+            FenceUse::Never => "",
+            FenceUse::Planned => "-planned",
+            FenceUse::Raised => "-raised",
+        }
+    }
+
+    fn of(marker_value: &[u8]) -> FenceUse {
+        let is_named = |fence: &FenceUse| marker_value.ends_with(fence.suffix().as_bytes());
+        [FenceUse::Planned, FenceUse::Raised].into_iter().find(is_named).unwrap_or(FenceUse::Never)
+    }
+}
+
 /// The marker of any unfinished move.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FoundMarker {
@@ -49,6 +73,7 @@ pub(super) struct FoundMarker {
     /// The identity of that move's source.
     pub(super) source: String,
     pub(super) overlap: Overlap,
+    pub(super) fence: FenceUse,
 }
 
 impl FoundMarker {
@@ -60,6 +85,7 @@ impl FoundMarker {
         own_prefix: &[u8],
         own_database: Option<u32>,
     ) -> FoundMarker {
+        let fence = FenceUse::of(value);
         let value = String::from_utf8_lossy(value);
         let (source, scope) = value.split_once(' ').unwrap_or_default();
         let has_all_databases = scope.starts_with(ALL_DATABASES);
@@ -73,7 +99,7 @@ impl FoundMarker {
         } else {
             Overlap::None
         };
-        FoundMarker { database, key, source: source.to_owned(), overlap }
+        FoundMarker { database, key, source: source.to_owned(), overlap, fence }
     }
 
     /// Says how to delete the marker. No argument of a program can hold its key.
@@ -99,6 +125,7 @@ pub(super) struct Marker {
     origin: String,
     run: u64,
     batches: u64,
+    pub(super) fence: FenceUse,
     /// The value that the target had when this run last looked or wrote.
     pub(super) value: Option<Bytes>,
 }
@@ -106,7 +133,14 @@ pub(super) struct Marker {
 impl Marker {
     pub(super) fn new(source_identity: &str, scope: &Scope, found: Option<Bytes>) -> Marker {
         let run = RandomState::new().hash_one(std::process::id());
-        Marker { key: key(&scope.prefix), origin: format!("{source_identity} {scope}"), run, batches: 0, value: found }
+        Marker {
+            key: key(&scope.prefix),
+            origin: format!("{source_identity} {scope}"),
+            run,
+            batches: 0,
+            fence: FenceUse::Never,
+            value: found,
+        }
     }
 
     /// Whether the target has the marker of a move from this source, with this scope.
@@ -114,9 +148,14 @@ impl Marker {
         self.value.as_deref().map(origin_in) == Some(self.origin.as_bytes())
     }
 
+    /// Whether that move may have left the source fenced.
+    pub(super) fn is_in_cut_over(&self) -> bool {
+        self.has_same_origin() && self.value.as_deref().map(FenceUse::of) == Some(FenceUse::Raised)
+    }
+
     /// The value that the next batch stores.
     pub(super) fn next(&self) -> Bytes {
-        format!("{} {:016x}-{}", self.origin, self.run, self.batches).into_bytes()
+        format!("{} {:016x}-{}{}", self.origin, self.run, self.batches, self.fence.suffix()).into_bytes()
     }
 
     /// Judges a batch that changes the marker to `next`, by the value that was `found`.

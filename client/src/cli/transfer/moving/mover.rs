@@ -34,7 +34,8 @@ pub(super) struct Survey {
     pub(super) source_identity: String,
     /// Whether the source may keep its identity when it loses its data, as an etcd does.
     pub(super) may_reuse_identity: bool,
-    /// The keys in the scope. Unless the target has markers, these may be any positive numbers if there are keys.
+    /// The keys in the scope. They are counted only if an unfinished move's source may have lost data. Otherwise any
+    /// positive number means that there are keys.
     pub(super) source_keys: u64,
     pub(super) target_keys: u64,
     /// The markers of all scopes that the user may read.
@@ -70,7 +71,7 @@ pub(super) trait Mover {
     /// Only reads. Fails if the move cannot succeed.
     fn survey(&mut self, follows: bool) -> Result<Survey, Stop>;
 
-    fn marker(&self) -> &Marker;
+    fn marker(&mut self) -> &mut Marker;
 
     /// Returns the value that the marker's key has at the source.
     fn marker_at_source(&mut self) -> Result<Option<Bytes>, Stop>;

@@ -59,11 +59,8 @@ impl GuardedFence {
         })
     }
 
-    /// Lifts the fence if this move owes that, unless `write_marker` shows that another run has taken over.
+    /// Lifts the fence that this move owes, unless `write_marker` shows that another run has taken over.
     pub(super) fn release(&mut self, write_marker: impl FnOnce() -> Result<(), Stop>) -> Result<(), Stop> {
-        if !self.is_owed {
-            return Ok(());
-        }
         let written = if self.was_suspended {
             write_marker()
         } else {

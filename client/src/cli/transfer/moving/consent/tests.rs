@@ -1,7 +1,7 @@
-use super::{FoundMarker, Overlap, Refusal, Situation, Survey};
+use super::{FenceUse, FoundMarker, Overlap, Refusal, Situation, Survey};
 
 fn marker(overlap: Overlap) -> FoundMarker {
-    FoundMarker { database: 0, key: Vec::new(), source: "run".to_owned(), overlap }
+    FoundMarker { database: 0, key: Vec::new(), source: "run".to_owned(), overlap, fence: FenceUse::Never }
 }
 
 fn survey(source_keys: u64, target_keys: u64, overlap: Overlap) -> Survey {
@@ -21,6 +21,7 @@ fn replacing(survey: &Survey) -> Situation<'_> {
         fences: true,
         cut_over_file_exists: false,
         source_is_fenced: false,
+        owes_fence: false,
         is_resumed: false,
     }
 }
@@ -37,6 +38,7 @@ fn only_the_marker_of_the_same_source_overrides_the_signs_of_a_finished_move_or_
     ];
     for (situation, refusal) in signs {
         assert_eq!(situation.refusal(), Some(refusal));
+        let situation = Situation { owes_fence: situation.source_is_fenced, ..situation };
         assert_eq!(Situation { is_resumed: true, ..situation }.refusal(), None);
         assert_eq!(
             Situation { is_resumed: true, may_replace: false, ..situation }.refusal(),
@@ -52,4 +54,12 @@ fn a_resumed_move_trusts_neither_an_identity_that_outlasts_the_data_nor_an_old_p
     let whole = survey(100, 100, Overlap::Within);
     let unfenced = Situation { is_resumed: true, fences: false, cut_over_file_exists: true, ..replacing(&whole) };
     assert_eq!(unfenced.refusal(), Some(Refusal::FileExists));
+}
+
+#[test]
+fn a_move_may_fence_unless_a_move_of_other_keys_does() {
+    let mut beside = survey(100, 0, Overlap::None);
+    assert_eq!(replacing(&beside).refusal(), None);
+    beside.target_markers[0].fence = FenceUse::Planned;
+    assert_eq!(replacing(&beside).refusal(), Some(Refusal::SharedFence(&beside.target_markers[0])));
 }

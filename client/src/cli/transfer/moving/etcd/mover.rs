@@ -198,8 +198,8 @@ impl Mover for EtcdMover {
         })
     }
 
-    fn marker(&self) -> &Marker {
-        &self.writer.marker
+    fn marker(&mut self) -> &mut Marker {
+        &mut self.writer.marker
     }
 
     fn marker_at_source(&mut self) -> Result<Option<Bytes>, Stop> {

@@ -361,6 +361,15 @@ impl Mover for RedisMover {
                 return Err(Stop::failed(beyond_last_database(database.source)));
             }
         }
+        // The source of a resumed move may be fenced, so scans would lengthen the outage. The first run has made them.
+        if self.writer.marker.is_in_cut_over() && self.source.has_run_id {
+            return Ok(Survey {
+                source_identity: self.source.identity.clone(),
+                source_keys: self.source.count_keys(&self.scope, 1)?,
+                target_keys: self.writer.link.count_keys(&self.scope, 1)?,
+                ..Survey::default()
+            });
+        }
         let target_markers = self.writer.link.markers(&self.scope)?;
         let enough = if target_markers.is_empty() { 1 } else { u64::MAX };
         Ok(Survey {
@@ -374,8 +383,8 @@ impl Mover for RedisMover {
         })
     }
 
-    fn marker(&self) -> &Marker {
-        &self.writer.marker
+    fn marker(&mut self) -> &mut Marker {
+        &mut self.writer.marker
     }
 
     fn marker_at_source(&mut self) -> Result<Option<Bytes>, Stop> {
