@@ -5,6 +5,7 @@ use crate::commands::streams::contents::{self as stream, StreamItem};
 use crate::keyspace::collection::field_ttls::{DEADLINE_TAG, deadline_key};
 use crate::keyspace::collection::inline_pairs;
 use crate::replica::time::ClockSample;
+use crate::runtime::memory;
 use crate::service::fault::Fault;
 use crate::service::replies::values::Values;
 use crate::storage::files::expiry_field::REAL;
@@ -33,6 +34,7 @@ impl PinnedData {
     /// Returns a string, or the inline elements of a collection.
     pub(crate) fn read(&self, key: &[u8], located: &Located) -> Result<Vec<u8>, Fault> {
         let mut value = Vec::new();
+        make_room(&mut value, located.value_bytes as usize)?;
         let read = if located.kind().is_collection() {
             self.values.read_head(key, located, &mut value)
         } else if located.is_pieced() {
@@ -46,6 +48,18 @@ impl PinnedData {
         })?;
         Ok(value)
     }
+}
+
+/// Reserves memory for a value or its text.
+pub(crate) fn make_room(buffer: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
+    memory::reserve(buffer, bytes).map_err(|_| {
+        Fault::overload("the node has no memory to export a large value; run one export at a time, or export a backup")
+    })
+}
+
+/// Fails unless the node has the memory for a copy that cannot be reserved.
+pub(crate) fn check_room(bytes: usize) -> Result<(), Fault> {
+    make_room(&mut Vec::new(), bytes)
 }
 
 pub(crate) fn too_many_changes(_: TooManyChanges) -> Fault {
@@ -106,6 +120,7 @@ impl Contents {
             }
         };
         let bytes = key.len() + value.len();
+        check_room(bytes)?;
         let item = match self.kind.value_type {
             ValueType::List => Some(ExportedItem::Plain(value)),
             ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key)?.ok_or_else(malformed))?

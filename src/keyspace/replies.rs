@@ -59,6 +59,9 @@ impl Txn<'_> {
             }
             _ => return self.copy(stored, shape),
         };
+        if let Ok(Reply::Pinned(value)) = &pinned {
+            self.charge_items(0, value.heap_bytes())?;
+        }
         pinned.map_err(Stop::Abort)
     }
 }

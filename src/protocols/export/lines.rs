@@ -1,7 +1,8 @@
 //! Writes the JSON lines of an export. `docs/export-format.md` specifies them, and `apexkv-client import` reads them.
 
-use crate::commands::contents::ExportedItem;
+use crate::commands::contents::{ExportedItem, make_room};
 use crate::commands::streams::contents::StreamItem;
+use crate::service::fault::Fault;
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::text::base64;
 use serde_json::{Map, Value, json};
@@ -9,6 +10,10 @@ use std::time::SystemTime;
 
 /// The version of the format.
 const FORMAT: u32 = 1;
+/// A multiple of 3, so that only the last step has padding.
+const BASE64_STEP_BYTES: usize = 48 << 10;
+/// Enough for the name of the field `value_base64`, its padding and quotes, and the end of the line.
+const VALUE_FRAME_BYTES: usize = 32;
 
 /// What all lines of one key have in common.
 pub(super) struct KeyFields {
@@ -24,14 +29,14 @@ type Object = Map<String, Value>;
 type Encoding = fn(&[u8]) -> Option<String>;
 
 /// Most control characters count as binary. They would take six bytes each, and many programs refuse them.
-fn as_text(bytes: &[u8]) -> Option<String> {
+fn as_text(bytes: &[u8]) -> Option<&str> {
     let is_text = bytes.iter().all(|byte| *byte >= b' ' || b"\t\n\r".contains(byte));
-    if is_text { std::str::from_utf8(bytes).ok().map(str::to_owned) } else { None }
+    if is_text { std::str::from_utf8(bytes).ok() } else { None }
 }
 
 /// Adds the field `name` if all its strings are text, and otherwise `{name}_base64`.
 fn put(line: &mut Object, name: &str, encode: impl Fn(Encoding) -> Option<Value>) {
-    match encode(as_text) {
+    match encode(|bytes| as_text(bytes).map(str::to_owned)) {
         Some(value) => line.insert(name.to_owned(), value),
         None => line.insert(format!("{name}_base64"), encode(|bytes| Some(base64(bytes))).into()),
     };
@@ -92,10 +97,25 @@ impl KeyFields {
         line
     }
 
-    pub(super) fn write_string(&self, out: &mut Vec<u8>, value: &[u8]) {
-        let mut line = self.begin_line();
-        put(&mut line, "value", |encode| encode(value).map(Value::String));
-        write(out, &line);
+    /// The value may be large, so it is encoded straight into `out`.
+    pub(super) fn write_string(&self, out: &mut Vec<u8>, value: &[u8]) -> Result<(), Fault> {
+        write(out, &self.begin_line());
+        out.truncate(out.len() - b"}\n".len());
+        if let Some(text) = as_text(value) {
+            let escapes = value.iter().filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\')).count();
+            make_room(out, value.len() + escapes + VALUE_FRAME_BYTES)?;
+            out.extend_from_slice(b",\"value\":");
+            serde_json::to_writer(&mut *out, text).expect("JSON can be written to memory");
+        } else {
+            make_room(out, value.len() / 3 * 4 + VALUE_FRAME_BYTES)?;
+            out.extend_from_slice(b",\"value_base64\":\"");
+            for step in value.chunks(BASE64_STEP_BYTES) {
+                out.extend_from_slice(base64(step).as_bytes());
+            }
+            out.push(b'"');
+        }
+        out.extend_from_slice(b"}\n");
+        Ok(())
     }
 
     /// Writes one line of a collection. Parts count from 1.

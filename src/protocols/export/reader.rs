@@ -1,6 +1,6 @@
 //! Turns the keys of a pinned state into lines, a few at a time.
 
-use crate::commands::contents::{Contents, ExportedItem, PinnedData, too_many_changes};
+use crate::commands::contents::{Contents, ExportedItem, PinnedData, check_room, make_room, too_many_changes};
 use crate::protocols::export::lines::{self, KeyFields};
 use crate::replica::time::ClockSample;
 use crate::service::fault::Fault;
@@ -11,11 +11,15 @@ use crate::storage::files::reserved::{
 use crate::storage::index::pinned::{PinnedIndex, PinnedScan};
 use crate::storage::index::state::Located;
 use crate::storage::index::store::prefix_end;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 
 /// A line of a collection ends with the item that reaches one of these.
 const LINE_ITEMS: usize = 1_000;
 const LINE_BYTES: usize = 256 << 10;
+
+/// Exports take turns, so that no two of them count on the same free memory.
+static TURN: Mutex<()> = Mutex::new(());
 
 /// A collection of which further lines follow.
 struct OpenCollection {
@@ -64,6 +68,7 @@ impl ExportReader {
 
     /// Appends lines until `out` has `bytes`, or the last line is written.
     pub(crate) fn read(&mut self, out: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
+        let _turn = TURN.lock();
         let mut last_key = None;
         while out.len() < bytes && !self.is_finished {
             if let Some(collection) = self.collection.take() {
@@ -118,7 +123,7 @@ impl ExportReader {
             let Some(first) = contents.next(&self.data, &self.now)? else { return Ok(()) };
             self.collection = Some(OpenCollection { fields, next: Some(first), contents, part: 1 });
         } else {
-            fields.write_string(out, &self.data.read(key, located)?);
+            fields.write_string(out, &self.data.read(key, located)?)?;
         }
         self.keys += 1;
         Ok(())
@@ -135,6 +140,9 @@ impl ExportReader {
             bytes += size;
             collection.next = collection.contents.next(&self.data, &self.now)?;
         }
+        // Escapes at most double the text, and base64 adds a third.
+        make_room(out, 2 * bytes + LINE_BYTES)?;
+        check_room(bytes / 3 * 4)?;
         collection.fields.write_part(out, &items, collection.part, collection.next.is_some());
         collection.part += 1;
         self.collection = collection.next.is_some().then_some(collection);

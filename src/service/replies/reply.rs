@@ -162,6 +162,7 @@ impl<'a> Reply<'a> {
             Reply::Bytes(bytes) => bytes.len(),
             Reply::Encoded(bytes) => bytes.len(),
             Reply::Stored(stored) | Reply::StoredFields(stored) => stored.key.len(),
+            Reply::Pinned(value) => value.heap_bytes(),
             _ => self.sum(Reply::memory),
         };
         size_of::<Reply<'_>>() + heap

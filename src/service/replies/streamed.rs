@@ -1,7 +1,8 @@
 //! A large reply, encoded without its values. They stay pinned in the store, and are copied as the client reads.
 
 use crate::error::Error;
-use crate::service::limits::{PACED_REPLY_BYTES, REPLY_BYTES_PER_SECOND_MIN};
+use crate::service::limits::{PACED_REPLY_BYTES, PIECE_BYTES, REPLY_BYTES_PER_SECOND_MIN};
+use crate::storage::index::state::Located;
 use crate::storage::index::store::Checked;
 use crc32fast::Hasher;
 use std::collections::VecDeque;
@@ -9,6 +10,12 @@ use std::time::{Duration, Instant};
 
 /// A shorter value is copied, because its location would take about as much memory.
 pub(crate) const PINNED_BYTES_MIN: usize = 64;
+
+/// Estimates the memory for the list of pieces of a pinned string.
+pub(crate) fn piece_list_bytes(located: &Located) -> usize {
+    let pieces = if located.is_pieced() { (located.value_bytes as usize).div_ceil(PIECE_BYTES) } else { 0 };
+    pieces * size_of::<(u32, Checked)>()
+}
 /// No client counts as slow before it has had this long.
 const PACE_GRACE: Duration = Duration::from_secs(10);
 

@@ -1,6 +1,7 @@
 //! A node stays within its memory, and returns the memory that it no longer needs. `make memory-test` has larger cases,
 //! and real cgroups.
 
+use crate::comparison::client::{client, output_of};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 use apexkv_kit::redis::{Redis, Reply};
 use apexkv_kit::wait_until;
@@ -81,4 +82,33 @@ fn the_memory_of_large_values_goes_back_to_the_system() {
         assert_eq!(client.call(&["SET", "report", &value]).expect("a reply"), Reply::ok());
     }
     wait_until("the memory to be returned", || node.anonymous_bytes() < before + (24 << 20));
+}
+
+#[test]
+fn exports_of_large_values_do_not_end_a_small_node() {
+    let cluster = with_small_node(1, 'd');
+    let mut redis = cluster.nodes[0].redis();
+    for key in ["a", "b"] {
+        assert_eq!(redis.run(&format!("SETRANGE {key} 16777215 x")), Reply::Number(16 << 20));
+    }
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            let mut export = client(&cluster, &["export"]);
+            scope.spawn(move || {
+                let output = output_of(&mut export);
+                assert!(output.code == Some(0) || output.err.contains("no memory to export"), "{}", output.err);
+            });
+        }
+    });
+    let alone = output_of(&mut client(&cluster, &["export"]));
+    assert!(alone.code == Some(0) && alone.out.len() > 40 << 20, "{}", alone.err);
+}
+
+#[test]
+fn the_pieces_in_a_reply_count_as_memory_of_the_command() {
+    let cluster = Cluster::single(&["--command-memory", "16MiB", "--request-timeout", "600s"]);
+    let mut redis = cluster.nodes[0].redis();
+    redis.pipeline(&[format!("SET k {}", "v".repeat(1 << 20)), "SETRANGE k 0 x".to_owned()]);
+    let reply = redis.run(&format!("MGET{}", " k".repeat(2_000)));
+    assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")));
 }

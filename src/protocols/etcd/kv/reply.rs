@@ -12,7 +12,7 @@ use crate::protocols::etcd::messages::{
 };
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::ETCD_REPLY_BYTES_MAX;
-use crate::service::replies::streamed::{Gap, PINNED_BYTES_MIN, Streamed};
+use crate::service::replies::streamed::{Gap, PINNED_BYTES_MIN, Streamed, piece_list_bytes};
 use crate::service::replies::values::Values;
 use crate::storage::index::state::Located;
 use prost::Message as _;
@@ -190,6 +190,7 @@ impl Encoder<'_> {
         self.scanner.spend(0, verified)?;
         // Each key passes through `kv`.
         self.scanner.hold(bytes + longest)?;
+        self.scanner.hold(keys.iter().filter(|key| is_pinned(key)).map(|key| piece_list_bytes(&key.found)).sum())?;
         self.out.reserve(bytes);
         let mut kv = KeyValue::default();
         for selected in keys {
