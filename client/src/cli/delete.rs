@@ -89,6 +89,9 @@ pub(crate) fn prefix(
     }
     let count = client.count(prefix)?;
     if count == 0 {
+        if !is_confirmed {
+            output.note("only database 0 was searched; delete the keys of other databases with redis-cli")?;
+        }
         return print_count(output, prefix, "deleted", 0);
     }
     if !is_confirmed {

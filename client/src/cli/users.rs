@@ -211,6 +211,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
         UserCommand::Secret { name, only: false, secret_to } => {
             let secret = generate_secret()?;
             let (version, mut user) = find(client, name)?;
+            if user.secrets.len() >= SECRETS_MAX {
+                warn(&format!("{name} has two secrets already, so the older one stops working"));
+            }
             keep_secrets(&mut user, SECRETS_MAX - 1);
             user.secrets.push(Hash::of(secret.as_bytes()));
             store(client, output, name, version, &user, Some(NewSecret { text: &secret, file: secret_to.as_deref() }))

@@ -24,6 +24,15 @@ pub(super) struct Findings {
 }
 
 impl Findings {
+    pub(super) fn note_target_keys(&mut self, count: u64) {
+        if count > 0 {
+            self.warnings.push(format!(
+                "the cluster has {} where this move writes. `move copy` needs --replace, which overwrites or deletes them",
+                keys(count)
+            ));
+        }
+    }
+
     pub(super) fn refuse_key(&mut self, quoted: &str, reason: &str) {
         self.refused_keys += 1;
         if self.refused_keys <= NAMED_KEYS_MAX {

@@ -21,6 +21,7 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
     cluster.require_admin()?;
     let capacity = Capacity::new(redis::Link::open(&route.target)?.move_info()?);
     let mut findings = Findings::default();
+    findings.note_target_keys(cluster.count(prefix)?);
     for alarm in real_alarms(&mut source)? {
         findings.obstacles.push(format!("the source is not healthy: {alarm}"));
     }

@@ -25,6 +25,7 @@ pub(in crate::cli::transfer::moving) fn check(route: &Route, progress: &Progress
     let mut source = Link::open(&route.source)?;
     let mut cluster = Link::open(&route.target)?;
     let mut findings = Findings::default();
+    findings.note_target_keys(cluster.count_keys(scope, u64::MAX)?);
     check_commands(&mut source, &mut cluster, &mut findings)?;
     check_settings(&mut source, &mut findings)?;
     if let Err(stop) = source.once(|server| Feed::open(&server.source, &scope.prefix)) {
