@@ -15,6 +15,8 @@ The first seven parts are the default, and `make restart-test` runs the part res
   speed           BullMQ's speed, beside that on Redis
   learner         like failover, but at a learner, so that any voter is killed
   stalls          on Redis and ApexKV, while disks stall. Only counts
+  soak            for an hour, while one node is killed twice a minute. Demands the same as failover, and that the
+                  memory, disk, threads and descriptors of the other nodes stay flat
   restarts        behind HAProxy, while all nodes restart in turn. Demands the same as failover, except for the limits
                   of libraries that docs/deploying.md lists
   restarts-tls    like restarts, with TLS and a login
@@ -43,6 +45,7 @@ from processes import Failure, Scratch, output
 from restarts import COUNTERS, JOB_QUEUES, SUBSCRIBERS, behind_haproxy, on_redis
 from rounds import count, folder, positive
 from servers import FAULTS
+from soak import soak
 from stalls import compare_stalls
 from undo import undo_flush
 from workload import PROGRAMS
@@ -66,6 +69,7 @@ PARTS = {
     "speed": Part(compare_speed, ["bullmq"]),
     "learner": Part(at_learner, [*COMMON, "phpredis", "etcd", "kubernetes"]),
     "stalls": Part(compare_stalls, [*COMMON, "phpredis", "sidekiq-1s", "sidekiq-3s"]),
+    "soak": Part(soak, [*JOB_QUEUES, "subscriber"]),
     "restarts": Part(behind_haproxy, [*REDIS_CLIENTS, "grpc"]),
     "restarts-tls": Part(partial(behind_haproxy, access=Access.TLS_AND_LOGIN), [*REDIS_CLIENTS, "grpc"]),
     "kills": Part(partial(behind_haproxy, kills=True), [*REDIS_CLIENTS, "grpc"]),
@@ -95,6 +99,7 @@ def parse_flags() -> argparse.Namespace:
     add("--changes", type=count, default=100, help="changes of leader in the parts failover and learner")
     add("--faults", nargs="+", choices=FAULTS, default=FAULTS, help="their causes, in failover and learner")
     add("--restarts", type=count, default=30, help="restarts or kills in the last five parts")
+    add("--minutes", type=count, default=60, help="the duration of the part soak")
     add("--seed", type=int, default=random.randrange(10**6), help="for the timing of the faults")
     add("--kills", type=count, default=5, help="leaders to kill in the part redelivery")
     add("--stalls", type=count, default=4, help="stalls for each row of the part stalls")
