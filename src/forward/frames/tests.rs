@@ -117,6 +117,22 @@ fn this_release_sends_the_chunks_and_headers_of_0_3_0() {
     fixture::assert_released_frames("0.3.0/link_frames", &frames);
 }
 
+#[test]
+fn this_release_sends_the_chunks_and_headers_of_0_4_0() {
+    let mut frames = Vec::new();
+    for kind in [FrameKind::LabelRequest, FrameKind::Label] {
+        let mut bytes = Vec::new();
+        ChunkHeader { kind, lane: 7, frame_bytes: 9 }.write(&[b"abc"], &mut bytes);
+        frames.push(bytes);
+    }
+    let first = Some(RequestId { source: 5, number: 6 });
+    let with_deadline = BatchHeader { client_ms: Some(7), is_call: true, first, ..BatchHeader::default() };
+    let mut bytes = Vec::new();
+    with_deadline.write(&ClientIdentity::Anonymous, &mut bytes);
+    frames.push(bytes);
+    fixture::assert_released_frames("0.4.0/link_frames", &frames);
+}
+
 /// The CRC is corrected after each change, so that the later checks are reached.
 #[test]
 fn changed_and_truncated_chunks_are_read_or_refused() {

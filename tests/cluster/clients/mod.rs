@@ -61,7 +61,7 @@ mod limits;
 mod listings;
 mod messages;
 mod notifications;
-mod outages;
+pub(crate) mod outages;
 mod outsiders;
 mod pools;
 mod read_only;

@@ -3,6 +3,7 @@
 
 use super::fixtures;
 use super::unpacked::unpacked;
+use crate::clients::outages::restart_with_clocks;
 use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient};
 use crate::harness::redis::{Redis, Reply};
@@ -16,6 +17,7 @@ use apexkv_kit::resp::encode;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 
 /// The leader pushes a popped item back after two of these timeouts.
 const TIMEOUTS: [&str; 2] = ["--request-timeout", "5s"];
@@ -27,6 +29,7 @@ struct Release {
 
 const LEVEL_2: Release = Release { version: "0.2.0", level: 2 };
 const LEVEL_3: Release = Release { version: "0.3.0", level: 3 };
+const LEVEL_4: Release = Release { version: "0.4.0", level: 4 };
 
 impl Release {
     fn text(&self, name: &str) -> String {
@@ -117,11 +120,22 @@ fn assert_level_3(cluster: &Cluster, leader: usize, expected: &Value) {
     assert_eq!(node.redis().run("CONFIG GET flush-requires-admin"), Reply::texts(&["flush-requires-admin", "yes"]));
 }
 
+/// Checks settings, and the timers of field TTLs. The recorded replies cover the rest of this level.
+fn assert_level_4(redis: &mut Redis) {
+    for (name, value) in
+        [("maxmemory-policy", "volatile-ttl"), ("evict-prefixes", "15/"), ("keyspace-event-names", "redis")]
+    {
+        assert_eq!(redis.run(&format!("CONFIG GET {name}")), Reply::texts(&[name, value]));
+    }
+    let keyspace = redis.wire("INFO keyspace");
+    assert!(keyspace.contains("subexpiry=6"), "{keyspace}");
+}
+
 /// Starts the nodes, and checks all that the fixture holds.
 fn assert_serves(release: &Release, mut cluster: Cluster) -> Cluster {
     for number in 0..cluster.nodes.len() {
         let flag = format!("--listen-etcd=127.0.0.1:{}", cluster.spare_port(number));
-        cluster.nodes[number].flags.extend([flag, "--auth-token-ttl=100y".to_owned()]);
+        cluster.nodes[number].flags.extend([flag, "--auth-token-ttl=100y".to_owned(), "--ttl-outage-max=0".to_owned()]);
     }
     cluster.start_all();
     let (leader, status) = cluster.wait_leader();
@@ -131,6 +145,9 @@ fn assert_serves(release: &Release, mut cluster: Cluster) -> Cluster {
     let expected = release.expected();
     if release.level >= 3 {
         assert_level_3(&cluster, leader, &expected);
+    }
+    if release.level >= 4 {
+        assert_level_4(&mut cluster.nodes[leader].redis());
     }
     for place in ["merged:", "hinted:", "logged:"] {
         assert_coordination(&cluster, leader, place, &expected["places"][place]);
@@ -260,4 +277,36 @@ fn the_archive_of_0_3_0_is_restored_to_a_revision() {
     assert_eq!(client.get(b"merged:etcd"), Ok(Some(b"third".to_vec())));
     assert_eq!(client.get(b"logged:etcd"), Ok(Some(b"first".to_vec())));
     assert_eq!(client.get(b"the last change"), Ok(None));
+}
+
+#[test]
+fn the_directories_of_0_4_0_open_whole() {
+    assert_directories_open(&LEVEL_4);
+}
+
+#[test]
+fn the_ttls_of_0_4_0_count_the_outage() {
+    const DAY: i64 = 86_400;
+    let mut cluster = unpacked("0.4.0/node", 3, |number| format!("127.0.0.1:{}", 8700 + number));
+    let made_at = LEVEL_4.expected()["made_at"].as_i64().expect("a time");
+    let now = UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs() as i64;
+    let hours_ahead = (made_at + 2 * DAY + DAY / 2 - now) / 3_600;
+    restart_with_clocks(&mut cluster, &[hours_ahead; 2]);
+    let mut redis = cluster.nodes[cluster.wait_leader().0].redis();
+    for place in ["merged:", "hinted:", "logged:"] {
+        let Reply::Number(seconds) = redis.run(&format!("TTL {place}expiring")) else { panic!("{place}") };
+        assert_eq!(seconds / DAY, 362, "{place}");
+    }
+}
+
+#[test]
+fn the_backup_of_0_4_0_is_restored_whole() {
+    assert_backup_is_restored(&LEVEL_4);
+}
+
+#[test]
+fn the_archive_of_0_4_0_is_restored_whole() {
+    let cluster = Cluster::new(1).with_flags(&TIMEOUTS);
+    restore(&cluster, &unpack_archive(&LEVEL_4, &cluster), &PAUSED);
+    assert_serves(&LEVEL_4, cluster);
 }
