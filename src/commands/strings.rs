@@ -8,8 +8,9 @@ use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
-use crate::service::limits::OPERATIONS_MAX;
+use crate::service::limits::{DIRECT_READ_BYTES_MAX, OPERATIONS_MAX};
 use crate::service::replies::reply::{Reply, WriteResult};
+use crate::service::replies::streamed::piece_list_bytes;
 use crate::storage::files::event_list::EventClass;
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
@@ -53,6 +54,13 @@ pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     // The reply copies the values that are in memory, as often as the command names them.
     let copied = entries.iter().flatten().filter(|entry| matches!(entry.value, EntryValue::InMemory(_)));
     txn.charge_items(0, copied.map(KeyEntry::len).sum())?;
+    let pinned_bytes = entries.iter().flatten().map(|entry| match &entry.value {
+        EntryValue::Stored(located) => piece_list_bytes(located),
+        EntryValue::InMemory(_) => 0,
+    });
+    if pinned_bytes.sum::<usize>() > DIRECT_READ_BYTES_MAX {
+        txn.require_executor()?;
+    }
     let mut values = Vec::with_capacity(keys.len());
     for (key, entry) in keys.into_iter().zip(entries) {
         values.push(value_or_nil(txn, key, entry)?);

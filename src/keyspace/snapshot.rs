@@ -11,11 +11,10 @@ use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::replica::time::ClockSample;
-use crate::service::limits::{DIRECT_READ_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
+use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::replies::format::unreadable;
 use crate::service::replies::reply::StoredValue;
-use crate::service::replies::streamed::piece_list_bytes;
 use crate::service::replies::values::Values;
 use crate::service::session::SharedState;
 use crate::storage::files::feature::Feature;
@@ -154,9 +153,6 @@ impl KeyspaceView for SnapshotView<'_> {
         }
         self.look_up_once()?;
         let (index, found) = self.values.store.lookup_all(keys);
-        if found.iter().flatten().map(piece_list_bytes).sum::<usize>() > DIRECT_READ_BYTES_MAX {
-            return Err(Stop::NeedsExecutor);
-        }
         Ok((index, found.into_iter().map(|located| located.map(KeyEntry::from)).collect()))
     }
 

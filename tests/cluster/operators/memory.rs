@@ -111,4 +111,6 @@ fn the_pieces_in_a_reply_count_as_memory_of_the_command() {
     redis.pipeline(&[format!("SET k {}", "v".repeat(1 << 20)), "SETRANGE k 0 x".to_owned()]);
     let reply = redis.run(&format!("MGET{}", " k".repeat(2_000)));
     assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")));
+    assert_eq!(redis.run(&format!("WATCH{}", " k".repeat(2_000))), Reply::ok());
+    assert_eq!(redis.pipeline(&["MULTI", "DEL k", "EXEC"])[2], Reply::List(vec![Reply::Number(1)]));
 }
