@@ -194,6 +194,10 @@ impl LuaEngine {
         let function = self.compile(script, SCRIPT_NAME);
         let bytes = self.lua.used_memory().saturating_sub(before);
         self.lua.gc_restart();
+        if function.is_err() {
+            // Otherwise a series of syntax errors would never let the collector run.
+            collect_garbage(&self.lua);
+        }
         let function = function.map_err(|error| not_compiled(&error))?;
         let key = self.lua.create_registry_value(function.clone()).map_err(|error| not_compiled(&error))?;
         compiled.insert(script.sha.clone(), key);

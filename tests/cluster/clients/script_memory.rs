@@ -38,3 +38,14 @@ fn a_failed_allocation_ends_only_the_script() {
         assert_eq!(client.run("EVAL return(1) 0"), Reply::Number(1), "after {hungry}");
     }
 }
+
+#[test]
+fn scripts_with_a_syntax_error_leave_no_garbage() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut client = cluster.nodes[0].redis();
+    let unclosed = format!("return {{{}", "function()end,".repeat(18_000));
+    for _ in 0..60 {
+        let reply = client.call(&["EVAL", &unclosed, "0"]).expect("the node replies");
+        assert!(matches!(&reply, Reply::Error(text) if text.contains("<eof>")), "{reply:?}");
+    }
+}
