@@ -32,6 +32,7 @@ use apexkv_client::{Client, Error, MemberRequest};
 use apexkv_kit::ports::PortBlock;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -53,7 +54,7 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     ports: PortBlock,
     scratch: TempDir,
-    _permit: ClusterPermit,
+    _permit: Arc<ClusterPermit>,
 }
 
 impl Cluster {
