@@ -311,13 +311,16 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
             // As a transaction, it reads a long plain string only once.
             let txn = &mut txn.nested();
             let mut has_changed = false;
+            let mut has_succeeded = false;
             for (field, action) in actions {
                 txn.charge(1, 0)?;
                 let (reply, is_changed) = perform_on_key(txn, &args[1], field, action)?;
                 has_changed |= is_changed;
+                has_succeeded |= !matches!(action, Action::Get) && !matches!(reply, Reply::Nil);
                 replies.push(reply);
             }
-            if has_changed {
+            // As in Redis, growth alone sends no event if every change has overflowed.
+            if has_changed && has_succeeded {
                 txn.notify(EventClass::String, "setbit", &args[1]);
             }
         }
