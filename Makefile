@@ -95,7 +95,7 @@ help-all:
 	@echo '  kubernetes-test    run the image, the chart and the manifests on a real kubelet; needs root, Debian 12 and cgroups v1'
 	@echo '  compose-test       run the compose file and the recipes of docker run in imitated containers; needs root, ip and redis-cli'
 	@echo '  recipes-test       run the recipes of the manual that delete or overwrite; needs rclone, openssl, Redis, etcd and kubeadm'
-	@echo '  sharding-test      shard over three clusters as docs/scaling.md describes; needs nutcracker and haproxy'
+	@echo '  sharding-test      shard over three clusters behind a proxy; needs nutcracker and haproxy'
 	@echo
 	@echo 'Measure:'
 	@echo '  bench              the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'

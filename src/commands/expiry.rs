@@ -1,4 +1,6 @@
 //! Commands on TTLs, and the options EX, PX, EXAT, PXAT, NX, XX, GT and LT.
+//!
+//! For a leased key, TTL shows the time left on the lease. EXPIRE and PERSIST detach the key from its lease.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::integer;

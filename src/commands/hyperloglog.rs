@@ -1,5 +1,7 @@
 //! HyperLogLog, in the string format of Redis and with its hash function and estimator, so that values can be copied
 //! between the two and counts are equal. A small one has the sparse form, and a large one the dense form.
+//!
+//! Each change writes the whole value, which has 12 KiB from about 1,700 items on.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};

@@ -1,4 +1,6 @@
 //! OBJECT and MEMORY, which tell how a value is stored.
+//!
+//! OBJECT REFCOUNT is always 1. MEMORY USAGE includes values, which are on disk.
 
 use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
 use crate::commands::errors::SYNTAX;

@@ -1,4 +1,11 @@
 //! Generic commands on keys. A function without a comment implements the command of the same name.
+//!
+//! Differences from Redis:
+//!
+//! * While keys are added, a page of SCAN grows beyond COUNT, so that the scan ends. The page grows to at most 10,000
+//!   keys; in a script it gains at most 1,000.
+//! * RANDOMKEY chooses only among the first 1,000 of the keys that share their first two bytes.
+//! * COPY and RENAME keep a key's lease.
 
 use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{database, integer};

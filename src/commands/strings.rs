@@ -1,4 +1,6 @@
 //! Commands on string values. A function without a comment implements the command of the same name.
+//!
+//! Unlike in Redis, two expiry options of SET or GETEX are a syntax error.
 
 use crate::commands::conditions::Comparison;
 use crate::commands::errors::SYNTAX;

@@ -4,6 +4,10 @@
 //! for SCRIPT FLUSH. Every change reads and writes the queue's header, so concurrent loads cannot exceed the limits.
 //!
 //! The keys are accessed through the view, because grants and `--max-value-bytes` do not apply to them.
+//!
+//! A script is not stored if it came with `EVAL`, if the user may write no key, or if the disk or the index is full.
+//! Only the client's node and the leader then cache the script, so `EVALSHA` may return `NOSCRIPT` after a restart or a
+//! change of leader.
 
 use crate::keyspace::txn::{Growth, KeyEntry, NewValue, Stop, Txn};
 use crate::service::fault::Fault;

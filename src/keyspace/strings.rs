@@ -4,6 +4,12 @@
 //! not overlap, and the bytes between them are zeros. A change rewrites the head, and the pieces that it touches. The
 //! store reads a string whose head is applied. A string that the executor's batch has changed is read here, and so
 //! are the parts that a transaction reads.
+//!
+//! `EXPIRE`, `PERSIST` and `RENAME` rewrite a string of up to 16 KiB each time. They rewrite a longer string at most
+//! twice, if there is room for its pieces.
+//!
+//! If a pipeline reads a string in pieces between two writes, the client must fetch the reply within 10 s. Otherwise
+//! the node closes the connection, if more pieces have changed meanwhile than the history holds.
 
 use crate::keyspace::elements::Element;
 use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, NewValue, Stop, Txn};

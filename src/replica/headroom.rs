@@ -1,5 +1,21 @@
 //! The headroom: the last space of a disk, and a little above the limit of the index. Producers get none of it, so that
 //! the workers of a queue can still drain the backlog that has filled the rest.
+//!
+//! The first row that describes a command applies.
+//!
+//! | a command, transaction or script that | is accepted |
+//! |---|---|
+//! | removes something, and frees at least what it adds | always, but only in small steps once the headroom is used up |
+//! | deletes a key, shortens a list, set or sorted set, joins or reads a consumer group, or renews a lease | until the headroom is used up |
+//! | is a plain `SET` or an etcd put | until the headroom begins |
+//! | comes from a worker | until half of the headroom is used |
+//! | lengthens a list beyond 32 items | until the headroom begins |
+//! | comes from a connection that keeps adding, or lengthens a collection that keeps growing, as `ZADD`, `XADD` or `HSET` may | until a quarter of the headroom is used |
+//! | is anything else, such as a worker's registration, or `SET` with `NX` and a TTL | until half of the headroom is used |
+//!
+//! A *worker* is a connection that has popped from a list, sorted set or consumer group, and has added under 64 KiB
+//! since. Each command counts as at most 8 KiB. After a failover, a connection counts as a worker only once it has
+//! popped a job again. A producer that also pops or deletes, or reconnects for each key, can use up the workers' share.
 
 use crate::storage::files::space_use::SpaceUse;
 

@@ -3,6 +3,16 @@
 //!
 //! A request is known by its *fingerprint*, a hash of its user, command and arguments. Nodes of all releases must
 //! compute the same fingerprint.
+//!
+//! The ban has limits:
+//!
+//! * The ban covers only the same user, database, command and arguments. A crash of the native parser bans the request
+//!   for all users.
+//! * `PING` and etcd's lease renewals are never banned. A crash of an etcd watch stream bans the stream's latest
+//!   message.
+//! * A crash while a node reads a frame, encodes a reply or applies an entry names no request.
+//! * A node forgets its bans when it restarts, so the request can crash the first node again.
+//! * A node that is killed, as by the kernel for lack of memory, names no request.
 
 use crate::raft::NodeId;
 use crate::replica::permissions::Permissions;

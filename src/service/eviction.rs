@@ -1,4 +1,13 @@
 //! The cluster settings of eviction, and the rules that the Raft thread gets from them.
+//!
+//! | a key that got its TTL from | may be evicted |
+//! |---|---|
+//! | `SET`, `SETEX`, `PSETEX` or `MSETEX` | yes |
+//! | one of these commands with `GET`, or with a condition such as `NX` | no |
+//! | one of these commands after `WATCH`, or in a script | no |
+//! | an `EXPIRE` that directly follows its `MSET` in a transaction | yes |
+//! | any other `EXPIRE`, or `RENAME`, `MOVE`, `COPY` or a plain `SET KEEPTTL` | only if the key could be evicted before |
+//! | `RENAMENX`, a lease or a native client | no |
 
 use crate::replica::eviction::EvictionRules;
 use crate::service::replies::values::Values;

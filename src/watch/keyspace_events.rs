@@ -9,7 +9,7 @@
 //! | any other removal | `del` |
 //!
 //! With `keyspace-event-names types`, all events are derived. There is no `expire` then, and a change of a collection
-//! sends the name of its type, on the key's channel only.
+//! sends the name of its type, on the key's channel only. Commands that commit together send one event for each key.
 //!
 //! A leader publishes only the entries of its own term, so no event is sent twice. Those that a leader had not sent
 //! when it died are lost.

@@ -1,4 +1,7 @@
 //! FUNCTION and FCALL. `source` reads a library, and `keyspace/stored_libraries.rs` stores it.
+//!
+//! `FUNCTION KILL` is the same as `SCRIPT KILL`. `FUNCTION STATS` waits for a running function, and so never shows one.
+//! Of the flags, only `no-writes` has an effect.
 
 mod source;
 

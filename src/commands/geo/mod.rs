@@ -1,6 +1,8 @@
 //! The GEO commands, on sorted sets whose scores are geohashes. A function without a comment implements the command of
 //! the same name.
 //!
+//! Unsorted results, and the members that ANY chooses, follow the order of the geohashes.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `point` | coordinates, distances and geohashes |

@@ -3,6 +3,8 @@
 //! A cursor is the hash of the next member. It depends on no state, so it is valid at every node and after any change,
 //! and a scan returns a member of a large collection at most once. A page never splits members with equal hashes. An
 //! inline collection is one page.
+//!
+//! A page has at most 10,000 members.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::keys::{key_pattern, scan_count};

@@ -1,5 +1,15 @@
 //! Streams and their consumer groups.
 //!
+//! Rare differences from Redis:
+//!
+//! * Trimming with `~` and `ACKED` looks past at most 10,000 entries that it must keep. Behind more such entries, only
+//!   exact trimming works.
+//! * A change of a consumer group aborts a `WATCH` on the stream.
+//! * After a change of leader, a consumer's `idle` equals its `inactive`.
+//! * `XREADGROUP CLAIM` visits all pending entries of the group. A blocked client gets an idle entry about 1 s late.
+//!   The delay grows to 30 s if very many entries are pending, or the leader is far away.
+//! * A blocked `XREAD +` gets only the last entry if several arrive at once.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `id` | entry ids, and how arguments name them |

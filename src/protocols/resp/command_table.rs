@@ -1,4 +1,6 @@
 //! COMMAND, which describes the command tables.
+//!
+//! COMMAND has no tips, key specifications or GETKEYSANDFLAGS.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::parse_integer;

@@ -1,5 +1,7 @@
 //! The leader's sweep: removes the [due fields](crate::keyspace::collection::field_ttls) of hashes that nobody uses,
 //! and the timers of hashes that are gone.
+//!
+//! EXISTS and TYPE find a hash whose last field has expired until the leader removes the hash, usually within 0.1 s.
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::own_calls::run_own_calls;

@@ -1,4 +1,6 @@
 //! The replies to INFO and ROLE. Client libraries parse them.
+//!
+//! `NOLEADER` in `errorstats` also counts requests that the node then sent again.
 
 use crate::commands::settings::{EVICTION_POLICY, READ_ONLY};
 use crate::connection::protocol::Context;

@@ -1,6 +1,11 @@
 //! The Redis protocol (RESP). It is used by connections whose first byte is a line end or a printable character;
 //! clients choose version 2 or 3 with HELLO. `docs/redis.md` lists the commands and the differences from Redis.
 //!
+//! Whenever there is no leader, the node helps workers to reconnect instead of exiting:
+//!
+//! * A Redis login is closed without a reply.
+//! * redis-py gets `-LOADING NOLEADER`, unless a write of the same pipeline may have taken effect.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `parse`, `encode` | parses requests; encodes replies |

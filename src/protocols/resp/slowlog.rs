@@ -1,4 +1,7 @@
 //! SLOWLOG, for admins: the commands that ran for long on this node, and the requests that waited for long.
+//!
+//! Requests that have waited for longer than `--slow` appear as `read` or `write`. A command that is retried after a
+//! conflict appears for each slow run.
 
 use crate::commands::numbers::parse_integer;
 use crate::connection::protocol::Context;

@@ -1,5 +1,12 @@
 //! MULTI, EXEC and WATCH. The client's node queues the commands, and EXEC turns them into one request, so a leader
 //! change before EXEC is harmless.
+//!
+//! Differences from Redis:
+//!
+//! * `EXEC` returns nil if its `WATCH` got an error. If a watched key is absent, `EXEC` may rarely return nil without a
+//!   conflict.
+//! * Within `MULTI`, the node refuses `HELLO`, `AUTH`, `CLIENT REPLY`, tracking and subscriptions. `CLIENT SETNAME` and
+//!   the like take effect at once.
 
 use crate::commands::connection::WATCH;
 use crate::commands::scripting;

@@ -1,4 +1,6 @@
 //! WAIT and WAITAOF. A follower acknowledges an entry once it is on its disk, so both count the same replicas.
+//!
+//! A timeout of 0 means `--redis-timeout`.
 
 use crate::commands::connection::{APPLIED, REPLICAS};
 use crate::commands::numbers::{at_least, integer, parse_integer};

@@ -1,4 +1,6 @@
 //! The calls and the time of each command. A call counts at its client's node, and its time at the node that runs it.
+//!
+//! GET, SET and the like have no times, and neither have the calls of a script. A subcommand counts as its command.
 
 use crate::service::activity::sharded::ShardedCounter;
 use std::collections::BTreeMap;

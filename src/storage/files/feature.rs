@@ -1,4 +1,17 @@
 //! Which feature level each feature needs, and the error for a cluster that has not been upgraded to it.
+//!
+//! At level 1, one command may change 4,000 keys and 4 MiB. At level 2, one command may change 65,000 keys and 16 MiB.
+//!
+//! Below level 4, `SCRIPT LOAD` reaches only the caches of the client's node and the leader. `upgrade` does not store
+//! those scripts: they are stored when a client loads them again.
+//!
+//! Below level 3:
+//!
+//! * A Redis request may have only half as many arguments.
+//! * `XREADGROUP` delivers at most 10,000 entries, and a trim with `~` removes at most 1,000.
+//! * `XGROUP DELCONSUMER` fails if the consumer has over 32,000 pending entries.
+//! * A leader of 0.2.0 or 0.1.0 ignores `flush-requires-admin`. TTLs in its backups do not count the time until the
+//!   restore.
 
 use std::fmt;
 

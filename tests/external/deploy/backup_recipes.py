@@ -170,7 +170,7 @@ def back_up_survivor(machine: Machine) -> None:
 
 
 def replace_corrupt_file(machine: Machine) -> None:
-    script = recipe("troubleshooting.md", "/srv/corrupt")
+    script = recipe("contributing/storage-format.md", "/srv/corrupt")
     segment, saved = machine.data / "00000001.log", machine.folder / "srv/corrupt/00000001.log"
     machine.run(f"mkdir missing empty stale good && touch empty/{segment.name} && cp {segment} stale")
     machine.store(NEWER)

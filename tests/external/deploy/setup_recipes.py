@@ -32,7 +32,7 @@ def watch_into_file(machine: Machine) -> None:
 
 def repeat_setup(machine: Machine) -> None:
     shutil.rmtree(machine.folder / "etc/apexkv")
-    commands = [recipe_line("deploying.md", "deploy config"), recipe_line("scaling.md", "openssl rand")]
+    commands = [recipe_line("deploying.md", "deploy config"), recipe_line("../tests/external/sharding/README.md", "openssl rand")]
     for command in commands:
         machine.run(command)
     machine.run("echo 'browse = true' >> /etc/apexkv/apexkv.toml")

@@ -1,4 +1,4 @@
-"""Checks docs/scaling.md: runs its configuration of nutcracker and HAProxy over three clusters with TLS: `make sharding-test`.
+"""Checks README.md: runs its configuration of nutcracker and HAProxy over three clusters with TLS: `make sharding-test`.
 
 It imports the modules in tests/bench, which must be in PYTHONPATH.
 """
@@ -17,7 +17,7 @@ from typing import BinaryIO
 
 from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output, require_programs, run_main, scratch_in
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/scaling.md"
+PAGE = Path(__file__).with_name("README.md")
 SECRET = secrets.token_hex(32)
 KEYS = [f"key:{number}" for number in range(600)]
 CLOSED = "the connection was closed"

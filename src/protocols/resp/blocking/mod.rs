@@ -17,6 +17,14 @@
 //! disconnection. One that waits for several keys gets WRONGTYPE if an earlier key has changed its type when a later
 //! one is filled.
 //!
+//! Further differences from Redis:
+//!
+//! * When many items arrive at once, the first eight clients of a list or sorted set get their items in order. Further
+//!   clients, and the consumers of a group, are served in any order.
+//! * A pop with a timeout of 0.1 to 10 s may return an error if its key changes type, or a long outage begins, during
+//!   the first second of the wait.
+//! * During an outage, a pop with a timeout of up to 1 s may wait for a leader beyond that timeout.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `attempt` | one attempt, and which of its replies reach the client |

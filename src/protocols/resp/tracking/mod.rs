@@ -1,4 +1,7 @@
 //! CLIENT TRACKING: which requests of a connection fill its cache. `src/service/tracking/` finds the changes.
+//!
+//! A connection of redis-py learns of its own writes before their replies, unless it uses `BCAST`, `REDIRECT` or
+//! `NOLOOP`.
 
 mod options;
 mod recipient;

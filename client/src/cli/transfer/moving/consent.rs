@@ -1,5 +1,11 @@
 //! Decides whether `move copy` may begin. A finished move that is started again would replace the applications' new
 //! writes with old values, and a source that has lost its data would empty the only copy.
+//!
+//! So unless the target has this source's marker, even `--replace` refuses:
+//!
+//! * a `FILE` that exists; with `--no-fence`, even if the target has the marker;
+//! * a source that is fenced, while the target has keys;
+//! * a source that is empty while the target is not, or that has under half of the keys of an unfinished copy.
 
 use super::marker::{FenceUse, FoundMarker, Overlap};
 use super::mover::Survey;

@@ -3,6 +3,9 @@
 //!
 //! Each batch is one transaction that compares the marker and advances the count. So a batch takes effect at most once,
 //! the marker tells whether a batch without a reply has, and neither a stuck batch nor a second tool can write later.
+//!
+//! A server with a marker has an incomplete copy, so no move takes those keys from it. The refusal says how to delete
+//! the marker of an abandoned move.
 
 use super::scope::{ALL_DATABASES, Scope};
 use super::side::Side;

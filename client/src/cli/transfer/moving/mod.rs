@@ -5,6 +5,9 @@
 //! 3. Repeat *rounds*: copy or delete each announced key. A key that changes while it is read is announced again.
 //! 4. To cut over, *fence* the source so that it refuses writes, drain the feed, and make the last round.
 //!
+//! The tool's memory grows only with the number of streams, leases and leased keys, and by up to 64 MiB of changed
+//! names.
+//!
 //! | file | what it does |
 //! |---|---|
 //! | `arguments`, `side`, `scope` | the flags; the cluster or the other server; the keys that move |
