@@ -24,6 +24,17 @@ fn receive(node: &mut Node, peer: u32, message: Message) {
     node.step(Envelope { from: NodeId(peer), to: NodeId(1), term: node.durable_term(), message }, true);
 }
 
+/// Lets the node time out, and win the next term with the vote of node 2.
+fn elect(node: &mut Node) {
+    node.tick(20);
+    let proposed_term = node.term() + 1;
+    for message in [Message::PreVoteReply { proposed_term, granted: true }, Message::VoteReply { granted: true }] {
+        receive(node, 2, message);
+        settle(node);
+    }
+    settle(node);
+}
+
 /// Returns node 1 of three as leader of term 1, with its no-op durable.
 fn leader(append_bytes: u64, window_bytes: u64) -> Node {
     let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
@@ -35,12 +46,7 @@ fn leader(append_bytes: u64, window_bytes: u64) -> Node {
         7,
         Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 },
     );
-    node.tick(20);
-    for message in [Message::PreVoteReply { proposed_term: 1, granted: true }, Message::VoteReply { granted: true }] {
-        receive(&mut node, 2, message);
-        settle(&mut node);
-    }
-    settle(&mut node);
+    elect(&mut node);
     assert!(node.is_leader() && node.durable() == 1, "{node:?}");
     node
 }
@@ -219,4 +225,19 @@ fn a_large_entry_that_finds_no_space_is_resent_ever_more_rarely() {
         let pauses: Vec<u32> = sent_at.windows(2).map(|pair| pair[1] - pair[0]).collect();
         assert_eq!(pauses, [3, 3, 6, 12, 24, 48, 96, 120, 120], "entry {index}");
     }
+}
+
+#[test]
+fn a_new_leader_sends_missing_entries_at_once_if_an_acknowledgement_precedes_the_rejection_of_its_probe() {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let mut outline = LogTerms::new(EntryId::default(), config);
+    outline.extend(1, 2);
+    let recovered = Recovered { hard_state: HardState { term: 1, vote: None }, outline, commit: 0 };
+    let settings = Settings { append_bytes: 10, window_bytes: 10, ..Settings::few_ticks() };
+    let mut node = Node::new(NodeId(1), settings, 7, recovered);
+    elect(&mut node);
+
+    receive(&mut node, 2, Message::Appended { matched: 1, round: 0 });
+    receive(&mut node, 2, Message::AppendRejected { prev_index: 2, hint: EntryId { term: 1, index: 1 }, round: 0 });
+    assert_eq!(appends(&mut node), [2], "the missing entry and the no-op");
 }
