@@ -150,4 +150,26 @@ pub(crate) struct Evictor {
     pub(super) evicted_at: Option<u64>,
     /// Until then, other data counts as leaving the cache no room.
     pub(super) crowded_until: u64,
+    pub(super) index_room: IndexRoom,
 }
+
+/// How large the index may become. A measured limit falls with each eviction, because the system gets no memory back
+/// from scattered keys. New keys reuse that memory, so the index has room for its earlier size until it is really full.
+#[derive(Debug, Default)]
+pub(super) struct IndexRoom {
+    /// The largest size of the index since the index was last full.
+    peak: u64,
+}
+
+impl IndexRoom {
+    pub(super) fn observe(&mut self, index_bytes: u64, limit: u64) {
+        self.peak = if index_bytes >= limit { limit } else { self.peak.max(index_bytes) };
+    }
+
+    pub(super) fn bytes(&self, index_bytes: u64, limit: u64) -> u64 {
+        if index_bytes >= limit { limit } else { limit.max(self.peak) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

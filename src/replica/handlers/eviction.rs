@@ -41,7 +41,8 @@ impl<C: Clone> Replica<C> {
 
     fn excess_data(&self) -> Option<DataSize> {
         let store = self.applier.store();
-        let room = DataSize { index: self.limits.index_bytes, disk: self.evictor.disk_room.unwrap_or(u64::MAX) };
+        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.limits.index_bytes);
+        let room = DataSize { index, disk: self.evictor.disk_room.unwrap_or(u64::MAX) };
         // Free space would be a poor measure, because it follows only after merges.
         DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room)
     }
@@ -53,6 +54,9 @@ impl<C: Clone> Replica<C> {
 
     /// Must follow apply. Returns whether [`Replica::evict`] has work to do.
     pub(crate) fn finish_eviction(&mut self) -> bool {
+        if self.evictor.rules.is_some() {
+            self.evictor.index_room.observe(self.applier.index_bytes(), self.limits.index_bytes);
+        }
         let is_over = |entry: &EntryId| entry.index <= self.applier.applied() || entry.term != self.node.term();
         if let Some((entry, victims)) = self.evictor.in_flight.filter(|(entry, _)| is_over(entry)) {
             self.evictor.in_flight = None;
