@@ -286,6 +286,7 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     }
     match &*args.option(1) {
         "EXISTS" => {
+            txn.charge_items(args.len(), 0)?;
             let mut replies = Vec::new();
             for at in 2..args.len() {
                 let exists = keep_if_known(txn, &args.text(at))?;

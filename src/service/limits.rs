@@ -85,8 +85,9 @@ pub(crate) const COUNTED_DELIVERIES_MAX: u64 = 250_000;
 
 /// A million pairs, which fill a log entry. Redis took half as many before version 7.
 pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
-/// The memory that an argument takes besides its bytes, before a command's meter counts anything.
-pub(crate) const ARGUMENT_OVERHEAD: usize = 64;
+/// The memory that an argument takes besides its bytes, if no meter counts it: for its position, and for the reply or
+/// the open collection that a command keeps for each argument.
+pub(crate) const ARGUMENT_OVERHEAD: usize = 128;
 /// Below feature level 3 the leader may run release 0.2.0, which cannot parse more.
 pub(crate) const LEVEL_2_ARGUMENTS_MAX: usize = 1 << 20;
 /// Bytes of an inline command, or of the line that announces a length, as in Redis.

@@ -114,3 +114,13 @@ fn the_pieces_in_a_reply_count_as_memory_of_the_command() {
     assert_eq!(redis.run(&format!("WATCH{}", " k".repeat(2_000))), Reply::ok());
     assert_eq!(redis.pipeline(&["MULTI", "DEL k", "EXEC"])[2], Reply::List(vec![Reply::Number(1)]));
 }
+
+#[test]
+fn repeated_arguments_count_as_memory_of_the_command() {
+    let cluster = Cluster::single(&["--command-memory", "16MiB", "--request-timeout", "600s"]);
+    let mut redis = cluster.nodes[0].redis();
+    for command in ["SCRIPT EXISTS", "SUNION", "ZUNION 300000"] {
+        let reply = redis.run(&format!("{command}{}", " n".repeat(300_000)));
+        assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")), "{command}");
+    }
+}
