@@ -17,6 +17,8 @@ const SESSION_TTL_MAX: Duration = Duration::from_secs(u16::MAX as u64);
 
 // The connection flags. Not a doc comment, because clap would use that as the binary's help text.
 #[derive(Clone, Debug, Args)]
+// The help of each command lists its own flags first.
+#[command(next_display_order = 100)]
 pub(crate) struct ConnectionOptions {
     /// Client addresses of the nodes, separated by commas
     #[arg(
