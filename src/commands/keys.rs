@@ -3,7 +3,7 @@
 //! Differences from Redis:
 //!
 //! * While keys are added, a page of SCAN grows beyond COUNT, so that the scan ends. The page grows to at most 10,000
-//!   keys; in a script it gains at most 1,000.
+//!   keys.
 //! * RANDOMKEY chooses only among the first 1,000 of the keys that share their first two bytes.
 //! * COPY and RENAME keep a key's lease.
 

@@ -1,8 +1,7 @@
 //! EVAL, EVALSHA and SCRIPT, and what a script may call.
 //!
-//! `SCRIPT EXISTS` stores the scripts that it finds. `SCRIPT FLUSH` removes the stored scripts, unless the user may
-//! write no key. It clears only the caches of the client's node and the leader, so `EVALSHA` may still find a script
-//! that another node has cached.
+//! SCRIPT FLUSH removes the stored scripts, unless the user may write no key. It clears only the caches of the client's
+//! node and the leader, so EVALSHA may still find a script that another node has cached.
 
 use crate::commands::connection::time;
 use crate::commands::lua::{self, Invocation, ScriptHost, ScriptStop};

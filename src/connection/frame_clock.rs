@@ -1,7 +1,8 @@
 //! The time limit of an incomplete request. It counts from the first byte, so a client gains nothing by trickling bytes.
 //! The limit protects memory, so time in which the client may pause is excused.
 //!
-//! A Redis client may pause for ten minutes. The node closes a client after 10 s instead if:
+//! A Redis client may pause for ten minutes, within a request or with unread replies.
+//! The node closes a client after 10 s instead if:
 //!
 //! * the client is a native or etcd client, or has yet to log in;
 //! * memory is short, or the client holds part of a memory budget that is over half used;

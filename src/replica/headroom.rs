@@ -1,5 +1,5 @@
-//! The headroom: the last space of a disk, and a little above the limit of the index. Producers get none of it, so that
-//! the workers of a queue can still drain the backlog that has filled the rest.
+//! The headroom: the last space of a disk, and a little above the limit of the index. Producers get little or none of it,
+//! so that the workers of a queue can still drain the backlog that has filled the rest.
 //!
 //! The first row that describes a command applies.
 //!

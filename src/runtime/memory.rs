@@ -5,15 +5,15 @@
 //! The last part of the memory is the *margin*. A [`Claim`] says how far into the margin its kind of work may go. Apply,
 //! deletes and elections never ask.
 //!
-//! When memory runs short, the node gives way in this order:
+//! When memory runs short:
 //!
-//! 1. Producers get `OOM`, or `database space exceeded` in the etcd API, as soon as one voter is full. Reads, deletes
-//!    and queue workers go on.
-//! 2. Replies above 8 KiB get slower, and followers leave them to the leader.
-//! 3. Large requests wait, and are then refused. A request needs four times its size free. A command or script that
-//!    needs more than is free ends without effect, but may always use 8 MiB.
-//! 4. New connections are refused, and clients with unread replies are closed. Until those clients are gone, other
-//!    clients' reads and pops wait, and can time out. A backup or export fails if very many keys change while it runs.
+//! * Producers get `OOM`, or `database space exceeded` in the etcd API, as soon as one voter is full. Reads, deletes
+//!   and queue workers go on.
+//! * Replies above 8 KiB get slower, and followers leave them to the leader.
+//! * Large requests wait, and are then refused. A request needs four times its size free. A command or script that
+//!   needs more than is free ends without effect, but may always use 8 MiB.
+//! * New connections are refused, and clients with unread replies are closed. Until those clients are gone, other
+//!   clients' reads and pops wait, and can time out. A backup or export fails if very many keys change while it runs.
 //!
 //! Under `ulimit -v`, reads are slower, and the node keeps every data file open. Under a `ulimit` below 2 GiB, the node
 //! adds `glibc.pthread.stack_cache_size` to its `GLIBC_TUNABLES`. That setting needs glibc 2.34.

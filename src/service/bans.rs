@@ -1,13 +1,12 @@
 //! Bans on requests that have crashed another node. Without a ban, a resend or a retry would crash the next node too,
 //! and cost the quorum.
 //!
-//! A request is known by its *fingerprint*, a hash of its user, command and arguments. Nodes of all releases must
-//! compute the same fingerprint.
+//! A request is known by its *fingerprint*, a hash of its user, database, command and arguments. Nodes of all releases
+//! must compute the same fingerprint.
 //!
 //! The ban has limits:
 //!
-//! * The ban covers only the same user, database, command and arguments. A crash of the native parser bans the request
-//!   for all users.
+//! * A crash of the native parser bans the request for all users.
 //! * `PING` and etcd's lease renewals are never banned. A crash of an etcd watch stream bans the stream's latest
 //!   message.
 //! * A crash while a node reads a frame, encodes a reply or applies an entry names no request.

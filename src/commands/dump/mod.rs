@@ -1,5 +1,7 @@
 //! DUMP and RESTORE, with payloads that Redis reads and writes.
 //!
+//! DUMP does not compress its payload.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `format` | the types, the version and the checksum |

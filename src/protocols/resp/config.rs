@@ -1,7 +1,7 @@
 //! CONFIG GET and CONFIG SET. A setting is fixed, the threshold of this node's SLOWLOG, an encoding setting that this
 //! node only remembers, or a [cluster setting](crate::commands::settings), which the leader changes.
 //!
-//! Setting an encoding has no effect, and `maxmemory` is always 0.
+//! `maxmemory` is always 0.
 
 use crate::commands::numbers::parse_integer;
 use crate::commands::settings::{self, set_failed, unknown_setting};

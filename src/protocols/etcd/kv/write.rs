@@ -3,7 +3,7 @@
 //! **Once an entry may have taken effect, the only error is *request timed out*.** Clients take all others to mean that
 //! it has not.
 //!
-//! Which writes share a commit:
+//! Several entries can share a commit:
 //!
 //! * Puts of up to 24 KiB to the same key share a commit. Other writes to the same key take one commit each.
 //! * Transactions that one lock guards share a commit, if they change different keys.

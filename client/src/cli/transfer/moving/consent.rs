@@ -3,7 +3,7 @@
 //!
 //! So unless the target has this source's marker, even `--replace` refuses:
 //!
-//! * a `FILE` that exists; with `--no-fence`, even if the target has the marker;
+//! * a `--cut-over-on` file that exists; with `--no-fence`, even if the target has the marker;
 //! * a source that is fenced, while the target has keys;
 //! * a source that is empty while the target is not, or that has under half of the keys of an unfinished copy.
 
