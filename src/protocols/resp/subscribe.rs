@@ -17,6 +17,7 @@ use crate::protocols::resp::parse::request_of;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::replica::event::Slot as SlotId;
+use crate::service::budgets::input_budget::check_argument_count;
 use crate::service::budgets::memory::Share;
 use crate::service::fault::Fault;
 use crate::service::limits::SENTINEL_SESSION_BYTES;
@@ -51,6 +52,8 @@ pub(super) fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -
     if state.transaction.queue.is_some() {
         return Err("a transaction cannot change subscriptions".into());
     }
+    // Each name is copied, and gets a confirmation.
+    check_argument_count(2 * args.len())?;
     state.local = Some(LocalCommand::Subscribe(args.to_static()));
     Ok(Reply::Silent)
 }

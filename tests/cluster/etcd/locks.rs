@@ -171,3 +171,19 @@ fn a_call_that_was_repeated_meanwhile_writes_the_key_again_before_it_succeeds() 
     let held = call(&mut client, "kv/range", &json!({"key": encode("l/2")}));
     assert!(number(&held["kvs"][0]["mod_revision"]) > late);
 }
+
+#[test]
+fn a_name_that_no_key_could_have_is_refused() {
+    let etcd = Etcd::started(1);
+    let long = encode("n".repeat(2 << 20));
+    let requests = [
+        ("lock/lock", json!({"name": long})),
+        ("lock/unlock", json!({"key": long})),
+        ("election/leader", json!({"name": long})),
+        ("election/resign", json!({"leader": {"key": long}})),
+    ];
+    for (path, request) in requests {
+        let refusal = attempt(&mut etcd.gateway(0), path, &request).expect_err(path);
+        assert!(format!("{refusal:?}").contains("request is too large"), "{path}: {refusal:?}");
+    }
+}
