@@ -55,8 +55,8 @@ enum UserCommand {
     /// DIR/NAME/password holds the secret of the user NAME. DIR/NAME/grants has one permission per line: read:PREFIX,
     /// write:PREFIX, read-write:PREFIX, backup or admin. The user loses all other permissions.
     ///
-    /// After a secret has changed, the previous secret stays valid until `user secret NAME --only`. Disabled users stay
-    /// disabled, and users that DIR lacks are left alone.
+    /// After a secret has changed, the previous secret stays valid until the next change, or until
+    /// `user secret NAME --only`. Disabled users stay disabled, and users that DIR lacks are left alone.
     Apply {
         /// The directory, with one subdirectory per user
         #[arg(value_hint = ValueHint::DirPath)]
