@@ -66,6 +66,21 @@ fn a_revoked_lease_takes_all_its_keys_with_it_in_one_entry() {
     assert_eq!(redis.run("EXISTS a b"), Reply::Number(0));
 }
 
+/// The leader deletes so few keys in an entry of its own, after the entry that removes the lease.
+#[test]
+fn a_revocation_waits_for_keys_that_a_later_entry_deletes() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut client = RawClient::connect(&cluster.nodes[0]);
+    let mut redis = cluster.nodes[0].redis();
+    let keys: Vec<String> = (0..1_000).map(|number| format!("key:{number}")).collect();
+    for _ in 0..20 {
+        let id = grant(&mut client, HOUR_MS);
+        attach(&mut client, id, &keys.iter().map(String::as_str).collect::<Vec<_>>()).numbers(OK);
+        assert_eq!(lease(&mut client, LEASE_REVOKE, id), RawResponse(OK, Vec::new()));
+        assert_eq!(redis.run("DBSIZE"), Reply::Number(0));
+    }
+}
+
 #[test]
 fn redis_commands_report_inherit_and_replace_a_lease() {
     let cluster = Cluster::for_redis(1, &[]);
