@@ -119,7 +119,7 @@ fn the_pieces_in_a_reply_count_as_memory_of_the_command() {
 fn repeated_arguments_count_as_memory_of_the_command() {
     let cluster = Cluster::single(&["--command-memory", "16MiB", "--request-timeout", "600s"]);
     let mut redis = cluster.nodes[0].redis();
-    for command in ["SCRIPT EXISTS", "SUNION", "ZUNION 300000"] {
+    for command in ["SCRIPT EXISTS", "SUNIONSTORE result", "ZUNIONSTORE result 300000"] {
         let reply = redis.run(&format!("{command}{}", " n".repeat(300_000)));
         assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")), "{command}");
     }
