@@ -4,6 +4,7 @@ use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{Commands, ExecutorJob, Message, ReplyTo};
 use crate::executor::job::JobOutcome;
 use crate::executor::loader::{Load, PageCache};
+use crate::executor::pace::BARRIER;
 use crate::executor::scheduler::Scheduler;
 use crate::executor::source::{BatchClock, BatchStart};
 use crate::executor::turn::{ExecutorCore, ExecutorHost};
@@ -147,6 +148,11 @@ impl Node {
             None,
             Some(BatchStart { term: TERM, applied: self.applied(), level, expired_at, ..Default::default() }),
         )
+    }
+
+    /// Whether the oldest entry in flight is the barrier of a reservation, which belongs to no job.
+    pub(crate) fn is_barrier_next(&self) -> bool {
+        self.in_flight.front().is_some_and(|(slot, _)| *slot == BARRIER)
     }
 
     /// Applies or confirms the oldest group in flight.

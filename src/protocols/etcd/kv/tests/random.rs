@@ -192,10 +192,12 @@ struct OpenCall {
 /// without one must change nothing at some revision during the call.
 fn commit(pair: &mut Pair, open: &mut [OpenCall]) -> Option<Outcome> {
     let before = pair.node.applied();
+    let is_barrier = pair.node.is_barrier_next();
     let outcome = pair.node.commit()?;
     let finished = open.iter_mut().find(|call| call.allowed.is_none() && call.pending.lock().is_some());
     match (&outcome, finished) {
         (Outcome::Refused { .. }, None) => pair.advance(None),
+        (Outcome::Written { .. }, None) if is_barrier => pair.advance(None),
         (Outcome::Written { .. }, Some(call)) => {
             let (response, state) =
                 pair.model.run(&call.request, before).unwrap_or_else(|status| panic!("{status:?}: {:?}", call.request));
