@@ -47,6 +47,10 @@ impl Reference {
         let mut command = Command::new(program);
         // The timer decides how soon a blocking command times out, and the locale how SORT compares.
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", "", "--hz", "500"]).env("LC_ALL", "C");
+        if matches!(release, Release::Eight) {
+            // Trimming with ACKED may stop at the end of an internal node, so each stream gets only one.
+            command.args(["--stream-node-max-entries", "0", "--stream-node-max-bytes", "0"]);
+        }
         let child = command.current_dir(cluster.scratch()).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         let reference = Reference {
             child: child.unwrap_or_else(|error| panic!("{REMEDY}: {error}")),
