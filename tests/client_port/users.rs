@@ -387,6 +387,7 @@ fn clients_that_log_in_at_the_same_time_do_not_evict_each_other() {
     let (users, idle_time) = (Arc::new(Users::new(Some(Hash::of(ROOT)), false)), Duration::from_millis(100));
     let server = TestServer::with(ClientLimits { users, connections_max: 20, idle_time, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
+    wait_until("root's connection is closed", || server.metrics.connections_open.get() == 0);
     let _idle: Vec<RawClient> = (0..20).map(|_| connect(&server, "all")).collect();
     let (mut login, logged_in) = (Vec::new(), |stream: &mut TcpStream| stream.read_exact(&mut [0; 5]).is_ok());
     encode_request(&mut login, Auth, b"all", &[&[AUTH_LOGIN], SECRET]);
