@@ -79,7 +79,8 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
     let mut redis = node.redis();
     run_all(&mut redis, ENABLE);
     let (left, right) = (["LPUSH", "BLPOP"], ["RPUSH", "BRPOP"]);
-    pop_without_reading(node, "SELECT 3", right, "side", "LPUSH side small");
+    // One client stays connected, so only its unsent reply keeps its receipt.
+    let _stalled = pop_without_reading(node, "SELECT 3", right, "side", "LPUSH side small");
     pop_without_reading(node, "SELECT 0", left, "deleted", "EXPIRE deleted 1000");
     pop_without_reading(node, "SELECT 0", left, "retyped", "PING");
     pop_without_reading(node, "SELECT 4", left, "flushed", "PING");
