@@ -62,6 +62,8 @@ fn slowlog_names_the_command_and_its_client_also_after_the_client_has_left() {
         let address = info.split(' ').find_map(|field| field.strip_prefix("addr=")).expect("an address");
         run_all(&mut redis, &format!("CLIENT SETNAME reports; RPUSH jobs {}{}", "v".repeat(130), " x".repeat(40)));
         drop(redis);
+        // The test harness shows this when the test fails.
+        eprintln!("after the RPUSH of {address}: {:?}", admin.run("SLOWLOG GET"));
         let entry = wait_for("the client is named", TIMEOUT, || {
             let Reply::List(mut entries) = admin.run("SLOWLOG GET 1") else { panic!("no list") };
             let Some(Reply::List(entry)) = entries.pop() else { panic!("no entry") };
