@@ -50,12 +50,7 @@ fn open<'a>(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Members<'a>, Stop> {
 }
 
 fn open_all<'a>(txn: &mut Txn<'_>, keys: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Members<'a>>, Stop> {
-    let mut sets = Vec::new();
-    for key in keys {
-        txn.charge_items(1, key.len())?;
-        sets.push(open(txn, key)?);
-    }
-    Ok(sets)
+    keys.map(|key| open(txn, key)).collect()
 }
 
 /// Returns the names of members, in numerical order if they are few and all integers.

@@ -74,11 +74,8 @@ pub(super) fn combine(
     if count > args.len() - first_key {
         return Err(SYNTAX.into());
     }
-    let mut inputs = Vec::new();
-    for key in args.from(first_key).take(count) {
-        txn.charge_items(1, key.len())?;
-        inputs.push(Input::open(txn, key)?);
-    }
+    let mut inputs =
+        args.from(first_key).take(count).map(|key| Input::open(txn, key)).collect::<Result<Vec<_>, _>>()?;
     let is_weighted = operation != Operation::Difference && output != Output::Count;
     let mut aggregate = SUM;
     let mut has_scores = false;

@@ -124,3 +124,14 @@ fn repeated_arguments_count_as_memory_of_the_command() {
         assert!(matches!(reply, Reply::Error(text) if text.contains("--command-memory")), "{command}");
     }
 }
+
+#[test]
+fn a_request_with_more_arguments_than_the_free_memory_holds_is_refused() {
+    let cluster = with_small_node(1, 'd');
+    let mut redis = cluster.nodes[0].redis();
+    for (command, count) in [("SUNION", 2_000_000), ("SUBSCRIBE", 700_000)] {
+        let reply = redis.run(&format!("{command}{}", " n".repeat(count)));
+        assert!(matches!(&reply, Reply::Error(text) if text.contains("so many arguments")), "{command}: {reply:?}");
+    }
+    assert_eq!(redis.run(&format!("EXISTS{}", " n".repeat(100_000))), Reply::Number(0));
+}
