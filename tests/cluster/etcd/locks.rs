@@ -1,6 +1,6 @@
 //! The Lock and Election services. Their replies are compared with etcd's in `comparison`.
 
-use super::{Etcd, Refusal, attempt, below, call, revision, with};
+use super::{Etcd, Refusal, attempt, below, call, refusal, revision, with};
 use crate::harness::node::TIMEOUT;
 use crate::harness::wait_for;
 use apexkv_chaos::etcd::{decode, encode, list, number};
@@ -173,17 +173,16 @@ fn a_call_that_was_repeated_meanwhile_writes_the_key_again_before_it_succeeds() 
 }
 
 #[test]
-fn a_name_that_no_key_could_have_is_refused() {
-    let etcd = Etcd::started(1);
-    let long = encode("n".repeat(2 << 20));
-    let requests = [
-        ("lock/lock", json!({"name": long})),
-        ("lock/unlock", json!({"key": long})),
-        ("election/leader", json!({"name": long})),
-        ("election/resign", json!({"leader": {"key": long}})),
-    ];
-    for (path, request) in requests {
-        let refusal = attempt(&mut etcd.gateway(0), path, &request).expect_err(path);
-        assert!(format!("{refusal:?}").contains("request is too large"), "{path}: {refusal:?}");
-    }
+fn a_name_that_no_key_could_have_has_no_holder_and_does_not_end_a_small_node() {
+    let mut etcd = Etcd::new(1);
+    etcd.cluster.nodes[0].memory_kib = Some(('d', 192 << 10));
+    let etcd = etcd.start();
+    let long = encode("n".repeat(16 << 20));
+    let mut client = etcd.gateway(0);
+    let too_large = refusal(3, "request is too large");
+    assert_eq!(attempt(&mut client, "lock/lock", &json!({"name": long})), too_large);
+    let no_leader = attempt(&mut client, "election/leader", &json!({"name": long}));
+    assert_eq!(no_leader, Err((2, "election: no leader".to_owned())));
+    call(&mut client, "lock/unlock", &json!({"key": long}));
+    call(&mut client, "election/resign", &json!({"leader": {"key": long}}));
 }

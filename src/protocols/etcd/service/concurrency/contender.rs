@@ -63,7 +63,7 @@ impl Contender {
             // The transport keeps the deadline. A step must end by itself, or nobody would know whether a key is left.
             *deadline = None;
         }
-        let queue = Queue::named(&request.name)?;
+        let queue = Queue::named(&request.name);
         let has_own_lease = request.lease == 0;
         let mut contender = Contender {
             sender,

@@ -34,7 +34,7 @@ enum Phase {
 
 impl Observer {
     pub(super) fn new(sender: Sender, request: &[u8]) -> Result<Observer, Status> {
-        let queue = Queue::named(&decode::<LeaderRequest>(request)?.name)?;
+        let queue = Queue::named(&decode::<LeaderRequest>(request)?.name);
         let phase = read(&sender, &queue)?;
         Ok(Observer { sender, queue, phase, header: ResponseHeader::default(), leader: None, unsent: VecDeque::new() })
     }

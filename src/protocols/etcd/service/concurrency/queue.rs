@@ -4,13 +4,12 @@ use crate::protocols::etcd::messages::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyValue, PutRequest, RangeRequest, Request, RequestOp,
     Response, ResponseHeader, SortOrder, SortTarget, TargetUnion, TxnRequest, TxnResponse,
 };
-use crate::protocols::etcd::status::Status;
 use apexkv_client::protocol::LARGEST_KEY;
 
-/// Refuses a name or key that no node could store. The requests on a queue would copy it more often than the input
-/// budget assumes.
-pub(super) fn check_length(name: &[u8]) -> Result<(), Status> {
-    if name.len() > LARGEST_KEY { Err(Status::TOO_LARGE) } else { Ok(()) }
+/// Shortens a name or key that no node could store, to one that is still too long. The reply stays the same, and the
+/// requests on a queue do not copy more bytes than the input budget assumes.
+pub(super) fn shortened(name: &[u8]) -> &[u8] {
+    &name[..name.len().min(LARGEST_KEY + 1)]
 }
 
 /// The range of the keys of a queue.
@@ -20,9 +19,9 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn named(name: &[u8]) -> Result<Queue, Status> {
-        check_length(name)?;
-        Ok(Queue { start: [name, b"/"].concat(), end: [name, b"0"].concat() })
+    pub(super) fn named(name: &[u8]) -> Queue {
+        let name = shortened(name);
+        Queue { start: [name, b"/"].concat(), end: [name, b"0"].concat() }
     }
 
     pub(super) fn key_of(&self, lease: i64) -> Vec<u8> {

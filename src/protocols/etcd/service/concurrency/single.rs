@@ -27,22 +27,22 @@ impl Single {
         let (kv_method, kv_request) = match method {
             Method::Unlock => {
                 let UnlockRequest { key } = decode(request)?;
-                queue::check_length(&key)?;
+                let key = queue::shortened(&key).to_vec();
                 (Method::DeleteRange, DeleteRangeRequest { key, ..DeleteRangeRequest::default() }.encode_to_vec())
             }
             Method::Proclaim => {
                 let ProclaimRequest { leader, value } = decode(request)?;
                 let LeaderKey { key, rev, lease, .. } = leader.ok_or(NO_LEADER_KEY)?;
-                queue::check_length(&key)?;
+                let key = queue::shortened(&key).to_vec();
                 let put = Request::RequestPut(PutRequest { key: key.clone(), value, lease, ..PutRequest::default() });
                 (Method::Txn, queue::if_created_at(key, rev, put).encode_to_vec())
             }
             Method::Resign => {
                 let LeaderKey { key, rev, .. } = decode::<ResignRequest>(request)?.leader.ok_or(NO_LEADER_KEY)?;
-                queue::check_length(&key)?;
+                let key = queue::shortened(&key).to_vec();
                 (Method::Txn, queue::if_created_at(key.clone(), rev, queue::delete(key)).encode_to_vec())
             }
-            _ => (Method::Range, Queue::named(&decode::<LeaderRequest>(request)?.name)?.first().encode_to_vec()),
+            _ => (Method::Range, Queue::named(&decode::<LeaderRequest>(request)?.name).first().encode_to_vec()),
         };
         Ok(Single { method, call: Unary::new(sender, kv_method, kv_request)? })
     }
