@@ -22,8 +22,8 @@ use crate::storage::disk::Disk;
 use crate::storage::disk::real::{nearest_existing, unnamed_file};
 use crate::storage::files::cluster_id;
 use crate::storage::files::data_file::only_op;
-use crate::storage::files::record::{self, Change, Op};
-use crate::storage::files::reserved::{EPOCH, READ_ONLY};
+use crate::storage::files::record::{self, Change, Op, Operation};
+use crate::storage::files::reserved::{EPOCH, READ_ONLY, WATCH_FLOOR};
 use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
 use crate::storage::recovery::restore::{Restorer, goes_on_after};
 use sha2::{Digest, Sha256};
@@ -35,6 +35,8 @@ use std::sync::Arc;
 /// without it, fits the 14 digits of Lua's numbers until 2051, and outruns a cluster with 100,000 entries a second.
 const REVISIONS_PER_MS: u64 = 100;
 const YEAR_2020_MS: u64 = 1_577_836_800_000;
+/// From this feature level on, a restore sets the [`WATCH_FLOOR`].
+const WATCH_FLOOR_LEVEL: u32 = 4;
 
 /// A backup that has been verified, and what is to be made of it.
 #[derive(Debug)]
@@ -193,7 +195,12 @@ impl VerifiedBackup {
         let bootstrap = self.bootstrap_record(members);
         let mut restorer = Restorer::begin(disk, id, bootstrap, self.log_base())?.with_level(self.level());
         let mut ageing = Ageing::to(self.clock, self.aged_to_ms, self.contents.clock.offsets);
-        let copied = self.each_value(progress, |written, op| {
+        // Earlier releases restore the lower levels too, and all members must get the same keys.
+        let sets_watch_floor = self.level() >= WATCH_FLOOR_LEVEL;
+        let mut copied = self.each_value(progress, |written, op| {
+            if sets_watch_floor && op.key() == WATCH_FLOOR {
+                return Ok(());
+            }
             // Without an epoch, the new cluster takes the time since the backup for no outage. The fence of a move
             // concerned only the old cluster.
             if is_wanted(op.key()) && ![EPOCH, READ_ONLY].contains(&op.key()) {
@@ -202,6 +209,11 @@ impl VerifiedBackup {
                 Ok(())
             }
         });
+        if sets_watch_floor && copied.is_ok() {
+            let floor = self.log_base().index.to_string();
+            copied =
+                restorer.append_op(self.last(), Operation::Set { key: WATCH_FLOOR, value: floor.as_bytes() }.into());
+        }
         if let Err(error) = copied {
             restorer.abandon();
             return Err(error);

@@ -36,6 +36,9 @@ impl WatchOptions {
 
     /// Starts with the changes after this revision, such as that of a [`Snapshot`] or of an earlier watch. With 0,
     /// starts with the state.
+    ///
+    /// If the revision is from before a restore, use the state of the first update: a key that the restore has rolled
+    /// back causes no event.
     pub fn after(mut self, revision: u64) -> WatchOptions {
         self.after = (revision > 0).then_some(revision);
         if revision == 0 { self.with_state() } else { self }

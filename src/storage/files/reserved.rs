@@ -71,6 +71,9 @@ pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
 
 /// The key of the time record of a backup.
 pub(crate) const BACKUP_TIME: &[u8] = b"\xffapexkv\0\x09backup-time";
+/// No etcd watch starts below this revision, because another cluster may have issued the earlier ones. The value is
+/// decimal.
+pub(crate) const WATCH_FLOOR: &[u8] = b"\xffapexkv\0\x09etcd-watch-floor";
 
 /// The prefix of the keys with the positions of archivers.
 pub(crate) const ARCHIVERS: &[u8] = b"\xffapexkv\0\x09archiver:";

@@ -1,6 +1,7 @@
 //! Revisions last until Compact.
 
-use super::{Etcd, attempt, below, call, named, pair, refusal, revision, value, with};
+use super::{Etcd, attempt, below, call, named, pair, refusal, resumes, revision, value, with};
+use crate::comparison::client::{client, output_of};
 use crate::harness::node::TIMEOUT;
 use crate::harness::wait_for;
 use apexkv_chaos::etcd::{Error, number};
@@ -71,4 +72,35 @@ fn past_revisions_of_a_string_in_pieces_outlast_its_deletion_and_a_crash() {
         assert!(value(&json!({"kvs": [events.next().expect("they never end")["kv"]]})) == text);
     }
     assert_eq!(events.next().expect("they never end")["type"], "DELETE");
+}
+
+#[test]
+fn the_watch_of_an_unchanged_key_resumes_unless_a_move_has_compacted() {
+    let etcd = Etcd::started(1);
+    let mut client = etcd.gateway(0);
+    for is_move in [false, true, false] {
+        let seen = revision(&call(&mut client, "kv/put", &pair("k", "seen")));
+        let [_, last] = ["1", "2"].map(|text| revision(&call(&mut client, "kv/put", &pair("other", text))));
+        call(&mut client, "kv/compaction", &json!({"revision": last, "physical": true, "raises_watch_floor": is_move}));
+        assert_eq!(resumes(&etcd, 0, "k", seen), !is_move);
+    }
+}
+
+#[test]
+fn no_watch_resumes_across_a_restore() {
+    let mut etcd = Etcd::started(1);
+    etcd.cluster.wait_all_upgraded();
+    // The second backup has the watch floor of the first restore.
+    for _ in 0..2 {
+        call(&mut etcd.gateway(0), "kv/put", &pair("k", "saved"));
+        let file = etcd.cluster.scratch().join("backup");
+        let backup = output_of(client(&etcd.cluster, &["backup"]).arg(&file));
+        assert_eq!(backup.code, Some(0), "{}", backup.err);
+        let seen = revision(&call(&mut etcd.gateway(0), "kv/put", &pair("k", "rolled back")));
+        etcd = Etcd::new(1).restored_from(&file).start();
+        call(&mut etcd.gateway(0), "kv/compaction", &json!({"revision": seen, "raises_watch_floor": true}));
+        assert!(!resumes(&etcd, 0, "k", seen));
+        let listed = revision(&call(&mut etcd.gateway(0), "kv/range", &named("k")));
+        assert!(resumes(&etcd, 0, "k", listed));
+    }
 }

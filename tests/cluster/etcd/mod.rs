@@ -41,6 +41,7 @@ use apexkv_client::backup_file::BackupFile;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 
 /// An error: its gRPC code and its text.
@@ -73,9 +74,13 @@ impl Etcd {
             backup.add(1, &level_record(level)).expect("the scratch directory is writable");
         }
         backup.finish().expect("the scratch directory is writable");
+        self.restored_from(&file)
+    }
+
+    fn restored_from(self, file: &Path) -> Etcd {
         for node in &self.cluster.nodes {
             let output =
-                Command::new(&node.binary).env_clear().arg("restore").arg(&file).args(node.arguments()).output();
+                Command::new(&node.binary).env_clear().arg("restore").arg(file).args(node.arguments()).output();
             assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
         }
         self
@@ -170,4 +175,13 @@ fn with(mut request: Value, name: &str, value: impl Into<Value>) -> Value {
 /// Returns the first value in the reply to a Range; empty if there is none.
 fn value(reply: &Value) -> String {
     String::from_utf8_lossy(&decode(&reply["kvs"][0]["value"])).into_owned()
+}
+
+/// Whether a node resumes the watch of a client that has seen `key` at a revision. Otherwise the watch is compacted.
+fn resumes(etcd: &Etcd, node: usize, key: &str, seen: i64) -> bool {
+    let requests =
+        [json!({"create_request": with(named(key), "start_revision", seen + 1)}), json!({"progress_request": {}})];
+    let mut watch = etcd.gateway(node).stream("watch", &requests).expect("a stream");
+    let [_, reply] = [(); 2].map(|()| watch.receive().expect("a reply"));
+    number(&reply["compact_revision"]) == 0
 }

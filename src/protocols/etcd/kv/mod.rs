@@ -39,7 +39,7 @@ mod shape;
 mod write;
 
 pub(super) use self::access::may_read;
-pub(crate) use self::compact::compact_revision;
+pub(crate) use self::compact::{compact_revision, watch_floor};
 pub(super) use self::context::{Context, Failure};
 pub(super) use self::hash::hash;
 pub(super) use self::reply::key_value;

@@ -25,7 +25,7 @@ use crate::service::replies::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::NEVER;
+use crate::storage::files::reserved::{NEVER, WATCH_FLOOR};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
@@ -148,16 +148,19 @@ impl<F> WriteProcedure<F> {
                 }
                 propose(txn, decided)
             }
-            WriteRequest::Compact(CompactionRequest { revision, .. }) => {
-                match compact::check_compactable(values, *revision) {
-                    Ok(expected) => {
+            WriteRequest::Compact(CompactionRequest { revision, raises_watch_floor, .. }) => {
+                match (compact::check_compactable(values, *revision), compact::watch_floor(values)) {
+                    (Ok(expected), Ok(floor)) => {
                         let value = revision.to_string().into_bytes();
-                        txn.write_alone(&[
-                            Operation::CompareAndSet { key: &COMPACT_KEY, expected, value: &value }.into()
-                        ])?;
+                        let mut ops =
+                            vec![Operation::CompareAndSet { key: &COMPACT_KEY, expected, value: &value }.into()];
+                        if *raises_watch_floor && floor < revision.cast_unsigned() {
+                            ops.push(Operation::Set { key: WATCH_FLOOR, value: &value }.into());
+                        }
+                        txn.write_alone(&ops)?;
                         Ok(Ok(Decision::default()))
                     }
-                    Err(status) => Ok(Err(status)),
+                    (Err(status), _) | (_, Err(status)) => Ok(Err(status)),
                 }
             }
         }

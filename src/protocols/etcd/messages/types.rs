@@ -126,6 +126,8 @@ messages! {
     CompactionRequest {
         1 revision: i64 = int64;
         2 physical: bool = bool;
+        // Not in etcd: `apexkv-client move` marks the earlier revisions as those of another cluster.
+        1000 raises_watch_floor: bool = bool;
     };
     CompactionResponse {
         1 header: Option<ResponseHeader> = message;

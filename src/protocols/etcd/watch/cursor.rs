@@ -1,6 +1,6 @@
 //! One watch: its position, and the step from there to its next events. Between two steps it pins no file.
 
-use crate::protocols::etcd::kv::key_value;
+use crate::protocols::etcd::kv::{key_value, watch_floor};
 use crate::protocols::etcd::messages::{Event, EventType, FilterType, KeyValue, WatchCreateRequest};
 use crate::protocols::etcd::status::Status;
 use crate::service::budgets::memory::Reservation;
@@ -100,10 +100,11 @@ impl Cursor {
     }
 
     /// A single key that has not been written since the position needs no history. So the waiters for a lock survive a
-    /// reconnect.
+    /// reconnect. A position from before a restore or a move says nothing about the key that the client has seen.
     fn skip_compacted(&mut self, watches: &Watches, limit: u64, compact_revision: u64) -> Advance {
         let store = &watches.values.store;
         if let KeyRange::Key(key) = &self.range
+            && watch_floor(&watches.values).is_ok_and(|floor| self.position + 1 >= floor)
             && let (applied, found) = store.lookup_all(&[key])
             && found.iter().flatten().any(|found| found.version <= self.position)
         {

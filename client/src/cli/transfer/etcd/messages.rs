@@ -125,6 +125,9 @@ pub(crate) struct TxnResponse {
 pub(crate) struct CompactionRequest {
     #[prost(int64, tag = 1)]
     pub(crate) revision: i64,
+    /// Only ApexKV has this field. Without it, the watch of a single key resumes if the key looks unchanged.
+    #[prost(bool, tag = 1000)]
+    pub(crate) raises_watch_floor: bool,
 }
 
 #[derive(Message)]

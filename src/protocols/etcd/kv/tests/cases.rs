@@ -51,7 +51,8 @@ impl Node {
     }
 
     fn compact(&mut self, revision: u64) -> Result<(), Status> {
-        let request = CompactionRequest { revision: revision as i64, physical: true }.encode_to_vec();
+        let request =
+            CompactionRequest { revision: revision as i64, physical: true, raises_watch_floor: false }.encode_to_vec();
         let pending = self.submit(plan(Method::Compact, &request, &Limits::default())?);
         self.settle();
         let reply = self.reply(|context| pending.lock().as_ref().expect("it is finished").answer(context))?;
@@ -312,7 +313,7 @@ fn revisions_below_a_compaction_or_the_history_are_compacted_and_later_ones_are_
     assert_eq!(node.compact(third + 1), Err(Status::FUTURE_REVISION));
 
     let request = txn(Vec::new(), vec![put("b"), Request::RequestRange(at(first))], Vec::new());
-    let compaction = CompactionRequest { revision: second as i64, physical: false }.encode_to_vec();
+    let compaction = CompactionRequest { revision: second as i64, ..CompactionRequest::default() }.encode_to_vec();
     node.submit(plan(Method::Compact, &compaction, &Limits::default()).expect("it is valid"));
     let pending = node.start(&request);
     node.settle();

@@ -144,7 +144,7 @@ impl Writer {
     /// Compacts all earlier revisions, so that a watch that resumes from one of them is told to list again.
     pub(super) fn compact(&mut self) -> Result<(), Stop> {
         self.confirm_marker()?;
-        let request = CompactionRequest { revision: self.link.revision()? };
+        let request = CompactionRequest { revision: self.link.revision()?, raises_watch_floor: self.link.is_apexkv };
         self.link.try_call::<()>("/etcdserverpb.KV/Compact", &request, Some(COMPACTED))?;
         self.uncompacted_bytes = 0;
         Ok(())
