@@ -82,7 +82,8 @@ const VALUES: &[&str] = &[
     "mix($l)",
     "select('#', grow($d * 6, unpack({}, 1, 7900)))",
     "bit.bxor($n, mix($l))",
-    "setmetatable({}, {__index = $f}).missing",
+    // The table must not become an error: `pcall` would look up its field `err`, and so recurse without end.
+    "setmetatable({}, {__index = function(_, key) return ($f)({}, key) end}).missing",
     "(setmetatable({}, {__add = $f}) + 1)",
     "(setmetatable({}, {__concat = $f}) .. 'right')",
     "cjson.new().decode(cjson.encode({$s, {$n, {key = $s}}}))",
