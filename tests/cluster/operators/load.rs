@@ -60,17 +60,16 @@ fn slowlog_names_the_command_and_its_client_also_after_the_client_has_left() {
         let mut redis = node.redis();
         let info = text(&mut redis, "CLIENT INFO");
         let address = info.split(' ').find_map(|field| field.strip_prefix("addr=")).expect("an address");
-        run_all(&mut redis, &format!("CLIENT SETNAME reports; RPUSH jobs {}{}", "v".repeat(130), " x".repeat(40)));
+        // The list is absent. A follower could answer a change from its own log, before the leader asks for the client.
+        run_all(&mut redis, &format!("CLIENT SETNAME reports; RPUSHX jobs {}{}", "v".repeat(130), " x".repeat(40)));
         drop(redis);
-        // The test harness shows this when the test fails.
-        eprintln!("after the RPUSH of {address}: {:?}", admin.run("SLOWLOG GET"));
         let entry = wait_for("the client is named", TIMEOUT, || {
             let Reply::List(mut entries) = admin.run("SLOWLOG GET 1") else { panic!("no list") };
             let Some(Reply::List(entry)) = entries.pop() else { panic!("no entry") };
             (entry[4..] == [Reply::text(address), Reply::text("reports")]).then_some(entry)
         });
         let shortened = "v".repeat(128) + "... (2 more bytes)";
-        let words = [&["RPUSH", "jobs", &shortened][..], &["x"; 28], &["... (12 more arguments)"]].concat();
+        let words = [&["RPUSHX", "jobs", &shortened][..], &["x"; 28], &["... (12 more arguments)"]].concat();
         assert_eq!(entry[3], Reply::texts(&words));
     }
     run_all(&mut admin, "CONFIG SET slowlog-log-slower-than -1; SLOWLOG RESET; LPOP jobs");
