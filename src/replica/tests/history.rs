@@ -206,7 +206,6 @@ fn without_a_compaction_the_disk_levels_off_and_merges_write_less_than_twice_wha
             let disk_bytes: u64 = node.disk.list().expect("the disk works").into_iter().map(on_disk).sum();
             assert!(disk_bytes < 2 * DATA_BYTES + 2 * BUDGET + (6 << 20), "{disk_bytes} bytes");
             if byte_at(&node, node.replica.applier.applied() - 50).is_none() {
-                println!("a short history takes {} bytes", node.replica.history_disk_bytes());
                 short_histories += 1;
             }
         }
