@@ -4,6 +4,7 @@
 use super::fixtures;
 use super::unpacked::unpacked;
 use crate::clients::outages::restart_with_clocks;
+use crate::etcd::resumes;
 use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient};
 use crate::harness::redis::{Redis, Reply};
@@ -216,6 +217,11 @@ fn first_revision(release: &Release, place: &str) -> i64 {
     etcd::number(&release.expected()["places"][place]["etcd"][0]["create_revision"])
 }
 
+/// Whether the watch of an unchanged key resumes at a compacted revision. Only a watch floor prevents that.
+fn resumes_compacted_watch(release: &Release, cluster: &Cluster) -> bool {
+    resumes(&gateway(cluster, cluster.wait_leader().0), "merged:counter", first_revision(release, "hinted:"))
+}
+
 #[test]
 fn the_directories_of_0_2_0_open_whole() {
     assert_directories_open(&LEVEL_2);
@@ -250,6 +256,7 @@ fn the_directories_of_0_3_0_open_whole_and_with_their_history() {
     };
     assert_eq!(first_value("logged:").expect("the revision is kept"), b"first");
     assert!(first_value("hinted:").is_err_and(|error| error.to_string().contains("compacted")));
+    assert!(resumes_compacted_watch(&LEVEL_3, &cluster));
 }
 
 #[test]
@@ -280,8 +287,9 @@ fn the_archive_of_0_3_0_is_restored_to_a_revision() {
 }
 
 #[test]
-fn the_directories_of_0_4_0_open_whole() {
-    assert_directories_open(&LEVEL_4);
+fn the_directories_of_0_4_0_open_whole_and_with_their_watch_floor() {
+    let cluster = assert_directories_open(&LEVEL_4);
+    assert!(!resumes_compacted_watch(&LEVEL_4, &cluster));
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn the_watch_of_an_unchanged_key_resumes_unless_a_move_has_compacted() {
         let seen = revision(&call(&mut client, "kv/put", &pair("k", "seen")));
         let [_, last] = ["1", "2"].map(|text| revision(&call(&mut client, "kv/put", &pair("other", text))));
         call(&mut client, "kv/compaction", &json!({"revision": last, "physical": true, "raises_watch_floor": is_move}));
-        assert_eq!(resumes(&etcd, 0, "k", seen), !is_move);
+        assert_eq!(resumes(&etcd.gateway(0), "k", seen), !is_move);
     }
 }
 
@@ -99,8 +99,8 @@ fn no_watch_resumes_across_a_restore() {
         let seen = revision(&call(&mut etcd.gateway(0), "kv/put", &pair("k", "rolled back")));
         etcd = Etcd::new(1).restored_from(&file).start();
         call(&mut etcd.gateway(0), "kv/compaction", &json!({"revision": seen, "raises_watch_floor": true}));
-        assert!(!resumes(&etcd, 0, "k", seen));
+        assert!(!resumes(&etcd.gateway(0), "k", seen));
         let listed = revision(&call(&mut etcd.gateway(0), "kv/range", &named("k")));
-        assert!(resumes(&etcd, 0, "k", listed));
+        assert!(resumes(&etcd.gateway(0), "k", listed));
     }
 }

@@ -178,10 +178,10 @@ fn value(reply: &Value) -> String {
 }
 
 /// Whether a node resumes the watch of a client that has seen `key` at a revision. Otherwise the watch is compacted.
-fn resumes(etcd: &Etcd, node: usize, key: &str, seen: i64) -> bool {
+pub(crate) fn resumes(gateway: &Client, key: &str, seen: i64) -> bool {
     let requests =
         [json!({"create_request": with(named(key), "start_revision", seen + 1)}), json!({"progress_request": {}})];
-    let mut watch = etcd.gateway(node).stream("watch", &requests).expect("a stream");
+    let mut watch = gateway.stream("watch", &requests).expect("a stream");
     let [_, reply] = [(); 2].map(|()| watch.receive().expect("a reply"));
     number(&reply["compact_revision"]) == 0
 }

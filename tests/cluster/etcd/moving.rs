@@ -60,7 +60,7 @@ fn locks_keep_their_queues_and_revisions_rise_in_both_directions_although_the_le
     assert!(number(&call(&mut new, "kv/range", &named("busy"))["kvs"][0]["mod_revision"]) > known);
     let compacted = refusal(11, "mvcc: required revision has been compacted");
     assert_eq!(attempt(&mut new, "kv/range", &with(named("busy"), "revision", known + 1)), compacted);
-    assert!(!resumes(&etcd, etcd.roles()[0], "large", known));
+    assert!(!resumes(&etcd.gateway(etcd.roles()[0]), "large", known));
     expect_move(&etcd.cluster, &format!("verify --from {url}"), 0, "the same 5 keys");
 
     call(&mut new, "lease/revoke", &json!({"ID": 1}));
