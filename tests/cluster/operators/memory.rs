@@ -81,7 +81,8 @@ fn the_memory_of_large_values_goes_back_to_the_system() {
         let value = "x".repeat(if number == 0 { 12 << 20 } else { 4 << 20 });
         assert_eq!(client.call(&["SET", "report", &value]).expect("a reply"), Reply::ok());
     }
-    wait_until("the memory to be returned", || node.anonymous_bytes() < before + (24 << 20));
+    // The values have 56 MiB. On a large machine, the arena of each connection keeps about 2 MiB.
+    wait_until("the memory to be returned", || node.anonymous_bytes() < before + (36 << 20));
 }
 
 #[test]
