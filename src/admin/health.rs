@@ -167,7 +167,7 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
 }
 
 /// Returns the node stats that determine whether this node counts towards the quorum.
-pub(super) fn own_health(status: &StatusView) -> NodeStats {
+pub(crate) fn own_health(status: &StatusView) -> NodeStats {
     let position = status.position.latest();
     let turn = status.metrics.raft_turn.elapsed();
     NodeStats {

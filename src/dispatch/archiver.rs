@@ -38,7 +38,7 @@ pub(crate) fn report(request: &mut Blocking<'_>, mut position: ArchivePosition) 
     }
     let key = archivers::key_of(position.id, own);
     request.commit(&[Operation::Set { key: &key, value: &position.encode() }], permissions)?;
-    archivers::publish(&request.attached.values.store, cluster);
+    archivers::publish(&request.attached.values.store, cluster, &request.node.shared.surroundings);
     Ok(())
 }
 

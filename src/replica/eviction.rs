@@ -8,7 +8,6 @@ use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::record::{Op, Operation, encode_ops};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::prefixes::covers;
-use std::sync::Arc;
 
 /// Eviction keeps the index below this percentage of its limit, and the live bytes below this percentage of the disks'
 /// room. The rest of a disk is for the log, and for garbage that awaits its merge.
@@ -135,9 +134,6 @@ impl VictimSearch {
 
 #[derive(Debug, Default)]
 pub(crate) struct Evictor {
-    /// The host sets both: the rules, and the space that a majority of the disks has for this cluster's files.
-    pub(crate) rules: Option<Arc<EvictionRules>>,
-    pub(crate) disk_room: Option<u64>,
     /// How many keys this node has evicted as the leader.
     pub(crate) evicted: u64,
     /// The entry that is not applied yet, and the number of its victims.

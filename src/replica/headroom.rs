@@ -32,6 +32,12 @@ pub(crate) struct DiskSpace {
     pub(crate) size: u64,
 }
 
+impl Default for DiskSpace {
+    fn default() -> DiskSpace {
+        DiskSpace::UNKNOWN
+    }
+}
+
 impl DiskSpace {
     /// A disk that has not been measured counts as ample.
     pub(crate) const UNKNOWN: DiskSpace = DiskSpace { free: u64::MAX, size: 0 };
@@ -52,13 +58,11 @@ impl DiskSpace {
     }
 }
 
-/// How full the disks are.
-#[derive(Debug)]
+/// The size of the headroom on the disks, and how far it is used.
+#[derive(Debug, Default)]
 pub(crate) struct Headroom {
     /// `--headroom-bytes`, if it is set.
     pub(crate) configured_bytes: Option<u64>,
-    pub(super) own: DiskSpace,
-    pub(super) majority: DiskSpace,
     /// While the majority is in its headroom: the live bytes when that began. Their growth counts against the shares.
     /// The free space would be a poor measure for that, since merges make it swing by whole segments.
     pub(super) live_bytes_at_start: Option<u64>,
@@ -67,19 +71,6 @@ pub(crate) struct Headroom {
     pub(super) removal_credit: u64,
     /// Since when the log has taken only small deletes, in milliseconds since startup.
     pub(super) full_since: Option<u64>,
-}
-
-impl Default for Headroom {
-    fn default() -> Headroom {
-        Headroom {
-            configured_bytes: None,
-            own: DiskSpace::UNKNOWN,
-            majority: DiskSpace::UNKNOWN,
-            live_bytes_at_start: None,
-            removal_credit: 0,
-            full_since: None,
-        }
-    }
 }
 
 /// The part of a headroom of `bytes` that such records may use.

@@ -10,7 +10,6 @@ use crate::service::session::SharedState;
 use crate::storage::index::store::Store;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
@@ -44,7 +43,7 @@ pub(super) fn start(store: &Arc<Store>, shared: &Arc<SharedState>, history_limit
             // The gaps in the heap may be too small for the index, so they must not stand in for the whole margin.
             let reusable = trimmer.reusable_bytes(index).min(margin / 2);
             let capacity = estimator.sample(index, free + reusable - history_to_come);
-            shared.space.own_index_capacity.0.store(capacity, Relaxed);
+            shared.surroundings.update(|surroundings| surroundings.own_index_capacity = Some(capacity));
             let in_use = size - margin - free;
             if in_use - index - history > UNTRIMMED_BYTES_MAX {
                 trimmer.trim_if_due(free < margin, index);

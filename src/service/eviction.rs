@@ -75,5 +75,5 @@ fn applied_rules(values: &Values) -> Option<EvictionRules> {
 /// Passes the settings in this node's applied state on to its Raft thread.
 pub(crate) fn publish_rules(values: &Values, shared: &SharedState) {
     let rules = applied_rules(values).map(Arc::new);
-    *shared.space.eviction_rules.lock() = rules;
+    shared.surroundings.update(|surroundings| surroundings.eviction_rules = rules);
 }

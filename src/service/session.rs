@@ -1,6 +1,7 @@
 //! A client's session, and the state that commands share besides the keys.
 
 use crate::replica::fences::Fences;
+use crate::replica::surroundings::PublishedSurroundings;
 use crate::runtime::bell::Bell;
 use crate::service::activity::command_stats::CommandStats;
 use crate::service::activity::monitors::Monitors;
@@ -97,6 +98,7 @@ pub(crate) struct SharedState {
     /// Whether this node leads, and accepts only removals because disks are full.
     pub(crate) lacks_space: AtomicBool,
     pub(crate) space: PublishedSpace,
+    pub(crate) surroundings: Arc<PublishedSurroundings>,
     /// The bytes in use of [`SharedState::excess_memory`].
     pub(crate) excess_bytes: Arc<AtomicUsize>,
 }

@@ -9,7 +9,7 @@ pub(super) const EASED_AFTER_SECONDS: u32 = 10;
 
 /// The problems that the log shows as open, by cause.
 #[derive(Default)]
-pub(in crate::admin) struct ProblemJournal(BTreeMap<&'static str, LoggedProblem>);
+pub(crate) struct ProblemJournal(BTreeMap<&'static str, LoggedProblem>);
 
 struct LoggedProblem {
     urgency: Urgency,
@@ -19,7 +19,7 @@ struct LoggedProblem {
 
 impl ProblemJournal {
     /// Must be called once per second.
-    pub(in crate::admin) fn log(&mut self, problems: &Problems) {
+    pub(crate) fn log(&mut self, problems: &Problems) {
         for cause in self.take_ended(problems) {
             log::info!(target: "problem_ended", "this node no longer has the problem `{cause}`");
         }

@@ -8,7 +8,7 @@
 //! | `journal` | logs when a problem begins and ends |
 
 pub(super) mod checks;
-pub(super) mod journal;
+pub(crate) mod journal;
 pub(super) mod trends;
 
 use checks::{Diagnosis, Observed, Urgency};
@@ -53,7 +53,7 @@ const CHECKS: [(&str, ProblemCheck); 19] = [
 
 /// The problems of a node, the most urgent first.
 #[derive(Debug, Default)]
-pub(super) struct Problems(Vec<Problem>);
+pub(crate) struct Problems(Vec<Problem>);
 
 impl Problems {
     pub(super) fn of(observed: &Observed<'_>) -> Problems {
@@ -68,12 +68,12 @@ impl Problems {
     }
 
     /// Describes the most urgent problem. Returns `None` if the node is healthy.
-    pub(super) fn trouble(&self) -> Option<&str> {
+    pub(crate) fn trouble(&self) -> Option<&str> {
         self.0.first().filter(|problem| problem.urgency > Urgency::Notice).map(|problem| &*problem.text)
     }
 
     /// The causes of the critical problems.
-    pub(super) fn critical(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn critical(&self) -> impl Iterator<Item = &'static str> {
         self.0.iter().filter(|problem| problem.urgency == Urgency::Critical).map(|problem| problem.cause)
     }
 

@@ -117,7 +117,7 @@ fn memory(context: &Context<'_>) -> String {
     let used = index + context.values.map_or(0, |values| values.store.live_bytes());
     let index_limit = context.metrics.index_limit_bytes.get();
     let with_full_index = (used.max(1) as f64 / index.max(1) as f64 * index_limit as f64) as u64;
-    let with_full_disk = used.saturating_add(space.majority().free.saturating_sub(space.headroom_bytes.load(Relaxed)));
+    let with_full_disk = used.saturating_add(free_disk_bytes(context));
     let sizes = [
         ("used_memory", used),
         ("used_memory_rss", resident_kib.unwrap_or(0_u64) * 1024),
@@ -127,6 +127,12 @@ fn memory(context: &Context<'_>) -> String {
     let lines = sizes
         .map(|(name, bytes)| format!("{name}:{bytes}\r\n{name}_human:{:.2}M\r\n", bytes as f64 / f64::from(1 << 20)));
     format!("{}maxmemory_policy:{}\r\n", lines.concat(), EVICTION_POLICY.applied(context.values, context.shared))
+}
+
+/// The space that a majority of the disks has left for producers.
+fn free_disk_bytes(context: &Context<'_>) -> u64 {
+    let free = context.shared.surroundings.latest().majority_disk.free;
+    free.saturating_sub(context.shared.space.headroom_bytes.load(Relaxed))
 }
 
 /// What `apexkv-client move` needs to know. Only a request that names this section gets it.
@@ -148,7 +154,7 @@ fn move_facts(context: &Context<'_>) -> String {
         ("index_bytes", store.index_bytes()),
         ("index_limit_bytes", context.metrics.index_limit_bytes.get()),
         ("live_bytes", store.live_bytes()),
-        ("free_disk_bytes", shared.space.majority().free.saturating_sub(shared.space.headroom_bytes.load(Relaxed))),
+        ("free_disk_bytes", free_disk_bytes(context)),
     ];
     let lines = numbers.map(|(name, number)| format!("{name}:{number}\r\n"));
     format!("{}read_only:{read_only}\r\netcd_url:{}\r\n", lines.concat(), shared.etcd_urls.own().unwrap_or_default())

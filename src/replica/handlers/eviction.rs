@@ -28,7 +28,7 @@ const MERGES_BEHIND: &str = "writes wait until merges have freed the space of ev
 impl<C: Clone> Replica<C> {
     /// Returns how much to evict, if [`Replica::evict`] has work to do.
     fn due_eviction(&self) -> Option<DataSize> {
-        self.evictor.rules.as_ref()?;
+        self.surroundings.eviction_rules.as_ref()?;
         let store = self.applier.store();
         let ignored_orphans = if self.collector.last_entry > self.applier.applied() { ORPHANS_MAX } else { 0 };
         let may_evict = self.leader_time().is_some()
@@ -41,21 +41,21 @@ impl<C: Clone> Replica<C> {
 
     fn excess_data(&self) -> Option<DataSize> {
         let store = self.applier.store();
-        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.limits.index_bytes);
-        let room = DataSize { index, disk: self.evictor.disk_room.unwrap_or(u64::MAX) };
+        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.index_limit());
+        let room = DataSize { index, disk: self.surroundings.disk_room.unwrap_or(u64::MAX) };
         // Free space would be a poor measure, because it follows only after merges.
         DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room)
     }
 
     /// Whether this leader has lately had to evict every key that it may.
     pub(crate) fn is_cache_crowded_out(&self) -> bool {
-        self.evictor.rules.is_some() && self.node.is_leader() && self.now < self.evictor.crowded_until
+        self.surroundings.eviction_rules.is_some() && self.node.is_leader() && self.now < self.evictor.crowded_until
     }
 
     /// Must follow apply. Returns whether [`Replica::evict`] has work to do.
     pub(crate) fn finish_eviction(&mut self) -> bool {
-        if self.evictor.rules.is_some() {
-            self.evictor.index_room.observe(self.applier.index_bytes(), self.limits.index_bytes);
+        if self.surroundings.eviction_rules.is_some() {
+            self.evictor.index_room.observe(self.applier.index_bytes(), self.index_limit());
         }
         let is_over = |entry: &EntryId| entry.index <= self.applier.applied() || entry.term != self.node.term();
         if let Some((entry, victims)) = self.evictor.in_flight.filter(|(entry, _)| is_over(entry)) {
@@ -69,7 +69,7 @@ impl<C: Clone> Replica<C> {
 
     /// On the leader: proposes the eviction of the next keys. One entry is in flight at a time.
     pub(crate) fn evict(&mut self) {
-        let Some(rules) = self.evictor.rules.clone() else { return };
+        let Some(rules) = self.surroundings.eviction_rules.clone() else { return };
         if !self.node.is_leader() || !self.refuses_for_space() {
             self.evictor.progress_at = self.now;
         }
@@ -119,7 +119,7 @@ impl<C: Clone> Replica<C> {
     /// headroom. With a full disk, it would have to step down.
     pub(super) fn await_merges(&self, records: &[u8]) -> Result<(), WriteRefusal> {
         let must_wait = self.has_evicted_within(MERGE_WAIT_MS_MAX)
-            && self.headroom.own.free / 2 < self.headroom_bytes()
+            && self.surroundings.own_disk.free / 2 < self.headroom_bytes()
             && self.are_merges_at_work()
             && SpaceUse::of(records) >= SpaceUse::Accumulating
             && summary::may_add_values(records);
@@ -128,7 +128,7 @@ impl<C: Clone> Replica<C> {
 
     /// Turns a refusal for lack of space into a wait, while eviction has keys to remove.
     pub(super) fn await_eviction(&self, refusal: WriteRefusal) -> WriteRefusal {
-        let makes_room = self.evictor.rules.is_some()
+        let makes_room = self.surroundings.eviction_rules.is_some()
             && !self.evictor.search.is_exhausted
             && self.now < self.evictor.progress_at + STALL_MS_MAX
             && self.refuses_for_space()

@@ -4,6 +4,7 @@ use crate::replica::Replica;
 use crate::replica::headroom::{DiskSpace, index_bytes_max, index_headroom, share};
 use crate::replica::hold::{RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
+use crate::replica::surroundings::Surroundings;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{self, MAX_OPERATIONS_LEVEL_2};
 use crate::storage::files::space_use::{SpaceUse, only_change_settings, removal_cost};
@@ -26,13 +27,12 @@ const MERGE_GAP_MS: u64 = 20;
 const CREDIT_DIVISOR: u64 = 256;
 
 impl<C: Clone> Replica<C> {
-    /// Takes the host's latest measurements. See [`DiskSpace::of_majority`].
-    pub(crate) fn set_disk_space(&mut self, own: DiskSpace, majority: DiskSpace) {
-        if own.free > self.headroom.own.free {
+    /// Takes the latest measurements and settings.
+    pub(crate) fn set_surroundings(&mut self, surroundings: Surroundings) {
+        if surroundings.own_disk.free > self.surroundings.own_disk.free {
             self.preparing.retry_now();
         }
-        self.headroom.own = own;
-        self.headroom.majority = majority;
+        self.surroundings = surroundings;
         if !self.is_majority_in_headroom() {
             self.headroom.live_bytes_at_start = None;
         } else if self.headroom.live_bytes_at_start.is_none() {
@@ -41,6 +41,11 @@ impl<C: Clone> Replica<C> {
         if !self.counts_removals() {
             self.headroom.removal_credit = self.log.usual_bytes() / 2;
         }
+    }
+
+    /// `--max-index-bytes`, or less if the memory of a voter holds less.
+    pub(crate) fn index_limit(&self) -> u64 {
+        self.limits.index_bytes.min(self.surroundings.index_capacity())
     }
 
     fn headroom_of(&self, disk: DiskSpace) -> u64 {
@@ -53,16 +58,16 @@ impl<C: Clone> Replica<C> {
 
     /// The size of the headroom on this node's disk.
     pub(crate) fn headroom_bytes(&self) -> u64 {
-        self.headroom_of(self.headroom.own)
+        self.headroom_of(self.surroundings.own_disk)
     }
 
     /// Whether this node's disk has no free space besides.
     pub(super) fn is_in_headroom(&self) -> bool {
-        self.headroom.own.free < self.headroom_bytes()
+        self.surroundings.own_disk.free < self.headroom_bytes()
     }
 
     pub(super) fn is_majority_in_headroom(&self) -> bool {
-        self.headroom.majority.free < self.headroom_of(self.headroom.majority)
+        self.surroundings.majority_disk.free < self.headroom_of(self.surroundings.majority_disk)
     }
 
     /// Whether removals need credit. While a majority has space, one low disk must not slow the cluster down.
@@ -73,9 +78,9 @@ impl<C: Clone> Replica<C> {
     /// Whether the admission of a record depends on what it adds and frees, or soon may. The workers must be known
     /// before the first refusal, so this begins one headroom earlier.
     pub(crate) fn is_space_short(&self) -> bool {
-        let majority = self.headroom.majority;
+        let majority = self.surroundings.majority_disk;
         majority.free / 2 < self.headroom_of(majority)
-            || self.applier.index_bytes() >= self.limits.index_bytes - index_headroom(self.limits.index_bytes)
+            || self.applier.index_bytes() >= self.index_limit() - index_headroom(self.index_limit())
             || self.lacks_space()
     }
 
@@ -85,12 +90,12 @@ impl<C: Clone> Replica<C> {
     }
 
     pub(super) fn is_index_full(&self) -> bool {
-        self.applier.index_bytes() >= self.limits.index_bytes
+        self.applier.index_bytes() >= self.index_limit()
     }
 
     /// Whether the index is half full, and no eviction makes room in it.
     pub(crate) fn spares_index(&self) -> bool {
-        self.evictor.rules.is_none() && self.applier.index_bytes() > self.limits.index_bytes / 2
+        self.surroundings.eviction_rules.is_none() && self.applier.index_bytes() > self.index_limit() / 2
     }
 
     /// Checks that these client records take no space that is kept for others.
@@ -111,7 +116,7 @@ impl<C: Clone> Replica<C> {
     /// The hint and the merge of a record beyond the limits of feature level 2 may exceed the reserve, and a hint that
     /// does not fit blocks all later ones.
     fn lacks_space_for_many_keys(&self, records: &[u8]) -> bool {
-        let free = self.headroom.own.free.min(self.headroom.majority.free);
+        let free = self.surroundings.own_disk.free.min(self.surroundings.majority_disk.free);
         let has_many = |bytes| record::ops(record::view(bytes).0.payload).nth(MAX_OPERATIONS_LEVEL_2).is_some();
         free < FREE_BYTES_FACTOR * records.len() as u64 && record::split(records).any(has_many)
     }
@@ -151,7 +156,7 @@ impl<C: Clone> Replica<C> {
     fn exceeds_index_share(&self, records: &[u8]) -> bool {
         self.is_index_full()
             && summary::may_grow_index(records)
-            && self.applier.index_bytes() >= index_bytes_max(SpaceUse::of(records), self.limits.index_bytes)
+            && self.applier.index_bytes() >= index_bytes_max(SpaceUse::of(records), self.index_limit())
             && !only_change_settings(records)
     }
 
@@ -160,7 +165,7 @@ impl<C: Clone> Replica<C> {
         let is_used_up = match SpaceUse::of(records) {
             SpaceUse::Consuming => false,
             space_use @ (SpaceUse::Bookkeeping | SpaceUse::Accumulating) => {
-                let headroom = self.headroom_of(self.headroom.majority);
+                let headroom = self.headroom_of(self.surroundings.majority_disk);
                 self.applier.store().live_bytes() >= at_start.saturating_add(share(space_use, headroom))
             }
             SpaceUse::Producing => true,

@@ -31,7 +31,7 @@ const LOW_DISK_SEGMENTS: u64 = 16;
 impl<C: Clone> Replica<C> {
     /// Returns `None` if hints are prompt.
     fn history_budget_bytes(&self) -> Option<u64> {
-        let disk = self.headroom.own;
+        let disk = self.surroundings.own_disk;
         let default = if self.membership().is_sole_voter(self.node.id()) { SOLE_VOTER_BYTES } else { DISK_BYTES };
         let default = default.min(self.log.sizing.memory_bytes.saturating_mul(MEMORY_FACTOR));
         let has_archiver = self.first_unarchived().is_some();
@@ -50,7 +50,7 @@ impl<C: Clone> Replica<C> {
 
     /// The first entry that is kept for an archiver.
     fn first_unarchived(&self) -> Option<u64> {
-        let archived = self.applier.store().history().archived();
+        let archived = self.surroundings.archived;
         archived.filter(|_| self.maintenance.archive_budget != HistoryBudget::None).map(|index| index + 1)
     }
 
@@ -62,8 +62,7 @@ impl<C: Clone> Replica<C> {
 
     /// The first revision that anybody may still read.
     fn first_wanted_revision(&self) -> u64 {
-        let history = self.applier.store().history();
-        history.compact_revision().max(history.oldest())
+        self.surroundings.compact_revision.max(self.applier.store().history().oldest())
     }
 
     /// The first revision for which files are kept. Those before it are compacted, or would not survive a restart.
@@ -91,7 +90,7 @@ impl<C: Clone> Replica<C> {
     fn is_disk_low_with(&self, bytes: u64) -> bool {
         self.is_disk_low()
             || self.log.merges_lack_room()
-            || self.headroom.own.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + bytes
+            || self.surroundings.own_disk.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + bytes
     }
 
     /// No space is reclaimed until all earlier hints are written, and a hint can be as large as its segment.

@@ -169,7 +169,7 @@ impl<C: Clone> Replica<C> {
             retain = retain.min(self.log.least_retained());
         }
         let mut first_in_memory = self.pinned_log().min(self.first_affordable(1));
-        if self.applier.index_bytes() >= self.limits.index_bytes {
+        if self.applier.index_bytes() >= self.index_limit() {
             first_in_memory = first_in_memory.max(self.first_affordable(PINNED_FACTOR));
         }
         let forced = self.log.next_retirement(0, first_in_memory.max(self.maintenance.corrupt_through + 1));

@@ -55,7 +55,7 @@ impl<C: Clone> Replica<C> {
         let is_low = is_full || self.is_in_headroom() || self.is_majority_in_headroom();
         let bytes_max = if is_full { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
         let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
-        let free = self.headroom.own.free.min(self.headroom.majority.free);
+        let free = self.surroundings.own_disk.free.min(self.surroundings.majority_disk.free);
         let fits_all = !is_low && self.applier.store().orphaned_elements() * REMOVAL_BYTES < free;
         if fits_all {
             self.collector.end_pass();

@@ -185,7 +185,7 @@ impl<C: Clone> Replica<C> {
     fn clock_record(&self) -> ClockRecord {
         let time = self.clock.time.now();
         let offsets = self.clock_offsets();
-        let has_archiver = self.applier.store().history().archived().is_some();
+        let has_archiver = self.surroundings.archived.is_some();
         // Writes are proposed before the tick of their turn.
         let since_tick = self.age.now.saturating_sub(self.clock.ticked_at);
         let marked = offsets.filter(|offsets| has_archiver && offsets.epoch > 0);

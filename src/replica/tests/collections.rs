@@ -247,7 +247,7 @@ fn only_an_entry_of_level_3_needs_four_times_its_size_free_on_the_leader_and_a_m
     let enough = DiskSpace { free: 4 * record(&ops).len() as u64, size: 16 << 20 };
     let low = DiskSpace { free: enough.free - 100, ..enough };
     for (own, majority, is_refused) in [(enough, enough, false), (low, enough, true), (enough, low, true)] {
-        alone.replica.set_disk_space(own, majority);
+        alone.set_disk_space(own, majority);
         assert_eq!(matches!(alone.write_record(record(&ops)), Outcome::Busy(_)), is_refused);
     }
     assert!(matches!(alone.write_record(record(&ops[1..])), Outcome::Refused { .. }));

@@ -103,7 +103,7 @@ fn pass(node: &mut Fixture, ms: u64) {
 fn the_history_gives_up_merged_files_after_ten_minutes_or_when_the_disk_is_low() {
     let releases: [fn(&mut Fixture); 3] = [
         |node| pass(node, 600_000),
-        |node| node.replica.headroom.own.free = 10 << 20,
+        |node| node.replica.surroundings.own_disk.free = 10 << 20,
         |node| node.replica.preparing.failed("no space".to_owned(), node.replica.now, 60_000),
     ];
     for release in releases {
@@ -179,7 +179,7 @@ fn revisions_last_across_merges_and_restarts_until_they_are_compacted() {
     assert_eq!([first, second, third].map(|revision| byte_at(&node, revision)), [Some(1), Some(2), Some(3)]);
     assert_eq!(node.replica.log.hinted(), 0);
 
-    node.replica.applier.store().history().set_compact_revision(second);
+    node.replica.surroundings.compact_revision = second;
     overwrite(&mut node, 0..100, 4);
     assert!((first..second).contains(&node.replica.log.hinted()));
     assert_eq!([byte_at(&node, first), byte_at(&node, second)], [None, Some(2)]);
@@ -237,7 +237,7 @@ fn a_disk_that_fills_while_hints_are_withheld_is_freed_by_deletes() {
         pass(&mut node, 300);
     }
     // Unlike a node, the fixture does not measure its disk. At most what it has deleted is free.
-    node.replica.headroom.own.free = 250 * VALUE_BYTES as u64;
+    node.replica.surroundings.own_disk.free = 250 * VALUE_BYTES as u64;
     pass(&mut node, 30_000);
     let (revision, _) = overwrite(&mut node, 0..100, 3);
     assert_eq!((node.replica.applier.store().keys(), byte_at(&node, revision)), (100, Some(3)));
@@ -261,15 +261,15 @@ fn writes_that_change_no_key_of_a_client_compact_no_revision() {
 fn merges_do_not_push_out_the_revision_before_a_large_delete() {
     let mut node = lasting_node(4 << 20);
     overwrite(&mut node, 0..=255, 1);
-    node.replica.applier.store().history().set_compact_revision(u64::MAX);
+    node.replica.surroundings.compact_revision = u64::MAX;
     let (before, _) = overwrite(&mut node, [255; 150], 1);
-    node.replica.applier.store().history().set_compact_revision(before);
+    node.replica.surroundings.compact_revision = before;
     let keys: Vec<u8> = (0..255).filter(|key| key % 4 < 3).collect();
     propose(&mut node, &keys.chunks(1).map(|key| Operation::Remove { key }).collect::<Vec<_>>());
     pass(&mut node, 60_000);
     assert_eq!(byte_at(&node, before), Some(1));
 
-    node.replica.applier.store().history().set_compact_revision(u64::MAX);
+    node.replica.surroundings.compact_revision = u64::MAX;
     pass(&mut node, 60_000);
     let (file_bytes, live_bytes) = node.replica.log.file_bytes();
     assert!(file_bytes < 2 * live_bytes, "{file_bytes} bytes hold {live_bytes}");
@@ -286,7 +286,7 @@ fn the_log_waits_for_an_archiver_within_the_budget_and_is_read_beyond_it_until_i
     node.replica.maintenance.archive_budget = HistoryBudget::Bytes(3 << 20);
     pass(&mut node, 1_000);
     let position = node.replica.log.last();
-    node.replica.applier.store().history().set_archived(Some(position.index));
+    node.replica.surroundings.archived = Some(position.index);
     let changes = |node: &Fixture, after| {
         node.replica.log.changes_after(&node.replica.applier, after, 1).map(|changes| changes.last.index)
     };
@@ -298,7 +298,7 @@ fn the_log_waits_for_an_archiver_within_the_budget_and_is_read_beyond_it_until_i
     assert_eq!(changes(&node, position), Ok(position.index + 1));
     overwrite(&mut node, 0..250, 3);
     assert_eq!(changes(&node, position), Err(NoChanges::Gap));
-    node.replica.applier.store().history().set_archived(None);
+    node.replica.surroundings.archived = None;
     pass(&mut node, 3_000);
     assert_eq!(node.replica.log.unhinted().last_sealed, None);
 }

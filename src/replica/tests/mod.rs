@@ -14,6 +14,7 @@ use super::*;
 use crate::raft::{NodeId, Settings};
 use crate::replica::event::{ClientBatch, ReplicaMessage, Request, TransactionReads};
 use crate::replica::fixture::{Fixture as Alone, batch};
+use crate::replica::headroom::DiskSpace;
 use crate::replica::permissions::{Permissions, UserRecord};
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::replica::time::LeaderTimeSample;
@@ -30,6 +31,10 @@ impl Alone {
     /// Creates the node with learners that never reply.
     fn with(limits: Limits, learners: Vec<NodeId>) -> Alone {
         Alone::of_cluster(1, learners, Settings::default(), limits)
+    }
+
+    fn set_disk_space(&mut self, own_disk: DiskSpace, majority_disk: DiskSpace) {
+        self.replica.set_surroundings(Surroundings { own_disk, majority_disk, ..Surroundings::default() });
     }
 
     fn lead(&mut self) {

@@ -3,6 +3,7 @@
 //! The key ends with the id of the archive, and the user. The value is an [`ArchivePosition`]. A restored cluster
 //! has another id, and so ignores the archivers of the old one.
 
+use crate::replica::surroundings::PublishedSurroundings;
 use crate::storage::files::reserved::ARCHIVERS;
 use crate::storage::index::store::{Store, prefix_end};
 use byteorder::{ByteOrder, LE};
@@ -50,6 +51,7 @@ pub(crate) fn list(store: &Store, cluster: u128) -> Vec<(String, ArchivePosition
 }
 
 /// Tells the Raft thread, which reads no values, how far all archivers have come.
-pub(crate) fn publish(store: &Store, cluster: u128) {
-    store.history().set_archived(list(store, cluster).iter().map(|(_, position)| position.index).min());
+pub(crate) fn publish(store: &Store, cluster: u128, published: &PublishedSurroundings) {
+    let archived = list(store, cluster).iter().map(|(_, position)| position.index).min();
+    published.update(|surroundings| surroundings.archived = archived);
 }

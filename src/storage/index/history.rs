@@ -258,9 +258,6 @@ pub(crate) struct History {
     has_compacted: AtomicBool,
     /// The last revision whose chunk pins a file that a merge has dropped.
     pins_dropped: AtomicU64,
-    compact_revision: AtomicU64,
-    /// `u64::MAX` without an archiver.
-    archived: AtomicU64,
     expired: AtomicU64,
 }
 
@@ -272,8 +269,6 @@ impl Default for History {
             limit: AtomicU64::new(HISTORY_BYTES),
             has_compacted: AtomicBool::new(false),
             pins_dropped: AtomicU64::new(0),
-            compact_revision: AtomicU64::new(0),
-            archived: AtomicU64::new(u64::MAX),
             expired: AtomicU64::new(0),
         }
     }
@@ -366,25 +361,6 @@ impl History {
         if let Some(end) = end {
             self.compact(end.min(last));
         }
-    }
-
-    /// The revision below which etcd's clients have compacted, as far as the host has published it.
-    pub(crate) fn compact_revision(&self) -> u64 {
-        self.compact_revision.load(Relaxed)
-    }
-
-    /// Publishes that revision. It is the value of a key, which the Raft thread must not read.
-    pub(crate) fn set_compact_revision(&self, revision: u64) {
-        self.compact_revision.store(revision, Relaxed);
-    }
-
-    /// The last entry that all archivers have, as far as the host has published it. `None` if there is no archiver.
-    pub(crate) fn archived(&self) -> Option<u64> {
-        Some(self.archived.load(Relaxed)).filter(|index| *index < u64::MAX)
-    }
-
-    pub(crate) fn set_archived(&self, index: Option<u64>) {
-        self.archived.store(index.unwrap_or(u64::MAX), Relaxed);
     }
 
     /// Frees some of the chunks that are compacted or exceed the memory limit. Returns whether more are left to free.

@@ -109,7 +109,7 @@ impl World {
     /// Publishes the archiver's position, as the host does. It must precede each flush.
     pub(super) fn publish_archived(&mut self, node: usize) {
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.plan.has_archiver) else { return };
-        process.store.history().set_archived(Some(self.archiver.reported));
+        process.shared.surroundings.update(|surroundings| surroundings.archived = Some(self.archiver.reported));
         self.archiver.may_have_gap |= process.replica.must_shorten_history();
     }
 

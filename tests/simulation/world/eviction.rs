@@ -22,8 +22,10 @@ impl World {
             let Some(setting) = process.store.lookup(EVICTED_PREFIX) else { return };
             let (prefix, _) = self.oracle.model.value(EVICTED_PREFIX, setting.version);
             let settings = vec![(EVICTED_PREFIX.into(), setting.version)];
-            process.replica.evictor.rules = Some(Arc::new(EvictionRules { settings, prefixes: vec![prefix.into()] }));
-            process.replica.evictor.disk_room = Some(0);
+            process.shared.surroundings.update(|surroundings| {
+                surroundings.eviction_rules = Some(Arc::new(EvictionRules { settings, prefixes: vec![prefix.into()] }));
+                surroundings.disk_room = Some(0);
+            });
             return;
         }
         let one_key = key_bytes(self.random.below(self.plan.keys));

@@ -26,7 +26,7 @@ impl World {
     pub(super) fn compact_history(&mut self, node: usize) {
         let (Some(plan), Some(process)) = (self.plan.lasting_history, &self.members[node].process) else { return };
         let revision = process.store.applied().saturating_sub(plan.kept) / plan.compact_every * plan.compact_every;
-        process.store.history().set_compact_revision(revision);
+        process.shared.surroundings.update(|surroundings| surroundings.compact_revision = revision);
         self.lasting_history.compact_revision = self.lasting_history.compact_revision.max(revision);
         self.lasting_history.was_shortened |= process.replica.must_shorten_history();
     }

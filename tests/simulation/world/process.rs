@@ -276,7 +276,9 @@ impl World {
         self.pass_time(node);
         self.publish_archived(node);
         self.compact_history(node);
-        let actions = self.members[node].running_mut().replica.flush();
+        let process = self.members[node].running_mut();
+        process.replica.set_surroundings(process.shared.surroundings.latest());
+        let actions = process.replica.flush();
         self.counts.events += 1;
         self.note_proposals(node);
         self.publish(node);

@@ -1,0 +1,91 @@
+//! Derives the cluster's disk space and memory from the reports of its voters.
+//!
+//! A write needs the disks of a majority only. But a follower cannot refuse an entry for lack of memory, so the leader
+//! takes only the keys and entries that every voter can hold.
+
+use crate::replica::headroom::DiskSpace;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// A voter's memory counts through its restart. A voter that stays away no longer limits the others.
+const MEMORY_STALE_AFTER: Duration = Duration::from_secs(60);
+/// The room on the disks is the largest of so many samples. Unfinished and discarded files lower a sample.
+const ROOM_SAMPLES: usize = 30;
+
+/// The last report of a voter. The default stands for a voter that has not reported.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct VoterResources {
+    pub(crate) age: Duration,
+    pub(crate) disk: DiskSpace,
+    /// The size of the log and the data files; 0 until the voter has counted them.
+    pub(crate) file_bytes: u64,
+    pub(crate) memory_bytes: Option<u64>,
+    pub(crate) index_capacity: Option<u64>,
+}
+
+impl VoterResources {
+    fn disk_without_files(&self) -> DiskSpace {
+        if self.file_bytes == 0 {
+            return DiskSpace::UNKNOWN;
+        }
+        let DiskSpace { free, size } = self.disk;
+        DiskSpace::measured(free.saturating_add(self.file_bytes).min(size), size)
+    }
+}
+
+/// The reports of all voters, as one node knows them.
+#[derive(Debug, Default)]
+pub(crate) struct ClusterResources {
+    /// `None` on a learner.
+    pub(crate) own: Option<VoterResources>,
+    pub(crate) peers: Vec<VoterResources>,
+}
+
+impl ClusterResources {
+    /// See [`DiskSpace::of_majority`].
+    pub(crate) fn majority_disk(&self) -> DiskSpace {
+        DiskSpace::of_majority(self.voters().map(|voter| voter.disk).collect())
+    }
+
+    /// The least memory among the other voters.
+    pub(crate) fn peers_memory_bytes(&self) -> Option<u64> {
+        self.recent_peers().filter_map(|peer| peer.memory_bytes).min()
+    }
+
+    /// The size of the index that each of the other voters can hold.
+    pub(crate) fn peers_index_capacity(&self) -> Option<u64> {
+        self.recent_peers().filter_map(|peer| peer.index_capacity).min()
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &VoterResources> {
+        self.own.iter().chain(&self.peers)
+    }
+
+    fn recent_peers(&self) -> impl Iterator<Item = &VoterResources> {
+        self.peers.iter().filter(|peer| peer.age < MEMORY_STALE_AFTER)
+    }
+}
+
+/// The space that a majority of the disks has for this cluster's files. Eviction steers by it.
+#[derive(Debug, Default)]
+pub(crate) struct DiskRoom {
+    /// The newest sample is the first.
+    samples: VecDeque<u64>,
+}
+
+impl DiskRoom {
+    pub(crate) fn sample(&mut self, cluster: &ClusterResources) {
+        let majority = DiskSpace::of_majority(cluster.voters().map(VoterResources::disk_without_files).collect());
+        if majority != DiskSpace::UNKNOWN {
+            self.samples.truncate(ROOM_SAMPLES - 1);
+            self.samples.push_front(majority.free);
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> Option<u64> {
+        self.samples.iter().copied().max()
+    }
+}
+
+#[cfg(test)]
+mod tests;

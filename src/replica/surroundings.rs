@@ -1,0 +1,48 @@
+//! The facts that a replica needs but cannot find out, because it measures nothing and reads no values. Other threads
+//! publish them in one place, and the replica gets a copy at the start of each turn.
+
+use crate::replica::eviction::EvictionRules;
+use crate::replica::headroom::DiskSpace;
+use parking_lot::Mutex;
+use std::sync::Arc;
+
+/// By default, nothing is measured, and so nothing is short.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Surroundings {
+    pub(crate) own_disk: DiskSpace,
+    /// See [`DiskSpace::of_majority`].
+    pub(crate) majority_disk: DiskSpace,
+    /// The space that a majority of the disks has for this cluster's files.
+    pub(crate) disk_room: Option<u64>,
+    /// The size of the index that this node's memory can hold.
+    pub(crate) own_index_capacity: Option<u64>,
+    /// The size of the index that each of the other voters can hold.
+    pub(crate) peers_index_capacity: Option<u64>,
+    /// `None` while eviction is off.
+    pub(crate) eviction_rules: Option<Arc<EvictionRules>>,
+    /// The revision below which etcd's clients have compacted the history.
+    pub(crate) compact_revision: u64,
+    /// The last entry that all archivers have; `None` if there is no archiver.
+    pub(crate) archived: Option<u64>,
+}
+
+impl Surroundings {
+    /// The size of the index that every voter can hold.
+    pub(super) fn index_capacity(&self) -> u64 {
+        self.own_index_capacity.unwrap_or(u64::MAX).min(self.peers_index_capacity.unwrap_or(u64::MAX))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PublishedSurroundings(Mutex<Surroundings>);
+
+impl PublishedSurroundings {
+    pub(crate) fn latest(&self) -> Surroundings {
+        self.0.lock().clone()
+    }
+
+    /// `change` must not block, because the Raft thread takes the same lock.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Surroundings)) {
+        change(&mut self.0.lock());
+    }
+}

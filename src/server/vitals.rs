@@ -1,0 +1,245 @@
+//! The thread that measures this node, exchanges stats with the other members, and publishes the replica's
+//! [`Surroundings`](crate::replica::surroundings::Surroundings). It reports once per second. While the disks are near
+//! their headroom, it measures and reports their space more often, because that space decides which writes are
+//! admitted.
+//!
+//! The memory has a thread of its own (`memory_monitor.rs`), which a hanging file system cannot stop.
+
+use crate::admin::node_stats::StatsBoard;
+use crate::admin::problems::Problems;
+use crate::admin::problems::journal::ProblemJournal;
+use crate::admin::status::StatusView;
+use crate::error::Result;
+use crate::peers::Peers;
+use crate::peers::wire::node_stats::{NodeStats, StatsExtras};
+use crate::protocols::etcd::compact_revision;
+use crate::replica::headroom::DiskSpace;
+use crate::replica::resources::{ClusterResources, DiskRoom, VoterResources};
+use crate::replica::surroundings::PublishedSurroundings;
+use crate::runtime::threads::spawn;
+use crate::runtime::{memory, notify};
+use crate::server::stats_sampler::StatsSampler;
+use crate::service::cluster::archivers;
+use crate::service::cluster::drain::DrainPhase;
+use crate::service::cluster::topology::DOWN_AFTER;
+use crate::service::eviction;
+use crate::storage::files::membership::Role;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Free space is measured again before a disk that writes this fast can have reached its headroom.
+const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
+const SPACE_INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+struct Vitals {
+    status: Arc<StatusView>,
+    board: Arc<StatsBoard>,
+    surroundings: Arc<PublishedSurroundings>,
+    /// This node's latest stats.
+    stats: NodeStats,
+    extras: StatsExtras,
+    sampler: StatsSampler,
+    disk_room: DiskRoom,
+    journal: ProblemJournal,
+    /// The line that systemd last got.
+    notified: String,
+}
+
+/// Starts the thread, which runs until the process exits.
+pub(super) fn start(
+    status: &Arc<StatusView>,
+    board: Arc<StatsBoard>,
+    surroundings: &Arc<PublishedSurroundings>,
+) -> Result<()> {
+    let vitals = Vitals {
+        status: Arc::clone(status),
+        board,
+        surroundings: Arc::clone(surroundings),
+        stats: NodeStats::default(),
+        extras: StatsExtras::default(),
+        sampler: StatsSampler::default(),
+        disk_room: DiskRoom::default(),
+        journal: ProblemJournal::default(),
+        notified: String::new(),
+    };
+    spawn("vitals", move || vitals.run())?;
+    Ok(())
+}
+
+impl Vitals {
+    fn run(mut self) {
+        let mut next = Instant::now();
+        loop {
+            let is_member = self.status.member.get().is_some();
+            self.expire_bans();
+            self.measure_disk();
+            let problems = self.status.problems();
+            self.status.advance_trends(&problems);
+            self.report_problems(&problems);
+            self.sample_stats(&problems);
+            self.send_stats();
+            self.board.record_second();
+            self.publish_eviction();
+            next = (next + INTERVAL).max(Instant::now());
+            if is_member {
+                self.watch_space_until(next);
+            } else {
+                self.wait_for_membership(next);
+                next = Instant::now();
+            }
+        }
+    }
+
+    /// Returns early once the log is open, because a new leader may wait for this node's wall clock.
+    fn wait_for_membership(&self, end: Instant) {
+        while self.status.member.get().is_none() && Instant::now() < end {
+            std::thread::sleep(SPACE_INTERVAL_MIN);
+        }
+    }
+
+    fn watch_space_until(&mut self, end: Instant) {
+        loop {
+            self.publish_resources();
+            self.publish_history_positions();
+            let pause = self.space_interval();
+            let left = end.saturating_duration_since(Instant::now());
+            std::thread::sleep(pause.min(left));
+            if left <= pause {
+                return;
+            }
+            let sent_free_bytes = self.stats.free_bytes;
+            self.measure_disk();
+            if self.stats.free_bytes != sent_free_bytes {
+                self.send_stats();
+            }
+        }
+    }
+
+    fn space_interval(&self) -> Duration {
+        let free = self.stats.free_bytes.min(self.surroundings.latest().majority_disk.free);
+        let headroom = self.status.member.get().map_or(0, |member| member.shared.space.headroom_bytes.load(Relaxed));
+        Duration::from_millis(free.saturating_sub(headroom) / FASTEST_BYTES_PER_MS).max(SPACE_INTERVAL_MIN)
+    }
+
+    /// After an error, the last measurement stays in force.
+    fn measure_disk(&mut self) {
+        let Ok(space) = rustix::fs::statvfs(&self.status.data_dir) else { return };
+        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        let size = space.f_blocks.saturating_mul(space.f_frsize);
+        self.stats.free_bytes = free;
+        self.stats.size_bytes = size;
+        self.surroundings.update(|surroundings| surroundings.own_disk = DiskSpace::measured(free, size));
+        self.status.metrics.disk_free_bytes.set(free);
+        self.status.metrics.disk_size_bytes.set(size);
+    }
+
+    fn sample_stats(&mut self, problems: &Problems) {
+        let status = &*self.status;
+        let NodeStats { free_bytes, size_bytes, .. } = self.stats;
+        self.stats = NodeStats { free_bytes, size_bytes, ..self.sampler.sample(status, problems) };
+        self.extras = StatsExtras {
+            admin_url: status.admin_url.clone(),
+            departing: status.member.get().map_or_else(Vec::new, |member| member.departures.lock().clone()),
+            needs_drain: status.drain_phase() != DrainPhase::Drained,
+            memory_bytes: Some(memory::size()),
+            index_capacity: self.surroundings.latest().own_index_capacity,
+            critical: Some(problems.critical().map(str::to_owned).collect()),
+            unix_ms: None,
+        };
+    }
+
+    fn send_stats(&self) {
+        if let Some(member) = self.status.member.get() {
+            member.peers.send_stats(&self.stats, &self.extras);
+        }
+        self.board.show_own(&self.stats, &self.extras);
+    }
+
+    fn cluster_resources(&self, peers: &Peers) -> ClusterResources {
+        let mut cluster = ClusterResources::default();
+        let position = self.status.position.latest();
+        for voter in position.members().iter().filter(|member| member.role == Role::Voter) {
+            if voter.number == peers.own() {
+                cluster.own = Some(resources_in(&self.stats, &self.extras, Duration::ZERO));
+            } else {
+                let heard = peers.stats_of(voter.number);
+                let resources = heard.map(|heard| resources_in(&heard.stats, &heard.extras, heard.at.elapsed()));
+                cluster.peers.push(resources.unwrap_or_default());
+            }
+        }
+        cluster
+    }
+
+    fn publish_resources(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let cluster = self.cluster_resources(&member.peers);
+        memory::set_peers_size(cluster.peers_memory_bytes().unwrap_or(u64::MAX));
+        self.surroundings.update(|surroundings| {
+            surroundings.majority_disk = cluster.majority_disk();
+            surroundings.peers_index_capacity = cluster.peers_index_capacity();
+        });
+    }
+
+    /// Publishes the rules of eviction, and the room on the disks.
+    fn publish_eviction(&mut self) {
+        let Some((member, values)) = self.status.member.get().zip(self.status.values.get()) else { return };
+        eviction::publish_rules(values, &member.shared);
+        let cluster = self.cluster_resources(&member.peers);
+        self.disk_room.sample(&cluster);
+        self.surroundings.update(|surroundings| surroundings.disk_room = self.disk_room.bytes());
+    }
+
+    /// Publishes how much history the archivers and etcd's clients still need.
+    fn publish_history_positions(&self) {
+        let Some((member, values)) = self.status.member.get().zip(self.status.values.get()) else { return };
+        archivers::publish(&member.store, member.cluster, &self.surroundings);
+        // While the compact revision is unreadable, the history is kept as far as its budget allows.
+        if let Ok(revision) = compact_revision(values) {
+            self.surroundings.update(|surroundings| surroundings.compact_revision = revision);
+        }
+    }
+
+    fn expire_bans(&self) {
+        let Some(member) = self.status.member.get() else { return };
+        let is_ready = |node| {
+            member.peers.stats_of(node).is_some_and(|heard| heard.at.elapsed() < DOWN_AFTER && heard.stats.ready)
+        };
+        member.shared.bans.expire(Instant::now(), is_ready);
+    }
+
+    /// Reports changes to the log and to systemd.
+    fn report_problems(&mut self, problems: &Problems) {
+        // A node that stops cuts its own links, which the checks may have taken for a problem.
+        if !self.status.member.get().is_some_and(|member| member.peers.is_stopping()) {
+            self.journal.log(problems);
+        }
+        if let Some(text) = self.service_status(problems)
+            && text != self.notified
+        {
+            notify::update(&text);
+            self.notified = text;
+        }
+    }
+
+    /// Returns the line for `systemctl status`, or `None` while startup still reports its own progress.
+    fn service_status(&self, problems: &Problems) -> Option<String> {
+        let position = self.status.current();
+        if self.status.member.get().is_none() && position.damage.is_none() {
+            return None;
+        }
+        let state = if position.leader.is_some() { "serves" } else { "waits for a leader" };
+        Some(problems.trouble().map_or_else(|| state.to_owned(), |trouble| format!("needs attention. {trouble}")))
+    }
+}
+
+fn resources_in(stats: &NodeStats, extras: &StatsExtras, age: Duration) -> VoterResources {
+    VoterResources {
+        age,
+        disk: DiskSpace::measured(stats.free_bytes, stats.size_bytes),
+        file_bytes: stats.disk_bytes,
+        memory_bytes: extras.memory_bytes,
+        index_capacity: extras.index_capacity,
+    }
+}
