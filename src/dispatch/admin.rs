@@ -3,17 +3,18 @@
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::Pipeline;
+use crate::executor::inbox::RaftInbox;
+use crate::replica::control::Control;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
-use crate::replica::event::{BackupRequest, Event, MembershipRequest};
+use crate::replica::event::{BackupRequest, Event, MembershipRequest, send_control};
 use crate::replica::outcome::Outcome;
-use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseInput};
+use crate::replica::read_lease::shared::ReadLeaseCommand;
 use crate::runtime::mailbox::bounded;
 use crate::service::fault::Fault;
 use crate::service::replies::format::Encoded;
 use crate::service::replies::reply_queue::Closed;
 use crate::service::replies::slots::{ReplySlot, Wait, fault};
 use crate::storage::compaction::backup::StateAt;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The Raft thread answers much sooner, unless it is overloaded.
@@ -34,19 +35,17 @@ pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction
     let attached =
         node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
     let (reply_to, replies) = bounded(1);
-    let event = match action {
-        MemberAction::Change(order) => Event::Order(MembershipRequest { order, answer: reply_to }),
-        MemberAction::Upgrade => {
-            attached.raft.read_index.request_upgrade(reply_to);
-            Event::Reads(Arc::clone(&attached.raft.read_index))
+    let RaftInbox { events, read_index, .. } = &attached.raft;
+    match action {
+        MemberAction::Change(order) => {
+            // Ignore errors: the process is stopping, and no answer comes.
+            let _ = events.send(Event::Order(MembershipRequest { order, answer: reply_to }));
         }
+        MemberAction::Upgrade => send_control(events, read_index, Control::Upgrade(reply_to)),
         MemberAction::ReadLeases(command) => {
-            attached.raft.read_index.lease().deliver(ReadLeaseInput::Command(command, reply_to));
-            Event::Reads(Arc::clone(&attached.raft.read_index))
+            send_control(events, read_index, Control::SetReadLeases(command, reply_to))
         }
-    };
-    // Ignore errors: the process is stopping, and no answer comes.
-    let _ = attached.raft.events.send(event);
+    }
     let verdict = replies
         .recv_timeout(ORDER_TIMEOUT)
         .map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;

@@ -3,8 +3,8 @@
 use crate::dispatch::node::NodeContext;
 use crate::error::{Error, OnCorruption};
 use crate::raft::EntryId;
-use crate::replica::event::Event;
-use crate::replica::reads::PinRequest;
+use crate::replica::control::{Control, PinRequest};
+use crate::replica::event::send_control;
 use crate::runtime::mailbox::bounded;
 use crate::service::fault::Fault;
 use crate::service::limits::BACKUPS_MAX;
@@ -52,9 +52,7 @@ impl Drop for BackupPermit {
 pub(crate) fn pin_applied(node: &NodeContext, after: Option<EntryId>) -> Result<Result<StateAt, NoChanges>, Fault> {
     let raft = &node.attached.get().ok_or(Fault::NO_LEADER)?.raft;
     let (answer, pinned) = bounded(1);
-    raft.read_index.request_pin(PinRequest { after, answer });
-    // Ignore errors: the process is stopping, and no answer comes.
-    let _ = raft.reads.send(Event::Reads(Arc::clone(&raft.read_index)));
+    send_control(&raft.reads, &raft.read_index, Control::Pin(PinRequest { after, answer }));
     let pinned = pinned.recv_timeout(node.shared.limits.request_timeout);
     pinned.map_err(|_| Fault::overload("this node cannot be backed up at the moment; try again"))
 }

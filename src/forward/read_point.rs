@@ -10,7 +10,8 @@ use crate::forward::frames::{FrameKind, READS_LANE};
 use crate::forward::outbox::Outbox;
 use crate::raft::NodeId;
 use crate::replica::awaited::AwaitedIndex;
-use crate::replica::event::Event;
+use crate::replica::control::Control;
+use crate::replica::event::send_control;
 use crate::replica::follower_reads::{ReadPoint, ReadRounds, Verdict, followed_term, judge};
 use crate::replica::position::PublishedPosition;
 use crate::runtime::latch::Latch;
@@ -155,10 +156,8 @@ impl ReadPoints {
         if attached.values.store.applied() >= point.index {
             return round.latch.open();
         }
-        let queue = &attached.raft.read_index;
-        queue.await_index(AwaitedIndex { term, index: point.index, latch: Arc::downgrade(&round.latch) });
-        // Ignore errors: the node is stopping, and the reads will notice that it lags.
-        let _ = attached.raft.reads.send(Event::Reads(Arc::clone(queue)));
+        let awaited = AwaitedIndex { term, index: point.index, latch: Arc::downgrade(&round.latch) };
+        send_control(&attached.raft.reads, &attached.raft.read_index, Control::AwaitIndex(awaited));
     }
 
     /// Fails the reads without an answer, after the outbox has closed.

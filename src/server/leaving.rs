@@ -5,10 +5,8 @@ use crate::frontend::Frontend;
 use crate::peers::Peers;
 use crate::replica::event::Event;
 use crate::replica::position::PublishedPosition;
-use crate::replica::reads::ReadIndexQueue;
-use crate::runtime::mailbox::Sender;
+use crate::runtime::mailbox::{Sender, Waker};
 use crate::service::cluster::drain::DrainPhase;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
@@ -26,7 +24,7 @@ pub(super) struct RunningNode<'a> {
     pub(super) peers: &'a Peers,
     pub(super) position: &'a PublishedPosition,
     pub(super) inbox: &'a Sender<Event<ReplyTo>>,
-    pub(super) read_queue: Arc<ReadIndexQueue<ReplyTo>>,
+    pub(super) raft_waker: Waker,
     /// Set by SIGTERM and SIGINT.
     pub(super) stop: &'a AtomicBool,
     /// `--drain-delay`.
@@ -69,8 +67,8 @@ impl RunningNode<'_> {
 
     fn drain(&mut self, delay: Duration, has_ended: &dyn Fn() -> bool) {
         self.frontend.node().shared.drain.publish(DrainPhase::Announced);
-        // Wakes the Raft thread, so that a leader hands over at once. Ignore errors: that thread has ended.
-        let _ = self.inbox.send(Event::Reads(Arc::clone(&self.read_queue)));
+        // A leader hands over at once.
+        self.raft_waker.wake();
         self.frontend.drain(delay, has_ended);
     }
 

@@ -4,6 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
+//! | `control.rs` | the inputs that are no events |
 //! | `direct_rounds.rs` | ReadIndex rounds that bypass the Raft thread |
 //! | `read_lease.rs` | asks, grants and the setting of read leases |
 //! | `read_only.rs` | which writes a read-only cluster refuses |
@@ -25,6 +26,7 @@ mod age;
 mod apply;
 mod clients;
 mod comparison;
+mod control;
 mod controller;
 mod direct_rounds;
 mod disk;

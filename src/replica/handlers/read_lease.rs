@@ -7,9 +7,7 @@ use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::read_lease::PROMISE_MS;
 use crate::replica::read_lease::grants::Grants;
 use crate::replica::read_lease::promise::Promise;
-use crate::replica::read_lease::shared::{
-    Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage, SharedReadLease,
-};
+use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseMessage};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::READ_LEASES;
@@ -101,20 +99,10 @@ impl<C: Clone> Replica<C> {
         self.read_leases.outbox.extend(others.map(|voter| (*voter, ReadLeaseMessage::Ask(ask))));
     }
 
-    /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
-    pub(crate) fn on_read_lease_inputs(&mut self, shared: &SharedReadLease) {
-        for input in shared.take_inputs() {
-            match input {
-                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Ask(ask), arrived } => {
-                    self.on_ask(from, ask, arrived)
-                }
-                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Grant(ask), .. } => self.on_grant(from, ask),
-                ReadLeaseInput::Command(command, answer) => {
-                    let verdict = self.execute_read_lease_command(command);
-                    // Ignore errors: the client has disconnected.
-                    let _ = answer.try_send(verdict);
-                }
-            }
+    pub(super) fn on_read_lease_message(&mut self, from: NodeId, message: ReadLeaseMessage, arrived: u64) {
+        match message {
+            ReadLeaseMessage::Ask(ask) => self.on_ask(from, ask, arrived),
+            ReadLeaseMessage::Grant(ask) => self.on_grant(from, ask),
         }
     }
 
@@ -140,7 +128,10 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Evaluates an operator's command, and starts to execute it. The error is the leader, if this node knows it.
-    fn execute_read_lease_command(&mut self, command: ReadLeaseCommand) -> Result<CommandVerdict, Option<NodeId>> {
+    pub(super) fn execute_read_lease_command(
+        &mut self,
+        command: ReadLeaseCommand,
+    ) -> Result<CommandVerdict, Option<NodeId>> {
         if !self.node.is_leader() {
             return Err(self.node.leader());
         }

@@ -2,9 +2,10 @@
 
 use crate::raft::ReadTicket;
 use crate::replica::Replica;
+use crate::replica::control::PinRequest;
 use crate::replica::event::BackupRequest;
 use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
-use crate::replica::reads::{EarlyRead, PinRequest};
+use crate::replica::reads::EarlyRead;
 use crate::runtime::deadline::Deadline;
 use crate::storage::compaction::backup::StateAt;
 
@@ -36,18 +37,6 @@ impl<C: Clone> Replica<C> {
             self.grant_direct_rounds();
         } else {
             self.on_reads(reads);
-        }
-    }
-
-    /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
-    pub(crate) fn answer_upgrade_requests(&mut self) {
-        let Some(queue) = &self.read_queue else { return };
-        // The upgrade may have been committed in this very turn. A client that hears of it must find its features.
-        queue.set_level(self.level());
-        for answer in queue.take_upgrade_requests() {
-            let verdict = self.execute_upgrade();
-            // Ignore errors: the client has disconnected.
-            let _ = answer.try_send(verdict);
         }
     }
 

@@ -1,11 +1,6 @@
-//! What the Raft thread shares with other threads about read leases: the lease that it publishes, and the inputs that
-//! it receives. They come this way because the public enum of events cannot get a variant.
+//! The read lease that the Raft thread publishes, and the messages and commands that concern it.
 
-use crate::raft::NodeId;
-use crate::replica::controller::commands::CommandVerdict;
-use crate::runtime::mailbox::Sender;
 use crate::runtime::metrics::Counter;
-use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 /// The end of a sole voter's read lease. No other node can be elected, so it needs no clock.
@@ -36,40 +31,16 @@ pub(crate) enum ReadLeaseCommand {
     On(Option<u32>),
 }
 
-/// An input of the Raft thread.
-#[derive(Debug)]
-pub(crate) enum ReadLeaseInput {
-    Message {
-        from: NodeId,
-        message: ReadLeaseMessage,
-        /// The machine's clock, read after the message had arrived. A promise that counted from an earlier time could
-        /// end before the lease.
-        arrived: u64,
-    },
-    /// The channel receives the verdict or, if this node is not the leader, the leader that it knows.
-    Command(ReadLeaseCommand, Sender<Result<CommandVerdict, Option<NodeId>>>),
-}
-
-/// The published read lease, and the queued inputs.
+/// The published read lease.
 #[derive(Debug, Default)]
 pub(crate) struct SharedReadLease {
     /// When the lease ends, in milliseconds of the machine's clock; 0 if there is none.
     end: AtomicU64,
     /// The reads that needed no ReadIndex round.
     pub(crate) reads: Counter,
-    inputs: Mutex<Vec<ReadLeaseInput>>,
 }
 
 impl SharedReadLease {
-    /// Enqueues an input. The caller must then send [`Event::Reads`](crate::replica::event::Event::Reads).
-    pub(crate) fn deliver(&self, input: ReadLeaseInput) {
-        self.inputs.lock().push(input);
-    }
-
-    pub(in crate::replica) fn take_inputs(&self) -> Vec<ReadLeaseInput> {
-        std::mem::take(&mut self.inputs.lock())
-    }
-
     /// Publishes the end of the lease, before any message of the same flush is sent. Only the thread that calls
     /// `set_serving` on the ReadIndex queue may call this, after that call.
     pub(crate) fn set_end(&self, end: u64) {

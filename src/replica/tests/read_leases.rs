@@ -2,11 +2,12 @@
 
 use crate::raft::{Entries, Envelope, Message, NodeId, Settings};
 use crate::replica::Replica;
+use crate::replica::control::Control;
 use crate::replica::controller::commands::CommandVerdict;
 use crate::replica::event::{Event, Incoming, LinkChange};
 use crate::replica::fixture::Fixture;
 use crate::replica::read_lease::promise::Promise;
-use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage};
+use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseMessage};
 use crate::replica::reads::ReadIndexQueue;
 use crate::replica::start::Limits;
 use crate::runtime::mailbox::bounded;
@@ -91,14 +92,14 @@ impl TestNode {
         self.replica().handle(Event::Peer(Incoming { envelope, records: Vec::new() }));
     }
 
-    fn input(&mut self, input: ReadLeaseInput) {
+    fn input(&mut self, input: Control) {
         let queue = Arc::new(ReadIndexQueue::new());
-        queue.lease().deliver(input);
+        queue.push_control(input);
         self.replica().handle(Event::Reads(queue));
     }
 
     fn deliver(&mut self, from: NodeId, message: ReadLeaseMessage) {
-        self.input(ReadLeaseInput::Message { from, message, arrived: self.clock });
+        self.input(Control::ReadLeaseMessage { from, message, arrived: self.clock });
     }
 
     fn turn(&mut self) {
@@ -141,7 +142,7 @@ impl TestNode {
 
     fn command(&mut self, command: ReadLeaseCommand) -> CommandVerdict {
         let (answer, answers) = bounded(1);
-        self.input(ReadLeaseInput::Command(command, answer));
+        self.input(Control::SetReadLeases(command, answer));
         answers.try_recv().expect("the reply is immediate").expect("it leads")
     }
 

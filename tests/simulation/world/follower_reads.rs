@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use apexkv::replica::awaited::AwaitedIndex;
+use apexkv::replica::control::Control;
 use apexkv::replica::follower_reads::{ReadPoint, ReadRounds, Verdict, followed_term, judge};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::reads::EarlyRead;
@@ -152,8 +153,10 @@ impl World {
             return self.look_up_at_follower(link.follower, &reads);
         }
         let latch = Arc::default();
-        process.read_queue.await_index(AwaitedIndex { term, index, latch: Arc::downgrade(&latch) });
-        self.post_reads(link.follower);
+        self.post_control(
+            link.follower,
+            Control::AwaitIndex(AwaitedIndex { term, index, latch: Arc::downgrade(&latch) }),
+        );
         self.schedule_read_step(link.follower, 1, ReadStep::LookUp { reads, latch, deadline: self.now + LAG_MAX });
     }
 

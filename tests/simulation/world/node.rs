@@ -78,7 +78,7 @@ pub(crate) fn position_of(node: NodeId) -> usize {
 
 /// The inbox of a Raft thread: the real mailbox with its two lanes.
 pub(crate) struct RaftInbox {
-    first: Sender<Event<u64>>,
+    pub(super) first: Sender<Event<u64>>,
     /// Client requests. All other events may overtake them.
     second: Sender<Event<u64>>,
     events: Receiver<Event<u64>>,

@@ -9,7 +9,8 @@ use apexkv::error::{Error, Result};
 use apexkv::executor::fixture::time;
 use apexkv::raft::EntryId;
 use apexkv::replica::actions::Actions;
-use apexkv::replica::event::{Event, ReplicaMessage};
+use apexkv::replica::control::Control;
+use apexkv::replica::event::{Event, ReplicaMessage, send_control};
 use apexkv::storage::disk::simulated::CrashPolicy;
 use apexkv::storage::log::jobs::{Completion, Job};
 use apexkv::storage::log::writer::LogWriter;
@@ -230,6 +231,12 @@ impl World {
     pub(crate) fn post(&mut self, node: usize, event: Event<u64>) {
         let Some(process) = &self.members[node].process else { return };
         process.inbox.push(event);
+        self.wake_soon(node);
+    }
+
+    pub(crate) fn post_control(&mut self, node: usize, control: Control) {
+        let Some(process) = &self.members[node].process else { return };
+        send_control(&process.inbox.first, &process.read_queue, control);
         self.wake_soon(node);
     }
 

@@ -1,9 +1,10 @@
 //! Read leases as the server wires them, by each node's own clock, and the operator who turns them on and off.
 
 use apexkv::raft::NodeId;
+use apexkv::replica::control::Control;
 use apexkv::replica::event::Slot;
 use apexkv::replica::outcome::{Outcome, Reply};
-use apexkv::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage};
+use apexkv::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseMessage};
 use apexkv::runtime::mailbox::bounded;
 
 use crate::simulation::plan::{MILLISECOND, Time};
@@ -42,13 +43,7 @@ impl World {
 
     /// Delivers an ask or a grant, as the thread of a link does.
     pub(crate) fn read_lease_message_arrives(&mut self, from: NodeId, node: usize, message: ReadLeaseMessage) {
-        self.deliver_read_lease_input(node, ReadLeaseInput::Message { from, message, arrived: self.lease_clock(node) });
-    }
-
-    fn deliver_read_lease_input(&mut self, node: usize, input: ReadLeaseInput) {
-        let Some(process) = &self.members[node].process else { return };
-        process.read_queue.lease().deliver(input);
-        self.post_reads(node);
+        self.post_control(node, Control::ReadLeaseMessage { from, message, arrived: self.lease_clock(node) });
     }
 
     /// Makes the operator want this promise time, 0 for off.
@@ -69,7 +64,7 @@ impl World {
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::OrderReadLeases);
         let command = if wanted == 0 { ReadLeaseCommand::Off } else { ReadLeaseCommand::On(Some(wanted)) };
         if let Some(leader) = leader {
-            self.deliver_read_lease_input(leader, ReadLeaseInput::Command(command, bounded(1).0));
+            self.post_control(leader, Control::SetReadLeases(command, bounded(1).0));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The operator who restarts nodes with a new release, and raises the feature level. An old release is the same code,
 //! except that it announces no level and never upgrades the cluster.
 
+use apexkv::replica::control::Control;
 use apexkv::runtime::mailbox::bounded;
 
 use crate::simulation::plan::{MILLISECOND, Time};
@@ -21,8 +22,7 @@ impl World {
         let Some(leader) = self.leader() else { return };
         // An old release does not know the command.
         if self.members[leader].running().has_new_release {
-            self.members[leader].running().read_queue.request_upgrade(bounded(1).0);
-            self.post_reads(leader);
+            self.post_control(leader, Control::Upgrade(bounded(1).0));
         }
     }
 }

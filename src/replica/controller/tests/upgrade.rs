@@ -2,6 +2,7 @@
 
 use super::leading::{execute, follow, writes};
 use crate::raft::{ConfigChangeError, Settings};
+use crate::replica::control::Control;
 use crate::replica::controller::SupportedLevels;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::controller::upgrade::ClusterOrigin;
@@ -205,7 +206,7 @@ fn client_threads_see_the_level_as_soon_as_the_upgrade_is_reported() {
     leading.pass(50);
     let queue = Arc::new(ReadIndexQueue::new());
     let (answer, verdict) = bounded(1);
-    queue.request_upgrade(answer);
+    queue.push_control(Control::Upgrade(answer));
     leading.node.replica.handle(Event::Reads(Arc::clone(&queue)));
     assert!(matches!(verdict.try_recv(), Ok(Ok(CommandVerdict::Done(_)))));
     assert_eq!(queue.level(), 4);

@@ -1,0 +1,37 @@
+//! The replica's inputs that are no [`Event`](super::event::Event), because that public enum cannot get a variant.
+//! [`send_control`](super::event::send_control) delivers them.
+
+use crate::raft::{EntryId, NodeId};
+use crate::replica::awaited::AwaitedIndex;
+use crate::replica::controller::commands::CommandVerdict;
+use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseMessage};
+use crate::runtime::mailbox::Sender;
+use crate::storage::compaction::backup::{NoChanges, StateAt};
+
+#[derive(Debug)]
+pub(crate) enum Control {
+    /// An operator raises the feature level.
+    Upgrade(CommandAnswer),
+    /// An operator changes the setting of read leases.
+    SetReadLeases(ReadLeaseCommand, CommandAnswer),
+    ReadLeaseMessage {
+        from: NodeId,
+        message: ReadLeaseMessage,
+        /// The machine's clock, read after the message had arrived. A promise that counted from an earlier time could
+        /// end before the lease.
+        arrived: u64,
+    },
+    Pin(PinRequest),
+    AwaitIndex(AwaitedIndex),
+}
+
+/// Receives the verdict on an operator's command or, if this node is not the leader, the leader that it knows.
+pub(crate) type CommandAnswer = Sender<Result<CommandVerdict, Option<NodeId>>>;
+
+/// Asks a node to pin its applied state, whatever its role. The node drops `answer` if it has no usable state.
+#[derive(Debug)]
+pub(crate) struct PinRequest {
+    /// If set, only the next changes after this entry are pinned.
+    pub(crate) after: Option<EntryId>,
+    pub(crate) answer: Sender<Result<StateAt, NoChanges>>,
+}

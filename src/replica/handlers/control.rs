@@ -1,0 +1,24 @@
+//! Handles the inputs that travel beside the ReadIndex queue.
+
+use crate::replica::Replica;
+use crate::replica::control::Control;
+
+impl<C: Clone> Replica<C> {
+    /// May propose an entry, so it must not run during a flush, after the staged records are frozen. The answer to a
+    /// client that has disconnected is dropped.
+    pub(crate) fn on_control(&mut self, control: Control) {
+        match control {
+            Control::Upgrade(answer) => {
+                let verdict = self.execute_upgrade();
+                let _ = answer.try_send(verdict);
+            }
+            Control::SetReadLeases(command, answer) => {
+                let verdict = self.execute_read_lease_command(command);
+                let _ = answer.try_send(verdict);
+            }
+            Control::ReadLeaseMessage { from, message, arrived } => self.on_read_lease_message(from, message, arrived),
+            Control::Pin(request) => self.pins.push(request),
+            Control::AwaitIndex(awaited) => self.awaited.push(awaited),
+        }
+    }
+}
