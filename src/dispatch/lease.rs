@@ -18,7 +18,6 @@ use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_in, lea
 use crate::storage::index::store::Store;
 use apexkv_client::user::Need;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// The pauses between two checks whether the keys of a revoked lease are gone. That normally takes one commit.
@@ -187,7 +186,9 @@ pub(crate) fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
 /// entry can take them.
 fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> Option<BTreeMap<Vec<u8>, u64>> {
     let store = &request.attached.values.store;
-    if !Feature::LargeEntries.is_available_at(request.node.level()) || request.node.shared.lacks_space.load(Relaxed) {
+    if !Feature::LargeEntries.is_available_at(request.node.level())
+        || request.node.shared.space.rules().accepts_only_removals
+    {
         return None;
     }
     let mut keys = BTreeMap::new();

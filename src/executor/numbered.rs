@@ -104,5 +104,9 @@ impl NumberedRequest {
 
 /// Returns the length above which an entry names a request, but omits its reply.
 pub(super) fn reply_bytes_max(shared: &SharedState) -> usize {
-    if shared.lacks_space.load(Relaxed) { RECORDED_REPLY_BYTES_ON_FULL_DISK } else { RECORDED_REPLY_BYTES_MAX }
+    if shared.space.rules().accepts_only_removals {
+        RECORDED_REPLY_BYTES_ON_FULL_DISK
+    } else {
+        RECORDED_REPLY_BYTES_MAX
+    }
 }

@@ -12,7 +12,6 @@ use crate::service::fault::Fault;
 use crate::service::session::SharedState;
 use crate::storage::files::origin::OriginReplies;
 use crate::storage::files::reserved::split_database;
-use std::sync::atomic::Ordering::Relaxed;
 
 pub(super) const PARTLY: &str = "a part of the command has taken effect";
 
@@ -34,7 +33,7 @@ pub(super) fn run_job<J: Job>(
         }
         return Err(Stop::Abort(abort.fault.clone()));
     }
-    let is_space_short = shared.space.is_short.load(Relaxed);
+    let is_space_short = shared.space.rules().needs_accounting;
     if is_space_short {
         overlay.open_balance();
     }

@@ -4,7 +4,7 @@ use crate::keyspace::cells::CellState;
 use crate::keyspace::elements::Elements;
 use crate::keyspace::entry::KeyEntry;
 use crate::keyspace::stop::Stop;
-use crate::service::budgets::senders::{CommandGrowth, ConnectionId, Sender, Senders};
+use crate::service::budgets::senders::{CommandGrowth, ConnectionId, QueueRole, Senders};
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::value_type::ValueType;
 use std::collections::{BTreeMap, BTreeSet};
@@ -114,12 +114,12 @@ impl Balance {
     }
 
     /// Counts the finished run for its connection, and returns who has sent it.
-    pub(super) fn count_sender(&self, senders: &Senders, connection: ConnectionId) -> Sender {
+    pub(super) fn count_sender(&self, senders: &Senders, connection: ConnectionId) -> QueueRole {
         senders.count(connection, &self.command)
     }
 
     /// Notes the result in a cell that the run has changed.
-    pub(super) fn note_in(&self, state: &mut CellState, before: &CellState, sender: Sender) {
+    pub(super) fn note_in(&self, state: &mut CellState, before: &CellState, role: QueueRole) {
         let grows = self.total.keys > 0 || self.total.bytes > 0;
         let removes = self.takes || self.total.keys < 0;
         if removes && !grows {
@@ -127,11 +127,11 @@ impl Balance {
             state.has_shrunk = true;
         }
         if grows && !self.takes {
-            let space_use = match sender {
-                Sender::Worker => SpaceUse::Bookkeeping,
+            let space_use = match role {
+                QueueRole::Worker => SpaceUse::Bookkeeping,
                 _ if self.lengthens_backlog => SpaceUse::Producing,
-                Sender::Unknown => SpaceUse::Bookkeeping,
-                Sender::Producer => SpaceUse::Accumulating,
+                QueueRole::Unknown => SpaceUse::Bookkeeping,
+                QueueRole::Producer => SpaceUse::Accumulating,
             };
             state.space_use = state.space_use.max(space_use);
         }

@@ -19,7 +19,6 @@ use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::database_key;
 use crate::storage::files::value_type::{ValueKind, ValueType, piece_key, piece_offset};
 use std::ops::Range;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// A string that fills no more pieces stays plain.
 const PLAIN_PIECES_MAX: usize = 4;
@@ -192,7 +191,7 @@ impl Txn<'_> {
 
     /// While space is short, the keys of pieces could get a command refused that adds nothing.
     fn has_room_for_pieces(&self) -> bool {
-        !self.shared.space.is_short.load(Relaxed) && !self.shared.space.spares_index.load(Relaxed)
+        !self.shared.space.rules().needs_accounting && !self.shared.space.rules().forbids_new_pieces
     }
 
     /// Without room, a string with a long piece becomes plain again, instead of being cut.

@@ -95,8 +95,6 @@ pub(crate) struct SharedState {
     pub(crate) blocked_clients: AtomicUsize,
     /// The fences that other nodes have asked for. The executor runs none of the requests that they exclude.
     pub(crate) fences: Mutex<Fences>,
-    /// Whether this node leads, and accepts only removals because disks are full.
-    pub(crate) lacks_space: AtomicBool,
     pub(crate) space: PublishedSpace,
     pub(crate) surroundings: Arc<PublishedSurroundings>,
     /// The bytes in use of [`SharedState::excess_memory`].
@@ -109,12 +107,12 @@ impl SharedState {
         let shared = Arc::clone(self);
         let excess = self.excess_memory(output);
         let output = output.clone();
-        let is_short = move || shared.lacks_space.load(Relaxed) || output.is_above(2);
+        let is_short = move || shared.space.rules().accepts_only_removals || output.is_above(2);
         Streamer { on_damage: Arc::clone(&values.on_damage), is_short: Arc::new(is_short), excess }
     }
 
     pub(crate) fn stall_limits(&self) -> StallLimits {
-        let lacks_space = self.lacks_space.load(Relaxed) || self.space.is_short.load(Relaxed);
+        let lacks_space = self.space.rules().needs_accounting;
         StallLimits { stall_time: self.limits.stall_time, pause_time: self.limits.pause_time, lacks_space }
     }
 

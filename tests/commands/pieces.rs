@@ -1,6 +1,7 @@
 //! Strings in pieces: what a change writes, and that every reader sees the whole value of its version.
 
 use super::node::MemoryNode;
+use crate::replica::space::SpaceRules;
 use crate::runtime::fixture::{rounds, seed};
 use crate::service::limits::Limits;
 use crate::service::replies::streamed::{Gap, Streamed};
@@ -120,7 +121,7 @@ fn replies_events_exports_and_late_readers_see_the_value_of_their_version() {
     let mut readers = Vec::new();
     let mut exports = Vec::new();
     for round in 0..rounds(1_000, 5_000) {
-        node.shared().space.spares_index.store(round % 7 == 0, SeqCst);
+        node.shared().space.set_rules(SpaceRules { forbids_new_pieces: round % 7 == 0, ..SpaceRules::default() });
         let count = random.random_range(1..5);
         let (commands, replies): (Vec<_>, Vec<_>) = (0..count).map(|_| random_command(&mut random, &mut model)).unzip();
         assert_eq!(redis.transact(&commands), Reply::List(replies), "{commands:?}");
@@ -188,7 +189,7 @@ fn a_sparse_string_stays_sparse_while_the_index_is_spared() {
     let node = MemoryNode::at_level(4, Limits::default());
     let mut redis = node.redis();
     redis.run("SETBIT early 8000000 1");
-    node.shared().space.spares_index.store(true, SeqCst);
+    node.shared().space.set_rules(SpaceRules { forbids_new_pieces: true, ..SpaceRules::default() });
     redis.pipeline(&["SETBIT early 0 1", "SETBIT late 8000000 1"]);
     let is_pieced = |key: &str| node.store.lookup(key.as_bytes()).expect("it exists").is_pieced();
     assert_eq!(["early", "late"].map(is_pieced), [true, false]);

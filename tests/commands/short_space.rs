@@ -1,12 +1,12 @@
 //! What the commands of job queues count as while space is short.
 
 use super::node::MemoryNode;
+use crate::replica::space::SpaceRules;
 use crate::service::session::SharedState;
 use crate::storage::files::space_use::SpaceUse::{self, Accumulating, Bookkeeping, Consuming, Producing};
 use apexkv_kit::redis::{Redis, Reply};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// More than make a list long, or fit into an allowance.
 const JOBS: usize = 40;
@@ -20,7 +20,7 @@ struct ShortNode {
 impl ShortNode {
     fn start() -> ShortNode {
         let shared = SharedState::default();
-        shared.space.is_short.store(true, Relaxed);
+        shared.space.set_rules(SpaceRules { needs_accounting: true, ..SpaceRules::default() });
         let space_use = Arc::new(Mutex::new(None));
         let last = Arc::clone(&space_use);
         let observe = move |records: &[u8]| {

@@ -10,7 +10,6 @@ use crate::service::fault::Fault;
 use crate::service::reads::polls::ConsumerId;
 use crate::service::replies::reply::Reply;
 use std::ops::{Range, RangeInclusive};
-use std::sync::atomic::Ordering::Relaxed;
 
 /// An error reply quotes at most this many bytes of a name, since it is truncated there anyway.
 const QUOTED_BYTES_MAX: usize = 1 << 10;
@@ -131,7 +130,7 @@ impl<'a> Group<'a> {
         if !has_got_any {
             txn.shared.polls.note(&self.consumer_id(txn, name), now);
             // A full disk or index must not fail a worker that has nothing to do.
-            if txn.shared.space.is_short.load(Relaxed) || self.has_consumer(txn, &Label::new(name))? {
+            if txn.shared.space.rules().needs_accounting || self.has_consumer(txn, &Label::new(name))? {
                 return Ok(());
             }
         }

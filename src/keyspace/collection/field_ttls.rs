@@ -20,7 +20,6 @@ use crate::storage::files::expiry_field::REAL;
 use crate::storage::files::record::MAX_KEY;
 use crate::storage::files::reserved::field_timer_key;
 use crate::storage::files::value_type::ValueType;
-use std::sync::atomic::Ordering::Relaxed;
 
 pub(crate) const FIELD_TAG: u8 = b'm';
 pub(crate) const DEADLINE_TAG: u8 = b't';
@@ -50,7 +49,7 @@ fn split_order_key(element: &Element) -> Result<(u64, Vec<u8>), Stop> {
 }
 
 fn step_bytes(txn: &Txn<'_>) -> usize {
-    if txn.shared.space.is_short.load(Relaxed) { STEP_BYTES_WHILE_SHORT } else { STEP_BYTES }
+    if txn.shared.space.rules().needs_accounting { STEP_BYTES_WHILE_SHORT } else { STEP_BYTES }
 }
 
 fn malformed() -> Stop {

@@ -11,6 +11,7 @@ use crate::keyspace::snapshot::{SnapshotView, load};
 use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
+use crate::replica::space::SpaceRules;
 use crate::runtime::fixture::{rounds, seed};
 use crate::service::limits::BULK_OPERATIONS_MAX;
 use crate::service::replies::reply::StoredValue;
@@ -29,7 +30,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 const NAME: &[u8] = b"name";
 
@@ -522,7 +522,7 @@ fn space_use_of(steps: &[CommandStep]) -> Option<SpaceUse> {
     let node = Node::new();
     node.fill(NAME, 0..600);
     node.run((0..50).map(|number| job(move |txn| push(txn, b"queue", number))));
-    node.shared.space.is_short.store(true, Relaxed);
+    node.shared.space.set_rules(SpaceRules { needs_accounting: true, ..SpaceRules::default() });
     let steps = steps.to_vec();
     assert_eq!(node.run([job(move |txn| steps.iter().try_for_each(|step| step(txn)))]), [""; 0]);
     let record = node.last.borrow();

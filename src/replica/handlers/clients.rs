@@ -171,11 +171,6 @@ impl<C: Clone> Replica<C> {
         self.check_space(records, records.len(), || true)
     }
 
-    /// Whether this leader accepts only removals, because its own disk is full or too many others are.
-    pub(crate) fn lacks_space(&self) -> bool {
-        self.node.is_leader() && self.node.has_full_voter() && self.are_disks_full()
-    }
-
     /// Checks whether `bytes` more may wait for the disk and for a majority.
     fn check_backlog(&self, bytes: usize) -> Result<(), WriteRefusal> {
         let staged = self.log.staged_bytes();

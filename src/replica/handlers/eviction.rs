@@ -41,7 +41,7 @@ impl<C: Clone> Replica<C> {
 
     fn excess_data(&self) -> Option<DataSize> {
         let store = self.applier.store();
-        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.index_limit());
+        let index = self.evictor.index_room.bytes(self.applier.index_bytes(), self.space().index_limit);
         let room = DataSize { index, disk: self.surroundings.disk_room.unwrap_or(u64::MAX) };
         // Free space would be a poor measure, because it follows only after merges.
         DataSize { index: store.index_bytes(), disk: store.live_bytes() }.excess_in(room)
@@ -55,7 +55,7 @@ impl<C: Clone> Replica<C> {
     /// Must follow apply. Returns whether [`Replica::evict`] has work to do.
     pub(crate) fn finish_eviction(&mut self) -> bool {
         if self.surroundings.eviction_rules.is_some() {
-            self.evictor.index_room.observe(self.applier.index_bytes(), self.index_limit());
+            self.evictor.index_room.observe(self.applier.index_bytes(), self.space().index_limit);
         }
         let is_over = |entry: &EntryId| entry.index <= self.applier.applied() || entry.term != self.node.term();
         if let Some((entry, victims)) = self.evictor.in_flight.filter(|(entry, _)| is_over(entry)) {
@@ -70,7 +70,7 @@ impl<C: Clone> Replica<C> {
     /// On the leader: proposes the eviction of the next keys. One entry is in flight at a time.
     pub(crate) fn evict(&mut self) {
         let Some(rules) = self.surroundings.eviction_rules.clone() else { return };
-        if !self.node.is_leader() || !self.refuses_for_space() {
+        if !self.node.is_leader() || !self.space().refuses_producers() {
             self.evictor.progress_at = self.now;
         }
         let Some(excess) = self.due_eviction() else { return };
@@ -95,7 +95,7 @@ impl<C: Clone> Replica<C> {
 
     /// Returns `None` if the rules are outdated. No pending entry changes a victim, so the conditions will hold.
     fn next_victims(&mut self, rules: &EvictionRules, excess: DataSize) -> Option<Vec<(Box<[u8]>, u64)>> {
-        let limits = if self.are_disks_full() { GROUP_MAX_DISK_FULL } else { GROUP_MAX };
+        let limits = if self.space().needs_small_removals() { GROUP_MAX_DISK_FULL } else { GROUP_MAX };
         let pending: HashSet<&[u8], RandomState> = self.applier.staged_changes().collect();
         let store = self.applier.store();
         let postponed = store.postponed_expiry.lock().clone();
@@ -111,15 +111,11 @@ impl<C: Clone> Replica<C> {
         self.evictor.evicted_at.is_some_and(|time| self.now < time + ms)
     }
 
-    fn refuses_for_space(&self) -> bool {
-        self.is_index_full() || self.is_majority_in_headroom() || self.lacks_space()
-    }
-
     /// Holds new values while merges are freeing the space of evicted keys, and this leader's disk is near its
     /// headroom. With a full disk, it would have to step down.
     pub(super) fn await_merges(&self, records: &[u8]) -> Result<(), WriteRefusal> {
         let must_wait = self.has_evicted_within(MERGE_WAIT_MS_MAX)
-            && self.surroundings.own_disk.free / 2 < self.headroom_bytes()
+            && self.space().holds_values_after_eviction()
             && self.are_merges_at_work()
             && SpaceUse::of(records) >= SpaceUse::Accumulating
             && summary::may_add_values(records);
@@ -131,7 +127,7 @@ impl<C: Clone> Replica<C> {
         let makes_room = self.surroundings.eviction_rules.is_some()
             && !self.evictor.search.is_exhausted
             && self.now < self.evictor.progress_at + STALL_MS_MAX
-            && self.refuses_for_space()
+            && self.space().refuses_producers()
             && (self.has_evicted_within(STALL_MS_MAX) || self.excess_data().is_some());
         if makes_room && !refusal.is_temporary() {
             WriteRefusal { reason: RefusalReason::Eviction, ..refusal }

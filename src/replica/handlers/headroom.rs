@@ -1,9 +1,10 @@
 //! Refuses producers before consumers while the disks or the index fill up.
 
 use crate::replica::Replica;
-use crate::replica::headroom::{DiskSpace, index_bytes_max, index_headroom, share};
+use crate::replica::headroom::{DiskSpace, index_bytes_max, share};
 use crate::replica::hold::{RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause};
+use crate::replica::space::{DiskLevel, Space};
 use crate::replica::surroundings::Surroundings;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{self, MAX_OPERATIONS_LEVEL_2};
@@ -33,55 +34,40 @@ impl<C: Clone> Replica<C> {
             self.preparing.retry_now();
         }
         self.surroundings = surroundings;
-        if !self.is_majority_in_headroom() {
+        let space = self.space();
+        if !space.rations_disks() {
             self.headroom.live_bytes_at_start = None;
         } else if self.headroom.live_bytes_at_start.is_none() {
             self.headroom.live_bytes_at_start = Some(self.applier.store().live_bytes());
         }
-        if !self.counts_removals() {
+        if !space.paces_removals() {
             self.headroom.removal_credit = self.log.usual_bytes() / 2;
         }
     }
 
-    /// `--max-index-bytes`, or less if the memory of a voter holds less.
-    pub(crate) fn index_limit(&self) -> u64 {
-        self.limits.index_bytes.min(self.surroundings.index_capacity())
-    }
-
-    fn headroom_of(&self, disk: DiskSpace) -> u64 {
-        match self.headroom.configured_bytes {
-            Some(bytes) => bytes,
-            None if Feature::Headroom.is_available_at(self.level()) => disk.default_headroom(self.log.usual_bytes()),
-            None => 0,
+    /// Returns the state of the disks and the index at this moment.
+    pub(crate) fn space(&self) -> Space {
+        Space {
+            own: self.level_of(self.surroundings.own_disk),
+            majority: self.level_of(self.surroundings.majority_disk),
+            segment_bytes: self.log.usual_bytes(),
+            is_own_disk_full: self.preparing.is_disk_full(),
+            merges_lack_room: self.log.merges_lack_room(),
+            is_obstructed: self.node.is_obstructed(false),
+            leads_full_voter: self.node.is_leader() && self.node.has_full_voter(),
+            index_bytes: self.applier.index_bytes(),
+            index_limit: self.limits.index_bytes.min(self.surroundings.index_capacity()),
+            is_eviction_on: self.surroundings.eviction_rules.is_some(),
         }
     }
 
-    /// The size of the headroom on this node's disk.
-    pub(crate) fn headroom_bytes(&self) -> u64 {
-        self.headroom_of(self.surroundings.own_disk)
-    }
-
-    /// Whether this node's disk has no free space besides.
-    pub(super) fn is_in_headroom(&self) -> bool {
-        self.surroundings.own_disk.free < self.headroom_bytes()
-    }
-
-    pub(super) fn is_majority_in_headroom(&self) -> bool {
-        self.surroundings.majority_disk.free < self.headroom_of(self.surroundings.majority_disk)
-    }
-
-    /// Whether removals need credit. While a majority has space, one low disk must not slow the cluster down.
-    fn counts_removals(&self) -> bool {
-        self.is_in_headroom() && self.is_majority_in_headroom()
-    }
-
-    /// Whether the admission of a record depends on what it adds and frees, or soon may. The workers must be known
-    /// before the first refusal, so this begins one headroom earlier.
-    pub(crate) fn is_space_short(&self) -> bool {
-        let majority = self.surroundings.majority_disk;
-        majority.free / 2 < self.headroom_of(majority)
-            || self.applier.index_bytes() >= self.index_limit() - index_headroom(self.index_limit())
-            || self.lacks_space()
+    fn level_of(&self, disk: DiskSpace) -> DiskLevel {
+        let headroom = match self.headroom.configured_bytes {
+            Some(bytes) => bytes,
+            None if Feature::Headroom.is_available_at(self.level()) => disk.default_headroom(self.log.usual_bytes()),
+            None => 0,
+        };
+        DiskLevel { free: disk.free, headroom }
     }
 
     /// The size of the data, in the index and on disk.
@@ -89,36 +75,20 @@ impl<C: Clone> Replica<C> {
         self.applier.store().index_bytes() + self.applier.store().live_bytes()
     }
 
-    pub(super) fn is_index_full(&self) -> bool {
-        self.applier.index_bytes() >= self.index_limit()
-    }
-
-    /// Whether the index is half full, and no eviction makes room in it.
-    pub(crate) fn spares_index(&self) -> bool {
-        self.surroundings.eviction_rules.is_none() && self.applier.index_bytes() > self.index_limit() / 2
-    }
-
     /// Checks that these client records take no space that is kept for others.
     pub(super) fn check_headroom(&self, records: &[u8]) -> Result<(), WriteRefusal> {
         let refusal = |cause, text| WriteRefusal::new(RefusalReason::Persistent, Busy::new(cause, text));
-        if self.exceeds_index_share(records) {
+        let space = self.space();
+        if exceeds_index_share(&space, records) {
             return Err(refusal(Cause::Index, INDEX_FULL).counted(|all| &all.busy_index));
         }
-        if self.exceeds_disk_share(records) {
+        if self.exceeds_disk_share(&space, records) {
             return Err(refusal(Cause::Disk, ONLY_HEADROOM).counted(|all| &all.busy_room));
         }
-        if self.lacks_space_for_many_keys(records) {
+        if changes_too_many_keys(&space, records) {
             return Err(refusal(Cause::Disk, TOO_MANY_KEYS).counted(|all| &all.busy_room));
         }
         self.pace_removals(records)
-    }
-
-    /// The hint and the merge of a record beyond the limits of feature level 2 may exceed the reserve, and a hint that
-    /// does not fit blocks all later ones.
-    fn lacks_space_for_many_keys(&self, records: &[u8]) -> bool {
-        let free = self.surroundings.own_disk.free.min(self.surroundings.majority_disk.free);
-        let has_many = |bytes| record::ops(record::view(bytes).0.payload).nth(MAX_OPERATIONS_LEVEL_2).is_some();
-        free < FREE_BYTES_FACTOR * records.len() as u64 && record::split(records).any(has_many)
     }
 
     /// Holds these records if they remove keys while merges are behind.
@@ -134,12 +104,12 @@ impl<C: Clone> Replica<C> {
     }
 
     pub(super) fn merges_set_the_pace(&self) -> bool {
-        self.are_merges_at_work() && self.counts_removals()
+        self.are_merges_at_work() && self.space().paces_removals()
     }
 
     /// Counts the commands that this leader proposes against the credit for removals.
     pub(super) fn charge_removals(&mut self, records: &[u8]) {
-        if self.counts_removals() {
+        if self.space().paces_removals() {
             self.headroom.removal_credit = self.headroom.removal_credit.saturating_sub(removal_cost(records));
         }
     }
@@ -151,25 +121,32 @@ impl<C: Clone> Replica<C> {
         self.headroom.removal_credit = credit.min(segment / 2);
     }
 
-    /// Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
-    /// Settings are exempt, so that an admin can still turn eviction on.
-    fn exceeds_index_share(&self, records: &[u8]) -> bool {
-        self.is_index_full()
-            && summary::may_grow_index(records)
-            && self.applier.index_bytes() >= index_bytes_max(SpaceUse::of(records), self.index_limit())
-            && !only_change_settings(records)
-    }
-
-    fn exceeds_disk_share(&self, records: &[u8]) -> bool {
+    fn exceeds_disk_share(&self, space: &Space, records: &[u8]) -> bool {
         let Some(at_start) = self.headroom.live_bytes_at_start else { return false };
         let is_used_up = match SpaceUse::of(records) {
             SpaceUse::Consuming => false,
             space_use @ (SpaceUse::Bookkeeping | SpaceUse::Accumulating) => {
-                let headroom = self.headroom_of(self.surroundings.majority_disk);
+                let headroom = space.majority.headroom;
                 self.applier.store().live_bytes() >= at_start.saturating_add(share(space_use, headroom))
             }
             SpaceUse::Producing => true,
         };
         is_used_up && summary::may_add_values(records) && !only_change_settings(records)
     }
+}
+
+/// Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
+/// Settings are exempt, so that an admin can still turn eviction on.
+fn exceeds_index_share(space: &Space, records: &[u8]) -> bool {
+    space.rations_index()
+        && summary::may_grow_index(records)
+        && space.index_bytes >= index_bytes_max(SpaceUse::of(records), space.index_limit)
+        && !only_change_settings(records)
+}
+
+/// The hint and the merge of a record beyond the limits of feature level 2 may exceed the reserve, and a hint that
+/// does not fit blocks all later ones.
+fn changes_too_many_keys(space: &Space, records: &[u8]) -> bool {
+    let has_many = |bytes| record::ops(record::view(bytes).0.payload).nth(MAX_OPERATIONS_LEVEL_2).is_some();
+    space.free_bytes() < FREE_BYTES_FACTOR * records.len() as u64 && record::split(records).any(has_many)
 }

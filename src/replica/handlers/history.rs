@@ -25,8 +25,6 @@ const CHANGE_BYTES_MIN: u64 = 1 << 10;
 const SEGMENTS_MAX: usize = 128;
 /// Without a budget, the history may keep the inputs of a merge for this long.
 const PIN_MS: u64 = 600_000;
-/// It keeps nothing while the disk has less free space than this many segments, and the withheld hints.
-const LOW_DISK_SEGMENTS: u64 = 16;
 
 impl<C: Clone> Replica<C> {
     /// Returns `None` if hints are prompt.
@@ -86,22 +84,15 @@ impl<C: Clone> Replica<C> {
             || self.log.unhinted().segments > SEGMENTS_MAX
     }
 
-    /// Whether the disk would be low with so many more bytes on it.
-    fn is_disk_low_with(&self, bytes: u64) -> bool {
-        self.is_disk_low()
-            || self.log.merges_lack_room()
-            || self.surroundings.own_disk.free < LOW_DISK_SEGMENTS * self.log.usual_bytes() + bytes
-    }
-
     /// No space is reclaimed until all earlier hints are written, and a hint can be as large as its segment.
-    fn is_disk_low_for_hints(&self) -> bool {
-        self.is_disk_low_with(self.log.unhinted().bytes)
+    fn needs_prompt_hints(&self) -> bool {
+        self.space().shortens_history(self.log.unhinted().bytes)
     }
 
     /// Whether the oldest revisions must go.
     pub(crate) fn must_shorten_history(&self) -> bool {
         let must_retire_corruption = self.log.hinted() < self.maintenance.corrupt_through;
-        self.is_disk_low_for_hints() || self.is_history_over_budget() || must_retire_corruption
+        self.needs_prompt_hints() || self.is_history_over_budget() || must_retire_corruption
     }
 
     /// Whether the hint of the segment that ends with the entry `last` must wait.
@@ -111,7 +102,7 @@ impl<C: Clone> Replica<C> {
 
     /// Whether some sealed segment gets its hint only if the budget runs out.
     pub(super) fn withholds_hints(&self) -> bool {
-        self.log.unhinted().last_sealed >= Some(self.first_withheld()) && !self.is_disk_low_for_hints()
+        self.log.unhinted().last_sealed >= Some(self.first_withheld()) && !self.needs_prompt_hints()
     }
 
     /// The length of the log, as far as it is not kept for the history.
@@ -122,7 +113,7 @@ impl<C: Clone> Replica<C> {
     /// Puts off a merge whose inputs the history would pin beyond its budget. Returns whether it did. Such a merge
     /// frees nothing yet, and would push out the very revisions that have made the garbage.
     pub(super) fn defer_merge(&mut self, job: &MergeJob) -> bool {
-        if !self.has_lasting_history() || self.is_disk_low_for_hints() {
+        if !self.has_lasting_history() || self.needs_prompt_hints() {
             return false;
         }
         let room = self.history_budget_bytes().unwrap_or(0).saturating_sub(self.history_disk_bytes());
@@ -144,7 +135,7 @@ impl<C: Clone> Replica<C> {
         while let Some(release) = self.maintenance.history_releases.pop_front_if(due) {
             history.compact(release.revision);
         }
-        if self.is_disk_low_with(0) {
+        if self.space().shortens_history(0) {
             history.compact(history.pins_dropped());
         } else if self.has_lasting_history() {
             let first_kept = self.first_kept_revision();

@@ -53,7 +53,7 @@ impl<C: Clone> Replica<C> {
                 if self.may_gain_space() {
                     self.maintenance.reclaiming_space = true;
                 }
-                if self.maintenance.reclaiming_space || self.is_disk_low() {
+                if self.maintenance.reclaiming_space || self.space().merges_eagerly() {
                     // Merges can do more now.
                     self.maintenance.check_at = self.now;
                     self.maintenance.merge.retry_at = self.now;
@@ -150,7 +150,7 @@ impl<C: Clone> Replica<C> {
         let are_hints_withheld = self.withholds_hints();
         self.log.set_hints_withheld(are_hints_withheld);
         if self.maintenance.merge.may_begin(self.now)
-            && let Some(job) = self.log.next_merge(self.is_disk_low()).or_else(|| self.tombstone_merge())
+            && let Some(job) = self.log.next_merge(self.space().merges_eagerly()).or_else(|| self.tombstone_merge())
             && !self.defer_merge(&job)
         {
             self.maintenance.merge.running = true;
@@ -169,7 +169,7 @@ impl<C: Clone> Replica<C> {
             retain = retain.min(self.log.least_retained());
         }
         let mut first_in_memory = self.pinned_log().min(self.first_affordable(1));
-        if self.applier.index_bytes() >= self.index_limit() {
+        if self.space().rations_index() {
             first_in_memory = first_in_memory.max(self.first_affordable(PINNED_FACTOR));
         }
         let forced = self.log.next_retirement(0, first_in_memory.max(self.maintenance.corrupt_through + 1));
@@ -211,11 +211,6 @@ impl<C: Clone> Replica<C> {
         if self.is_quiet() { self.log.next_tombstone_merge(&mut self.maintenance.tombstones) } else { None }
     }
 
-    /// Whether any free space is worth a merge.
-    pub(super) fn is_disk_low(&self) -> bool {
-        self.preparing.is_disk_full() || self.is_in_headroom()
-    }
-
     /// Whether work goes on that may free space in a moment.
     pub(super) fn is_freeing_space(&self) -> bool {
         !self.maintenance.is_idle()
@@ -227,10 +222,9 @@ impl<C: Clone> Replica<C> {
     /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values
     /// until the deletes are hinted.
     fn may_gain_space(&self) -> bool {
-        // In the headroom an early seal costs a regular segment, so it waits until nothing else frees space.
         let has_settled =
             self.maintenance.is_idle() && self.now >= self.maintenance.progress_at + self.limits.merge_look_ms;
-        (self.preparing.is_disk_full() || self.log.merges_lack_room() || (has_settled && self.is_in_headroom()))
+        self.space().seals_early(has_settled)
             && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR
     }
 
@@ -240,7 +234,7 @@ impl<C: Clone> Replica<C> {
             self.seal_early();
         }
         let has_deletes = self.maintenance.reclaiming_space || self.log.has_many_spares();
-        self.maintenance.reclaiming_space = self.is_in_headroom() || (self.preparing.is_disk_full() && has_deletes);
+        self.maintenance.reclaiming_space = self.space().shortens_log(has_deletes);
     }
 
     /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node

@@ -51,12 +51,12 @@ impl<C: Clone> Replica<C> {
 
     /// While disks are low, small orphans go first, and large ones are swept no faster than merges free their space.
     fn next_removals(&mut self) -> Option<OrphanRemovals> {
-        let is_full = self.are_disks_full();
-        let is_low = is_full || self.is_in_headroom() || self.is_majority_in_headroom();
+        let space = self.space();
+        let is_full = space.needs_small_removals();
         let bytes_max = if is_full { BYTES_MAX_DISK_FULL } else { BYTES_MAX };
         let bytes_max = bytes_max.min(self.log.usual_bytes() / 4);
-        let free = self.surroundings.own_disk.free.min(self.surroundings.majority_disk.free);
-        let fits_all = !is_low && self.applier.store().orphaned_elements() * REMOVAL_BYTES < free;
+        let fits_all = !space.removes_small_orphans_first()
+            && self.applier.store().orphaned_elements() * REMOVAL_BYTES < space.free_bytes();
         if fits_all {
             self.collector.end_pass();
         }

@@ -23,13 +23,8 @@ fn refusal(is_passing: bool, busy: Busy) -> WriteRefusal {
 }
 
 impl<C: Clone> Replica<C> {
-    /// Whether this node or too many others accept only small deletes.
-    pub(super) fn are_disks_full(&self) -> bool {
-        self.preparing.is_disk_full() || self.node.is_obstructed(false)
-    }
-
     pub(crate) fn note_full_disks(&mut self) {
-        if !self.lacks_space() {
+        if !self.space().accepts_only_removals() {
             self.headroom.full_since = None;
         } else if self.headroom.full_since.is_none() {
             self.headroom.full_since = Some(self.now);
@@ -43,7 +38,7 @@ impl<C: Clone> Replica<C> {
 
     /// Whether these records may use the headroom, which is perhaps only full of garbage that merges are behind with.
     fn awaits_headroom(&self, records: &[u8], removes: bool) -> bool {
-        self.headroom_bytes() > 0
+        self.space().own.headroom > 0
             && (removes || SpaceUse::of(records) < SpaceUse::Producing)
             && self.is_newly_full()
             && (self.headroom.full_since.is_none() || self.is_freeing_space())

@@ -160,7 +160,7 @@ impl<C: Clone> Replica<C> {
         {
             return true;
         }
-        let limits = if self.are_disks_full() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
+        let limits = if self.space().needs_small_removals() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
         let store = self.applier.store();
         // Each has a budget of its own, so that neither starves the other.
         let mut orphans = store.orphans(limits);

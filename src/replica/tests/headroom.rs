@@ -54,7 +54,7 @@ fn on_a_full_disk() -> Alone {
 fn a_disk_refuses_producers_first_and_then_bookkeeping() {
     let mut alone = upgraded(Limits::default());
     alone.set_disk_space(LOW, LOW);
-    assert!(alone.replica.is_space_short());
+    assert!(alone.replica.space().rules().needs_accounting);
     assert_eq!(alone.admitted(), [Consuming, Bookkeeping, Accumulating]);
     let set = Op::from(Operation::SetWithLife { key: b"lock", value: b"", life: 1 << 40 });
     assert!(!alone.admits(record(&[set])));
@@ -131,13 +131,13 @@ fn deletes_are_not_paced_while_a_majority_has_space() {
 fn space_counts_as_short_before_the_first_refusal() {
     let mut alone = upgraded(Limits::default());
     assert_eq!(alone.admitted(), ALL);
-    assert!(!alone.replica.is_space_short());
+    assert!(!alone.replica.space().rules().needs_accounting);
     alone.set_disk_space(AMPLE, AMPLE);
-    assert!(alone.replica.is_space_short());
+    assert!(alone.replica.space().rules().needs_accounting);
     alone.set_disk_space(AMPLE, DiskSpace { free: 2 << 20, ..AMPLE });
-    assert!(!alone.replica.is_space_short());
+    assert!(!alone.replica.space().rules().needs_accounting);
     alone.replica.limits.index_bytes = alone.replica.applier.index_bytes() * 103 / 100;
-    assert!(alone.replica.is_space_short());
+    assert!(alone.replica.space().rules().needs_accounting);
     assert_eq!(alone.admitted(), ALL);
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct CommandGrowth {
 
 /// Who has sent a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sender {
+pub(crate) enum QueueRole {
     /// Its connection has popped, and has added little since.
     Worker,
     /// Perhaps a worker that is starting, or another connection of its pool.
@@ -72,7 +72,7 @@ pub(crate) struct Senders(Mutex<Accounts>);
 
 impl Senders {
     /// Returns who has sent this command, judged by the earlier ones, and counts it. Refused commands count too.
-    pub(crate) fn count(&self, connection: ConnectionId, command: &CommandGrowth) -> Sender {
+    pub(crate) fn count(&self, connection: ConnectionId, command: &CommandGrowth) -> QueueRole {
         let mut accounts = self.0.lock();
         if accounts.connections.len() + accounts.collections.len() >= ACCOUNTS_MAX {
             *accounts = Accounts::default();
@@ -92,11 +92,11 @@ impl Senders {
             account.add(charged_bytes);
         }
         if is_worker {
-            Sender::Worker
+            QueueRole::Worker
         } else if is_used_up {
-            Sender::Producer
+            QueueRole::Producer
         } else {
-            Sender::Unknown
+            QueueRole::Unknown
         }
     }
 }

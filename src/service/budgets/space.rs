@@ -1,20 +1,47 @@
 //! The state of space, as the Raft thread publishes it to the request path.
 
+use crate::replica::space::SpaceRules;
 use crate::service::budgets::senders::Senders;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+
+const NEEDS_ACCOUNTING: u8 = 1;
+const ACCEPTS_ONLY_REMOVALS: u8 = 2;
+const FORBIDS_NEW_PIECES: u8 = 4;
 
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSpace {
     /// The size of the headroom on this node's disk.
     pub(crate) headroom_bytes: AtomicU64,
-    /// Whether the executor must count what each command adds and frees.
-    pub(crate) is_short: AtomicBool,
-    /// Whether the rest of the index is kept for keys, so that no further string is cut into pieces.
-    pub(crate) spares_index: AtomicBool,
+    /// The bits of the [`SpaceRules`].
+    rules: AtomicU8,
     pub(crate) senders: Senders,
     /// The highest sum of the index and the live bytes so far.
     pub(crate) data_bytes_peak: AtomicU64,
     /// How many keys this node has evicted as the leader.
     pub(crate) evicted_keys: AtomicU64,
     pub(crate) is_cache_crowded_out: AtomicBool,
+}
+
+impl PublishedSpace {
+    pub(crate) fn rules(&self) -> SpaceRules {
+        let bits = self.rules.load(Relaxed);
+        SpaceRules {
+            needs_accounting: bits & NEEDS_ACCOUNTING != 0,
+            accepts_only_removals: bits & ACCEPTS_ONLY_REMOVALS != 0,
+            forbids_new_pieces: bits & FORBIDS_NEW_PIECES != 0,
+        }
+    }
+
+    pub(crate) fn set_rules(&self, rules: SpaceRules) {
+        // Skip the store if nothing changed, so that readers keep the cache line.
+        if self.rules() == rules {
+            return;
+        }
+        let bit = |bit: u8, is_set: bool| if is_set { bit } else { 0 };
+        let bits = bit(NEEDS_ACCOUNTING, rules.needs_accounting)
+            | bit(ACCEPTS_ONLY_REMOVALS, rules.accepts_only_removals)
+            | bit(FORBIDS_NEW_PIECES, rules.forbids_new_pieces);
+        self.rules.store(bits, Relaxed);
+    }
 }

@@ -153,7 +153,7 @@ impl Job {
             }
             FaultKind::Busy(Cause::Load) => AttemptError::Retryable(Status::TIMED_OUT),
             // The other disks are stalled, not full.
-            FaultKind::Busy(Cause::Majority) if !self.services.node().shared.lacks_space.load(Relaxed) => {
+            FaultKind::Busy(Cause::Majority) if !self.services.node().shared.space.rules().accepts_only_removals => {
                 AttemptError::Retryable(Status::TIMED_OUT)
             }
             FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),

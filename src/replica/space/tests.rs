@@ -1,0 +1,83 @@
+use super::*;
+
+const fn disk(free: u64) -> DiskLevel {
+    DiskLevel { free, headroom: 40 }
+}
+
+const AMPLE: Space = Space {
+    own: disk(160),
+    majority: disk(80),
+    segment_bytes: 10,
+    is_own_disk_full: false,
+    merges_lack_room: false,
+    is_obstructed: false,
+    leads_full_voter: false,
+    index_bytes: 50,
+    index_limit: 100,
+    is_eviction_on: false,
+};
+
+fn consequences(space: Space) -> String {
+    let rules = space.rules();
+    let answers = [
+        ("accounting", rules.needs_accounting),
+        ("only-removals", rules.accepts_only_removals),
+        ("no-pieces", rules.forbids_new_pieces),
+        ("no-producers", space.refuses_producers()),
+        ("index-shares", space.rations_index()),
+        ("disk-shares", space.rations_disks()),
+        ("hold", space.holds_values_after_eviction()),
+        ("small", space.needs_small_removals()),
+        ("pace", space.paces_removals()),
+        ("orphans", space.removes_small_orphans_first()),
+        ("merge", space.merges_eagerly()),
+        ("log", space.shortens_log(false)),
+        ("seal", space.seals_early(false)),
+        ("history", space.shortens_history(0)),
+    ];
+    let names: Vec<&str> = answers.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect();
+    names.join(" ")
+}
+
+#[test]
+fn each_shortage_has_its_consequences() {
+    let table = [
+        (AMPLE, ""),
+        (Space { own: disk(159), ..AMPLE }, "history"),
+        (Space { own: disk(79), ..AMPLE }, "hold history"),
+        (Space { own: disk(40), majority: disk(40), ..AMPLE }, "accounting hold history"),
+        (Space { own: disk(39), ..AMPLE }, "hold orphans merge log history"),
+        (Space { majority: disk(79), ..AMPLE }, "accounting"),
+        (Space { majority: disk(39), ..AMPLE }, "accounting no-producers disk-shares orphans"),
+        (
+            Space { own: disk(39), majority: disk(39), ..AMPLE },
+            "accounting no-producers disk-shares hold pace orphans merge log history",
+        ),
+        (Space { merges_lack_room: true, ..AMPLE }, "seal history"),
+        (Space { is_own_disk_full: true, ..AMPLE }, "small orphans merge seal history"),
+        (
+            Space { is_own_disk_full: true, leads_full_voter: true, ..AMPLE },
+            "accounting only-removals no-producers small orphans merge seal history",
+        ),
+        (Space { leads_full_voter: true, ..AMPLE }, ""),
+        (Space { is_obstructed: true, ..AMPLE }, "small orphans"),
+        (
+            Space { is_obstructed: true, leads_full_voter: true, ..AMPLE },
+            "accounting only-removals no-producers small orphans",
+        ),
+        (Space { index_bytes: 51, ..AMPLE }, "no-pieces"),
+        (Space { index_bytes: 94, is_eviction_on: true, ..AMPLE }, ""),
+        (Space { index_bytes: 95, ..AMPLE }, "accounting no-pieces"),
+        (Space { index_bytes: 100, ..AMPLE }, "accounting no-pieces no-producers index-shares"),
+    ];
+    for (space, expected) in table {
+        assert_eq!(consequences(space), expected, "{space:?}");
+    }
+}
+
+#[test]
+fn deletes_and_idle_merges_matter_only_in_a_shortage() {
+    assert!(!AMPLE.shortens_log(true) && !AMPLE.seals_early(true));
+    assert!(Space { is_own_disk_full: true, ..AMPLE }.shortens_log(true));
+    assert!(Space { own: disk(39), ..AMPLE }.seals_early(true));
+}
