@@ -1,5 +1,5 @@
-//! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a drain does not wait for
-//! them. Otherwise a request for a leadership transfer would wait for itself.
+//! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a handover does not wait
+//! for them. Otherwise a request for a leadership transfer would wait for itself.
 
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::Pipeline;

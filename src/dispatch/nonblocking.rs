@@ -25,7 +25,7 @@ pub(crate) fn admit(node: &NodeContext, term: u64, cost: usize, writes: bool) ->
     let admission = &node.outlet.memory.in_flight;
     admission.try_enter(cost, writes).map_err(|blocked| match blocked {
         Blocked::Backpressure => Fault::overload("too many requests are waiting on this node"),
-        Blocked::Draining => Fault::NO_LEADER,
+        Blocked::Quiescing => Fault::NO_LEADER,
     })?;
     // Read the term after admission: only then does it last until the request is answered, unless the leader fails.
     if node.serving() != term {

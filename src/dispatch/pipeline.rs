@@ -346,7 +346,7 @@ impl Pipeline {
                 metrics.client_batches.increment();
                 return Ok(Ok(Ticket { term, timeout_ms: left.as_micros().div_ceil(1000) as u32 }));
             };
-            if matches!(blocked, Blocked::Draining) && matches!(self.scope, Scope::Forwarded(_)) {
+            if matches!(blocked, Blocked::Quiescing) && matches!(self.scope, Scope::Forwarded(_)) {
                 return Err(Interrupt::NotLeading);
             }
             if waiting_since.is_none() {

@@ -3,7 +3,7 @@
 //!
 //! A sender first reserves its bytes and then reads the state. The Raft thread first publishes
 //! [`AdmissionState::Closed`] and then reads the bytes. So either the sender sees the closed state, or the Raft thread
-//! sees the sender's reservation: a drain misses no request.
+//! sees the sender's reservation: a quiescing leader misses no request.
 
 use parking_lot::{Condvar, Mutex};
 use std::sync::atomic::Ordering::SeqCst;
@@ -23,7 +23,7 @@ pub(crate) enum AdmissionState {
     Open,
     /// Backpressure: the replica holds writes that the log cannot accept yet.
     WritesPaused,
-    /// The leader is draining before a leadership transfer.
+    /// The leader quiesces before a leadership transfer.
     Closed,
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum AdmissionState {
 pub(crate) enum Blocked {
     /// Too many bytes are in flight, or writes are paused.
     Backpressure,
-    Draining,
+    Quiescing,
 }
 
 /// Shared by all threads that submit requests, and the Raft thread, which never waits here.
@@ -82,7 +82,7 @@ impl AdmissionControl {
         let is_paused = match self.state() {
             AdmissionState::Open => false,
             AdmissionState::WritesPaused => writes,
-            AdmissionState::Closed => return Err(Blocked::Draining),
+            AdmissionState::Closed => return Err(Blocked::Quiescing),
         };
         if is_paused || in_flight >= self.limit { Err(Blocked::Backpressure) } else { Ok(()) }
     }

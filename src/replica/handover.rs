@@ -1,5 +1,5 @@
-//! The state of a planned handover (a drain, then a leadership transfer) and of a shutdown. The steps are in
-//! `handlers/handover.rs`.
+//! The state of a planned handover (the leader quiesces, then transfers leadership) and of a shutdown. The steps are
+//! in `handlers/handover.rs`.
 
 use crate::raft::NodeId;
 
@@ -10,9 +10,9 @@ pub(crate) enum HandoverPhase {
     Idle,
     /// Admission is closed, and the leader waits for the requests in flight. `to` is the transfer target, `None` for
     /// the best voter.
-    Draining { to: Option<NodeId>, until: u64 },
-    /// The core is transferring leadership. `drained` means that no request was in flight when the transfer started.
-    Transferring { drained: bool },
+    Quiescing { to: Option<NodeId>, until: u64 },
+    /// The core is transferring leadership. `has_quiesced` means that no request was in flight at the start.
+    Transferring { has_quiesced: bool },
     /// The node has stepped down in a transfer, and does not know the next leader yet.
     AwaitingSuccessor { until: u64 },
 }
@@ -24,8 +24,8 @@ pub(crate) struct Handover {
     pub(crate) stopping: bool,
     /// Set while the node sends its clients away: the earliest time of its next handover.
     pub(crate) leaving_due: Option<u64>,
-    /// When a stopping node that is still the leader gives up; `None` until its drain has ended.
+    /// When a stopping node that is still the leader gives up; `None` until its transfer has begun.
     pub(crate) give_up_at: Option<u64>,
-    /// The term that ended after a complete drain, until the host has taken it.
+    /// The term that ended with no request in flight, until the host has taken it.
     pub(crate) completed: Option<u64>,
 }

@@ -20,8 +20,8 @@ fn paused_writes_admit_reads_and_a_drain_admits_nothing() {
     assert_eq!(admission.try_enter(1, true), Err(Blocked::Backpressure));
     assert_eq!(admission.try_enter(2, false), Ok(()));
     admission.set_state(AdmissionState::Closed);
-    assert_eq!(admission.try_enter(1, true), Err(Blocked::Draining));
-    assert_eq!(admission.try_enter(1, false), Err(Blocked::Draining));
+    assert_eq!(admission.try_enter(1, true), Err(Blocked::Quiescing));
+    assert_eq!(admission.try_enter(1, false), Err(Blocked::Quiescing));
     assert_eq!(admission.in_flight(), 2);
 }
 
@@ -46,7 +46,7 @@ fn a_waiter_wakes_when_its_reason_ends_or_its_deadline_passes() {
         ),
         (
             |admission| admission.set_state(AdmissionState::Closed),
-            Blocked::Draining,
+            Blocked::Quiescing,
             |admission| admission.set_state(AdmissionState::Open),
         ),
     ];

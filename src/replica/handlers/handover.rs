@@ -1,5 +1,5 @@
-//! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the
-//! *drain*), and then starts a leadership transfer. So no request fails: each one either completes on this leader, or
+//! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (it
+//! *quiesces*), and then starts a leadership transfer. So no request fails: each one either completes on this leader, or
 //! has not started and goes to the next.
 
 use crate::raft::NodeId;
@@ -7,10 +7,10 @@ use crate::replica::Replica;
 use crate::replica::admission::AdmissionState;
 use crate::replica::handover::HandoverPhase;
 
-/// Maximum duration of a drain in milliseconds, plus two round trips. No request is admitted meanwhile, so a longer run
-/// is left to the next leader.
-const DRAIN_MS: u64 = 600;
-/// A drain takes up to this much longer for a large entry, without which no follower could take over.
+/// A leader quiesces for at most so many milliseconds, plus two round trips. No request is admitted meanwhile, so a
+/// longer run is left to the next leader.
+const QUIESCE_MS: u64 = 600;
+/// A leader quiesces up to this much longer for a large entry, without which no follower could take over.
 const LARGE_ENTRY_MS: u64 = 3_000;
 /// How long a stopping leader waits for its leadership transfer, and then to learn who the next leader is.
 const STOP_WAIT_MS: u64 = 1_000;
@@ -29,28 +29,28 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Whether a drain, or the leadership transfer after it, is in progress.
+    /// Whether this leader quiesces, or transfers leadership afterwards.
     pub(crate) fn is_handing_over(&self) -> bool {
-        matches!(self.handover.phase, HandoverPhase::Draining { .. } | HandoverPhase::Transferring { .. })
+        matches!(self.handover.phase, HandoverPhase::Quiescing { .. } | HandoverPhase::Transferring { .. })
     }
 
     /// Whether the replica waits for [`Replica::note_in_flight`].
-    pub(crate) fn is_draining(&self) -> bool {
-        matches!(self.handover.phase, HandoverPhase::Draining { .. })
+    pub(crate) fn is_quiescing(&self) -> bool {
+        matches!(self.handover.phase, HandoverPhase::Quiescing { .. })
     }
 
-    /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if that
-    /// completes a drain, so that a flush is due.
+    /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if the
+    /// leader has now quiesced, so that a flush is due.
     pub(crate) fn note_in_flight(&mut self, bytes: usize) -> bool {
-        let HandoverPhase::Draining { to, .. } = self.handover.phase else { return false };
-        let drained = bytes == 0;
-        if drained {
+        let HandoverPhase::Quiescing { to, .. } = self.handover.phase else { return false };
+        let has_quiesced = bytes == 0;
+        if has_quiesced {
             self.begin_transfer(to, true);
         }
-        drained
+        has_quiesced
     }
 
-    /// Returns, once, the term in which this node has just stepped down after a complete drain.
+    /// Returns, once, the term in which this node has just stepped down with no request in flight.
     pub(crate) fn take_handover(&mut self) -> Option<u64> {
         self.handover.completed.take()
     }
@@ -61,12 +61,13 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.node.transfer(to);
         } else if self.node.is_leader() && !self.is_handing_over() {
-            let until = self.now + DRAIN_MS + 2 * u64::from(self.node.quorum_round_trip());
-            self.handover.phase = HandoverPhase::Draining { to, until };
+            let until = self.now + QUIESCE_MS + 2 * u64::from(self.node.quorum_round_trip());
+            self.handover.phase = HandoverPhase::Quiescing { to, until };
         }
     }
 
-    /// Reports whether the node is sending its clients away. It then hands over whenever it leads and has a successor.
+    /// Reports whether the node drains, which means that it sends its clients away.
+    /// It then hands over whenever it leads and has a successor.
     pub(crate) fn set_leaving(&mut self, is_leaving: bool) {
         self.node.set_leaving(is_leaving);
         if !is_leaving {
@@ -88,20 +89,20 @@ impl<C: Clone> Replica<C> {
         self.begin_handover(None);
     }
 
-    fn begin_transfer(&mut self, to: Option<NodeId>, drained: bool) {
+    fn begin_transfer(&mut self, to: Option<NodeId>, has_quiesced: bool) {
         if self.handover.stopping || self.handover.leaving_due.is_some() {
             self.save_clock();
         }
         self.node.transfer(to);
-        self.handover.phase = HandoverPhase::Transferring { drained };
+        self.handover.phase = HandoverPhase::Transferring { has_quiesced };
     }
 
     /// Advances the handover when a phase has finished or timed out.
     pub(crate) fn tick_handover(&mut self) {
         match self.handover.phase {
-            HandoverPhase::Draining { until, .. }
+            HandoverPhase::Quiescing { until, .. }
                 if self.applier.has_large_pending() && self.now < until + LARGE_ENTRY_MS => {}
-            HandoverPhase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
+            HandoverPhase::Quiescing { to, until } if self.now >= until => self.begin_transfer(to, false),
             // A stopping node does not reopen admission: it could not complete the requests.
             HandoverPhase::Transferring { .. } if self.handover.stopping => {
                 let until = self.end_of_stop_wait();
@@ -128,8 +129,8 @@ impl<C: Clone> Replica<C> {
 
     /// Called when this node is no longer the leader of `term`.
     pub(crate) fn end_handover(&mut self, term: u64) {
-        let HandoverPhase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
-        self.handover.completed = drained.then_some(term);
+        let HandoverPhase::Transferring { has_quiesced } = std::mem::take(&mut self.handover.phase) else { return };
+        self.handover.completed = has_quiesced.then_some(term);
         // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait
         // for.
         if self.node.term() > term {
@@ -145,7 +146,7 @@ impl<C: Clone> Replica<C> {
         }
         match self.handover.phase {
             HandoverPhase::Idle => true,
-            HandoverPhase::Draining { .. } => false,
+            HandoverPhase::Quiescing { .. } => false,
             HandoverPhase::Transferring { .. } => {
                 let is_alone = self.node.config().voters.len() < 2;
                 let has_given_up = self.handover.give_up_at.is_some_and(|at| self.now >= at);

@@ -13,7 +13,7 @@
 //! | `headroom.rs` | which writes may use the last space |
 //! | `eviction.rs` | evicts cache entries, and holds writes meanwhile |
 //! | `apply.rs` | applying committed entries, and replying |
-//! | `handover.rs` | the drain before a planned handover, and shutdown |
+//! | `handover.rs` | planned handovers, and shutdown |
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
 //! | `lateness.rs` | timers and the election timeout on a busy machine |
 //! | `orphans.rs` | garbage collection of the elements of deleted collections |

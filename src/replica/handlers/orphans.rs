@@ -28,7 +28,7 @@ impl<C: Clone> Replica<C> {
             && self.collector.retry_at <= self.now
             && self.held.may_overtake()
             && !self.applier.is_within_entry()
-            && !self.is_draining()
+            && !self.is_quiescing()
     }
 
     /// On the leader: proposes the removal of the next elements of orphans.

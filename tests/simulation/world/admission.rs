@@ -124,13 +124,13 @@ impl World {
         self.counts.backpressure +=
             u64::from(state == AdmissionState::WritesPaused && traffic.admission.state() != state);
         traffic.admission.set_state(state);
-        let drained = replica.is_draining() && replica.note_in_flight(traffic.admission.in_flight());
+        let drained = replica.is_quiescing() && replica.note_in_flight(traffic.admission.in_flight());
         assert!(
             !drained || traffic.in_flight.is_empty(),
             "{node} ends its drain with {:?} in flight",
             traffic.in_flight.keys()
         );
-        self.counts.drain_waits += u64::from(replica.is_draining());
+        self.counts.drain_waits += u64::from(replica.is_quiescing());
         traffic.answered(replies);
         drained
     }
