@@ -7,7 +7,7 @@
 use crate::dispatch::blocking::{Blocking, Expected, Failure};
 use crate::replica::outcome::Cause;
 use crate::replica::permissions::Permissions;
-use crate::replica::time::EXPIRY_GROUP_MAX;
+use crate::replica::removers::EXPIRY;
 use crate::service::budgets::memory::Reservation;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
@@ -206,8 +206,7 @@ fn keys_to_delete(request: &Blocking<'_>, id: u64, memory: &mut Reservation) -> 
             keys.insert(key, found.version);
         }
     }
-    let (group_keys, group_bytes) = EXPIRY_GROUP_MAX;
-    (keys.len() >= group_keys || entry_bytes > group_bytes).then_some(keys)
+    (keys.len() >= EXPIRY.group.keys || entry_bytes > EXPIRY.group.bytes).then_some(keys)
 }
 
 /// Looks up a lease that the client may renew or revoke.

@@ -1,29 +1,23 @@
 //! The state of the leader's garbage collection in its current term.
 
+use crate::replica::removers::GroupLimits;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::index::store::Store;
 use crate::storage::index::sweep::{SweepPass, SweepStop};
 
-/// Maximum number of elements in one entry. Applying them delays the clients' writes by about a millisecond.
-const ELEMENTS_MAX: usize = 1024;
-
 #[derive(Debug, Default)]
 pub(super) struct Collector {
-    /// The index of the last entry that removes elements of orphans.
-    pub(super) last_entry: u64,
-    /// When to try again, after the log has refused an entry or merges have had to catch up.
-    pub(super) retry_at: u64,
     pass: Option<SweepPass>,
-    /// What the pass has found for its next entry.
+    /// The keys that the pass has found for its next entry.
     swept: OrphanRemovals,
 }
 
 impl Collector {
     /// Takes a step of the sweep. Returns the keys for an entry once it has enough.
-    pub(super) fn sweep(&mut self, store: &Store, bytes_max: u64) -> Option<OrphanRemovals> {
+    pub(super) fn sweep(&mut self, store: &Store, limits: GroupLimits) -> Option<OrphanRemovals> {
         let index = store.index();
         let mut pass = self.pass.take().or_else(|| SweepPass::begin(&index))?;
-        let stop = pass.step(&index, |key| self.swept.add(key, bytes_max));
+        let stop = pass.step(&index, |key| self.swept.add(key, limits));
         if stop != SweepStop::Finished {
             self.pass = Some(pass);
         }
@@ -44,14 +38,14 @@ impl Collector {
 #[derive(Debug, Default)]
 pub(super) struct OrphanRemovals {
     keys: Vec<Box<[u8]>>,
-    bytes: u64,
+    bytes: usize,
 }
 
 impl OrphanRemovals {
     /// Adds the key if it fits, and returns whether it did.
-    pub(super) fn add(&mut self, key: &[u8], bytes_max: u64) -> bool {
-        let bytes = self.bytes + Operation::Remove { key }.bytes() as u64;
-        let fits = self.is_empty() || (self.keys.len() < ELEMENTS_MAX && bytes <= bytes_max);
+    pub(super) fn add(&mut self, key: &[u8], limits: GroupLimits) -> bool {
+        let bytes = self.bytes + Operation::Remove { key }.bytes();
+        let fits = self.is_empty() || (self.keys.len() < limits.keys && bytes <= limits.bytes);
         if fits {
             self.keys.push(key.into());
             self.bytes = bytes;

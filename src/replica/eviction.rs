@@ -3,7 +3,7 @@
 //! Locks have TTLs too. But a lock is always taken under a condition, and a cache entry rarely is. So only a write
 //! without a condition marks its TTL as evictable, and the marked key with the nearest deadline goes first.
 
-use crate::raft::EntryId;
+use crate::replica::removers::GroupLimits;
 use crate::storage::files::event_list::{EventClass, KeyEvent};
 use crate::storage::files::record::{Op, Operation, encode_ops};
 use crate::storage::index::guard::IndexGuard;
@@ -88,28 +88,30 @@ impl VictimSearch {
         self.passed > 0
     }
 
-    /// Returns the keys and versions of the next victims. `limits` are their number and the bytes of their keys.
+    /// Returns the keys and versions of the next victims.
     pub(super) fn next(
         &mut self,
         index: &IndexGuard<'_>,
         rules: &EvictionRules,
         mut excess: DataSize,
-        limits: (usize, usize),
+        limits: GroupLimits,
         is_busy: impl Fn(&[u8]) -> bool,
     ) -> Vec<(Box<[u8]>, u64)> {
-        let (keys_max, bytes_max) = limits;
         let mut victims = Vec::new();
         let mut bytes = 0;
         let mut has_ended = true;
         for (visits, (position, entry)) in index.evictable_from(self.position).enumerate() {
-            if excess == DataSize::default() || victims.len() == keys_max || bytes >= bytes_max || visits == VISITS_MAX
+            if excess == DataSize::default()
+                || victims.len() == limits.keys
+                || bytes >= limits.bytes
+                || visits == VISITS_MAX
             {
                 self.position = position;
                 has_ended = false;
                 break;
             }
             let key = entry.key();
-            let is_covered = rules.cover(key) && key.len() <= bytes_max;
+            let is_covered = rules.cover(key) && key.len() <= limits.bytes;
             self.has_candidates |= is_covered;
             if !is_covered || is_busy(key) {
                 self.passed += 1;
@@ -136,15 +138,14 @@ impl VictimSearch {
 pub(crate) struct Evictor {
     /// How many keys this node has evicted as the leader.
     pub(crate) evicted: u64,
-    /// The entry that is not applied yet, and the number of its victims.
-    pub(super) in_flight: Option<(EntryId, u64)>,
+    /// The number of victims in the entry that is not applied yet.
+    pub(super) victims_in_flight: u64,
     pub(super) search: VictimSearch,
-    pub(super) retry_at: u64,
     /// When a key was last evicted, or space was not short.
     pub(super) progress_at: u64,
     /// When a key was last evicted.
     pub(super) evicted_at: Option<u64>,
-    /// Until then, other data counts as leaving the cache no room.
+    /// Until this time, the node reports that eviction has emptied the cache.
     pub(super) crowded_until: u64,
     pub(super) index_room: IndexRoom,
 }

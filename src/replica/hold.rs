@@ -73,7 +73,7 @@ pub(crate) struct HoldQueue<C> {
     queue: VecDeque<HeldBatch<C>>,
     /// The batches that wait for an oversized segment.
     aside: Vec<HeldBatch<C>>,
-    /// Expiry records have overtaken the first batch of the queue.
+    /// The leader's removals have overtaken the first batch of the queue.
     overtaken: bool,
     /// Batches with more bytes of records are oversized.
     oversized: usize,
@@ -137,13 +137,13 @@ impl<C> HoldQueue<C> {
         expired
     }
 
-    /// Whether the leader may propose expiry records. They and the queue take turns, so that neither starves the other.
+    /// Whether the leader may propose its removals. They and the queue take turns, so that neither starves the other.
     /// A queue that waits for room needs all removals first.
     pub(crate) fn may_overtake(&self) -> bool {
         !self.overtaken || self.blocker().is_some_and(|refusal| refusal.reason == RefusalReason::Eviction)
     }
 
-    /// Records that the leader has proposed expiry records.
+    /// Records that the leader has proposed removals.
     pub(crate) fn note_overtaken(&mut self) {
         self.overtaken = !self.queue.is_empty();
     }

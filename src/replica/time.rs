@@ -22,9 +22,6 @@ use crate::storage::files::expiry_field::{EVICTABLE, ExpiryTime, REAL, to_leader
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::files::reserved::{CLOCK, EPOCH, SKIPPED};
 
-/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous
-/// one, so with smaller groups clients could write keys faster than they expire.
-pub(crate) const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
 /// A new clock record is written when the latest one is this far behind the leader time.
 const RECORD_EVERY: u64 = 10_000;
 /// A new leader writes clock records more often: the interval is its time in office divided by this, but at least
@@ -220,7 +217,7 @@ impl ClockRecord {
     }
 }
 
-/// A replica's leader time, and the state of its clock records and key expiry.
+/// A replica's leader time, and the state of its clock records.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderClock {
     pub(crate) time: LeaderTime,
@@ -233,19 +230,10 @@ pub(crate) struct LeaderClock {
     pub(super) first_recorded: u64,
     /// The index of the clock record that was written for a shutdown; 0 if there is none.
     pub(super) shutdown_record: u64,
-    /// On the leader: the index of the last entry that expires a key.
-    pub(super) last_expiry: u64,
-    /// When to retry clock and expiry records for which the log had no space.
-    pub(super) retry_at: u64,
     pub(super) broadcast_at: u64,
 }
 
 impl LeaderClock {
-    /// Schedules the retry of records for which the log had no space for the next flush.
-    pub(crate) fn retry_now(&mut self) {
-        self.retry_at = 0;
-    }
-
     /// Advances both clocks by `ms`. `now` is the machine's clock.
     pub(super) fn tick(&mut self, ms: u64, now: u64) {
         self.time.tick(ms);

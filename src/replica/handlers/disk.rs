@@ -2,6 +2,7 @@
 
 use crate::raft::allowance_ticks;
 use crate::replica::Replica;
+use crate::replica::removers::Removal;
 use crate::storage::files::feature::Feature;
 use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::log::preparer::WITHOUT_FILL;
@@ -42,7 +43,7 @@ impl<C: Clone> Replica<C> {
                 self.preparing.succeeded();
                 self.maintenance.progress_at = self.now;
                 // Expiry records get the new segment before held batches can fill it.
-                self.clock.retry_now();
+                self.removers[Removal::Expiry].resume();
             }
             Completion::NoRoom(reason) => self.on_not_prepared(reason),
             Completion::Batch { .. } | Completion::Sealed { .. } => {

@@ -1,18 +1,14 @@
 //! Proposes evictions, and holds the writes for which they make room.
 
-use crate::raft::EntryId;
 use crate::replica::Replica;
 use crate::replica::eviction::{DataSize, EvictionRules};
-use crate::replica::handlers::time::RETRY_AFTER;
 use crate::replica::hold::{RefusalReason, WriteRefusal};
+use crate::replica::removers::Removal;
 use crate::storage::files::space_use::SpaceUse;
 use crate::storage::files::summary;
 use ahash::RandomState;
 use std::collections::HashSet;
 
-/// The keys of one entry, and the bytes of these keys. On full disks, the log continues in small segments.
-const GROUP_MAX: (usize, usize) = (4_000, 128 << 10);
-const GROUP_MAX_DISK_FULL: (usize, usize) = (64, 4 << 10);
 /// Orphans count as data, and evicting for them would empty the cache. Only so many are ignored, while their removal is
 /// in flight, because a busy queue always leaves a few.
 const ORPHANS_MAX: u64 = 256;
@@ -30,10 +26,10 @@ impl<C: Clone> Replica<C> {
     fn due_eviction(&self) -> Option<DataSize> {
         self.surroundings.eviction_rules.as_ref()?;
         let store = self.applier.store();
-        let ignored_orphans = if self.collector.last_entry > self.applier.applied() { ORPHANS_MAX } else { 0 };
+        let is_collecting = self.removers[Removal::Orphans].is_in_flight(self.applier.applied());
+        let ignored_orphans = if is_collecting { ORPHANS_MAX } else { 0 };
         let may_evict = self.leader_time().is_some()
-            && self.evictor.in_flight.is_none()
-            && self.evictor.retry_at <= self.now
+            && self.may_remove(Removal::Eviction)
             && store.orphaned_elements() <= ignored_orphans
             && !self.applier.has_large_pending();
         if may_evict { self.excess_data() } else { None }
@@ -57,12 +53,8 @@ impl<C: Clone> Replica<C> {
         if self.surroundings.eviction_rules.is_some() {
             self.evictor.index_room.observe(self.applier.index_bytes(), self.space().index_limit);
         }
-        let is_over = |entry: &EntryId| entry.index <= self.applier.applied() || entry.term != self.node.term();
-        if let Some((entry, victims)) = self.evictor.in_flight.filter(|(entry, _)| is_over(entry)) {
-            self.evictor.in_flight = None;
-            if entry.term == self.node.term() {
-                self.evictor.evicted += victims;
-            }
+        if !self.removers[Removal::Eviction].is_in_flight(self.applier.applied()) {
+            self.evictor.evicted += std::mem::take(&mut self.evictor.victims_in_flight);
         }
         self.due_eviction().is_some()
     }
@@ -74,28 +66,30 @@ impl<C: Clone> Replica<C> {
             self.evictor.progress_at = self.now;
         }
         let Some(excess) = self.due_eviction() else { return };
-        self.evictor.retry_at = self.now + RETRY_AFTER;
+        self.removers[Removal::Eviction].pause(self.now);
         let Some(victims) = self.next_victims(&rules, excess) else { return };
         if self.evictor.search.has_ended {
             self.evictor.crowded_until = self.now + CROWDED_MS;
         }
         if victims.is_empty() {
             if self.evictor.search.is_under_way() && !self.evictor.search.is_exhausted {
-                self.evictor.retry_at = 0;
+                self.removers[Removal::Eviction].resume();
             }
             return;
         }
-        if let Ok(entry) = self.record_clock(true).and_then(|()| self.propose_own(rules.record(&victims), 1)) {
-            self.evictor.in_flight = Some((entry, victims.len() as u64));
+        let proposed =
+            self.record_clock(true).and_then(|()| self.propose_removal(Removal::Eviction, rules.record(&victims), 1));
+        if proposed.is_ok() {
+            self.evictor.victims_in_flight = victims.len() as u64;
             self.evictor.progress_at = self.now;
             self.evictor.evicted_at = Some(self.now);
-            self.evictor.retry_at = 0;
+            self.removers[Removal::Eviction].resume();
         }
     }
 
     /// Returns `None` if the rules are outdated. No pending entry changes a victim, so the conditions will hold.
     fn next_victims(&mut self, rules: &EvictionRules, excess: DataSize) -> Option<Vec<(Box<[u8]>, u64)>> {
-        let limits = if self.space().needs_small_removals() { GROUP_MAX_DISK_FULL } else { GROUP_MAX };
+        let limits = self.removers[Removal::Eviction].group_limits(&self.space());
         let pending: HashSet<&[u8], RandomState> = self.applier.staged_changes().collect();
         let store = self.applier.store();
         let postponed = store.postponed_expiry.lock().clone();
@@ -111,8 +105,7 @@ impl<C: Clone> Replica<C> {
         self.evictor.evicted_at.is_some_and(|time| self.now < time + ms)
     }
 
-    /// Holds new values while merges are freeing the space of evicted keys, and this leader's disk is near its
-    /// headroom. With a full disk, it would have to step down.
+    /// Holds new values while merges are freeing the space of evicted keys.
     pub(super) fn await_merges(&self, records: &[u8]) -> Result<(), WriteRefusal> {
         let must_wait = self.has_evicted_within(MERGE_WAIT_MS_MAX)
             && self.space().holds_values_after_eviction()

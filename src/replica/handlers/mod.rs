@@ -11,6 +11,7 @@
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
 //! | `headroom.rs` | which writes may use the last space |
+//! | `removers.rs` | when expiry, garbage collection and eviction may propose |
 //! | `eviction.rs` | evicts cache entries, and holds writes meanwhile |
 //! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | planned handovers, and shutdown |
@@ -42,6 +43,7 @@ mod preparing;
 mod read_lease;
 mod read_only;
 mod reads;
+mod removers;
 mod restart;
 mod snapshots;
 mod time;

@@ -5,9 +5,8 @@ use crate::replica::Replica;
 use crate::replica::event::ReplicaMessage;
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::real_time::{ClockOffsets, Succession};
-use crate::replica::time::{
-    ClockRecord, ClockSample, EXPIRY_GROUP_MAX, HANDOVER, LeaderClock, LeaderTimeSample, TIME_UNKNOWN,
-};
+use crate::replica::removers::{GroupLimits, Removal};
+use crate::replica::time::{ClockRecord, ClockSample, HANDOVER, LeaderClock, LeaderTimeSample, TIME_UNKNOWN};
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations};
 use crate::storage::files::reserved::{CLOCK, EPOCH, LEASES, SKIPPED, lease_key};
@@ -15,11 +14,6 @@ use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
 const BROADCAST_INTERVAL_MS: u64 = 50;
-/// [`EXPIRY_GROUP_MAX`] on full disks, where the log continues in small segments. Longer keys expire once there is
-/// space again.
-const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
-/// Delay before clock and expiry records are retried if the log had no space for them, in milliseconds.
-pub(super) const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
 const OVERDUE_EVERY: u64 = 2;
 
@@ -82,9 +76,7 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn ms_to_expiry(&self) -> u64 {
         let time = self.clock.time.now();
         let Some(expires_at) = self.next_deadline() else { return u64::MAX };
-        let waits = self.clock.last_expiry > self.applier.applied()
-            || self.now < self.clock.retry_at
-            || !self.held.may_overtake();
+        let waits = !self.may_remove(Removal::Expiry);
         if time == 0 || (waits && !self.admission_control) {
             return u64::MAX;
         }
@@ -125,7 +117,7 @@ impl<C: Clone> Replica<C> {
             return;
         }
         self.clock.real.follow_agreed_time(time);
-        if !self.has_ttls() || self.now < self.clock.retry_at {
+        if !self.has_ttls() || self.removers[Removal::Expiry].is_paused(self.now) {
             return;
         }
         let expires_at = self.next_deadline().unwrap_or(u64::MAX);
@@ -134,7 +126,7 @@ impl<C: Clone> Replica<C> {
             is_refused = !self.expire_keys(time);
         }
         if is_refused {
-            self.clock.retry_at = self.now + RETRY_AFTER;
+            self.removers[Removal::Expiry].pause(self.now);
         }
     }
 
@@ -154,17 +146,14 @@ impl<C: Clone> Replica<C> {
     /// is not applied. Returns false if the log refuses them all, or if the keys are postponed or too long for a full
     /// disk.
     fn expire_keys(&mut self, time: u64) -> bool {
-        if self.clock.last_expiry > self.applier.applied()
-            || !self.held.may_overtake()
-            || self.applier.is_within_entry()
-        {
+        if !self.may_remove(Removal::Expiry) || self.applier.is_within_entry() {
             return true;
         }
-        let limits = if self.space().needs_small_removals() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
+        let GroupLimits { keys, bytes } = self.removers[Removal::Expiry].group_limits(&self.space());
         let store = self.applier.store();
-        // Each has a budget of its own, so that neither starves the other.
-        let mut orphans = store.orphans(limits);
-        let mut expired = store.expired(self.clock.expiry_time(), limits);
+        // Leased keys and expired keys each have their own budget, so that neither starves the other.
+        let mut orphans = store.orphans((keys, bytes));
+        let mut expired = store.expired(self.clock.expiry_time(), (keys, bytes));
         let postponed = store.postponed_expiry.lock().clone();
         orphans.retain(|of_lease| !of_lease.keys.iter().any(|(key, _)| postponed.covers(key)));
         expired.retain(|(key, _)| !postponed.covers(key));
@@ -173,10 +162,8 @@ impl<C: Clone> Replica<C> {
         let groups = [orphan_records(&orphans), expiry_records(&expired)];
         let mut has_proposed = false;
         for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {
-            let Ok(first) = self.propose_own(records, count) else { continue };
-            self.clock.last_expiry = first.index + count - 1;
-            self.held.note_overtaken();
-            has_proposed = true;
+            let proposed = self.propose_removal(Removal::Expiry, records, count);
+            has_proposed |= proposed.is_ok();
         }
         has_proposed
     }
