@@ -101,6 +101,14 @@ impl Default for Removers {
     }
 }
 
+impl Removers {
+    pub(super) fn resume_all(&mut self) {
+        for remover in &mut self.0 {
+            remover.resume();
+        }
+    }
+}
+
 impl Index<Removal> for Removers {
     type Output = Remover;
 

@@ -2,7 +2,6 @@
 
 use crate::raft::allowance_ticks;
 use crate::replica::Replica;
-use crate::replica::removers::Removal;
 use crate::storage::files::feature::Feature;
 use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::log::preparer::WITHOUT_FILL;
@@ -42,8 +41,8 @@ impl<C: Clone> Replica<C> {
                 self.log.add_prepared(segment);
                 self.preparing.succeeded();
                 self.maintenance.progress_at = self.now;
-                // Expiry records get the new segment before held batches can fill it.
-                self.removers[Removal::Expiry].resume();
+                // The leader's removals get the new segment before held batches can fill it.
+                self.removers.resume_all();
             }
             Completion::NoRoom(reason) => self.on_not_prepared(reason),
             Completion::Batch { .. } | Completion::Sealed { .. } => {
