@@ -2,16 +2,17 @@
 
 use crate::executor::inbox::{ReplyTo, TryConfirm, respond};
 use crate::peers::Peers;
-use crate::replica::Replica;
 use crate::replica::actions::Outgoing;
 use crate::replica::direct_rounds::{DirectRounds, Heartbeats};
 use crate::server::responders::Responders;
 use std::sync::{Arc, Weak};
 
-/// Enables direct rounds, and returns the function through which reads enter them.
-pub(super) fn connect(replica: &mut Replica<ReplyTo>, peers: &Arc<Peers>, responders: &Arc<Responders>) -> TryConfirm {
-    let rounds = Arc::new(DirectRounds::default());
-    replica.enable_direct_rounds(Arc::clone(&rounds));
+/// Offers the peers' messages to the rounds, and returns the function through which reads enter the rounds.
+pub(super) fn connect(
+    rounds: Arc<DirectRounds<ReplyTo>>,
+    peers: &Arc<Peers>,
+    responders: &Arc<Responders>,
+) -> TryConfirm {
     // The peers own the first closure, and the responders must end with the Raft thread.
     let shared = Arc::clone(&rounds);
     let links = Arc::downgrade(peers);

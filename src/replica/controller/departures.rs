@@ -32,14 +32,10 @@ struct Departure {
 pub(crate) struct Departures {
     members: BTreeMap<NodeId, Departure>,
     /// `None` if the host does not drain members.
-    published: Option<PublishedDepartures>,
+    pub(in crate::replica) published: Option<PublishedDepartures>,
 }
 
 impl Departures {
-    pub(crate) fn enable(&mut self) -> PublishedDepartures {
-        Arc::clone(self.published.get_or_insert_default())
-    }
-
     /// Asks a member to drain. Returns whether it may be removed now.
     pub(crate) fn request(&mut self, member: NodeId, command: Option<&MembershipCommand>, now: u64) -> bool {
         if self.published.is_none() {

@@ -3,10 +3,8 @@
 
 use crate::raft::{ConfigChangeError, NodeId, quorum};
 use crate::replica::Replica;
-use crate::replica::controller::AutoJoinList;
 use crate::replica::controller::catch_up::CatchUpRounds;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand, judge};
-use crate::replica::controller::departures::PublishedDepartures;
 use crate::replica::controller::rules::{ControllerAction, next_step};
 use crate::replica::controller::view::{ClusterView, JoinRequest, MemberHealth};
 use crate::replica::controller::{MembershipController, PendingVoterChange};
@@ -31,16 +29,6 @@ impl<C: Clone> Replica<C> {
     /// Records that a node which is repairing its log has requested entries.
     pub(crate) fn note_peer_repair(&mut self) {
         self.controller.repairing_until = self.now + REPAIR_TIMEOUT_MS;
-    }
-
-    /// From now on, only the nodes on this list become members without an operator's command.
-    pub(crate) fn restrict_auto_join(&mut self, eligible: Arc<AutoJoinList>) {
-        self.controller.eligible = Some(eligible);
-    }
-
-    /// From now on, a live member is asked to drain before it is removed.
-    pub(crate) fn drain_before_removals(&mut self) -> PublishedDepartures {
-        self.controller.departures.enable()
     }
 
     /// Reports which of the members that were asked to drain have done so.

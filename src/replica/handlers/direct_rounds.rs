@@ -15,7 +15,7 @@ const ROUND_TIME_MAX_MS: u64 = 1;
 
 impl<C: Clone> Replica<C> {
     /// Enables direct rounds. The host must offer them its early reads and the messages of its peers.
-    pub(crate) fn enable_direct_rounds(&mut self, shared: Arc<DirectRounds<C>>) {
+    pub(in crate::replica) fn enable_direct_rounds(&mut self, shared: Arc<DirectRounds<C>>) {
         self.direct = Some(Supervision { shared, open: None, own_round_since: None, reserved: 0, confirmed: 0 });
     }
 

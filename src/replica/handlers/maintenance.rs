@@ -239,7 +239,7 @@ impl<C: Clone> Replica<C> {
 
     /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node
     /// that restarts more often than a round takes would otherwise never reach its last files.
-    pub(crate) fn start_scrub_at(&mut self, random: u64) {
+    pub(in crate::replica) fn start_scrub_at(&mut self, random: u64) {
         self.maintenance.scrub.after = self.log.scrub_start(random);
     }
 

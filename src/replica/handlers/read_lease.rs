@@ -17,7 +17,7 @@ impl<C: Clone> Replica<C> {
     /// Lets this node take part in read leases. Must be called before the first event. `noted_ms` is the recovered
     /// promise note, and `now` the machine's clock. The host must send [`Replica::take_read_lease_messages`] after each
     /// flush.
-    pub(crate) fn support_read_leases(&mut self, noted_ms: u32, now: u64) {
+    pub(in crate::replica) fn support_read_leases(&mut self, noted_ms: u32, now: u64) {
         self.read_leases.is_supported = true;
         self.read_leases.promise = Promise::recovered(noted_ms, now);
         self.set_lease_clock(now);

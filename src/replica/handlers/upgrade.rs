@@ -25,7 +25,7 @@ const OLD_EVENTS: &str = "; keyspace notifications keep their names: for those o
 
 impl<C: Clone> Replica<C> {
     /// Allows upgrades. The host must keep `levels` up to date.
-    pub(crate) fn enable_upgrades(&mut self, levels: Arc<SupportedLevels>) {
+    pub(in crate::replica) fn enable_upgrades(&mut self, levels: Arc<SupportedLevels>) {
         self.controller.levels = Some(levels);
         self.controller.origin = self.origin_at_startup();
     }

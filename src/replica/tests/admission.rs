@@ -42,7 +42,8 @@ impl TestLeader {
     }
 
     fn elect(mut node: Fixture) -> TestLeader {
-        let oversized = node.replica.enable_admission_control();
+        node.replica.admission_control = true;
+        let oversized = node.replica.oversized_batch_bytes();
         let mut leader = TestLeader {
             node,
             oversized,

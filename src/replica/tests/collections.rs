@@ -12,7 +12,7 @@ const MANY: u32 = MAX_OPERATIONS_LEVEL_2 as u32 + 100;
 pub(super) fn upgraded(limits: Limits) -> Alone {
     let mut alone = Alone::new(limits);
     alone.replica.enable_upgrades(Arc::default());
-    alone.replica.enable_admission_control();
+    alone.replica.admission_control = true;
     alone.lead();
     assert_eq!(alone.replica.level(), 4);
     alone

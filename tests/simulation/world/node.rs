@@ -22,6 +22,7 @@ use apexkv::replica::bulk_load::BulkLoad;
 use apexkv::replica::direct_rounds::DirectRounds;
 use apexkv::replica::event::Event;
 use apexkv::replica::maintenance::HistoryBudget;
+use apexkv::replica::options::{RecoveredPromise, ReplicaOptions};
 use apexkv::replica::position::{Position, PublishedPosition};
 use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::replica::start::recovered;
@@ -396,30 +397,39 @@ pub(crate) fn assemble(
         commit: opened.commit,
         ..Position::default()
     }));
-    let mut replica = Replica::new(core, opened.log, opened.applier, plan.limits.clone());
-    if let Some(corruption) = opened.damage {
-        replica.begin_damaged(&corruption, opened.has_state);
-    }
-    replica.clock.real.outage_max = plan.outage_max_ms;
-    replica.preparing.bulk_load = BulkLoad::new(plan.bulk_batch_bytes);
-    let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
     let registry = Registry::new(Box::new(inbox.first.clone()));
     let direct_rounds = Arc::default();
-    if member.has_new_release {
-        replica.enable_direct_rounds(Arc::clone(&direct_rounds));
-        replica.enable_upgrades(Arc::clone(&registry.levels));
-        replica.support_read_leases(writer.promise_ms, 0);
-    }
-    if let Some(operations) = plan.large_above {
-        replica.applier.staged_operations_max = operations;
-    }
     let pipelines = NodePipelines::new(seed);
-    replica.applier.origins.collect(pipelines.outcomes.source());
+    let history_budget = plan.lasting_history.map(|plan| HistoryBudget::Bytes(plan.budget_bytes));
+    let options = ReplicaOptions {
+        limits: plan.limits.clone(),
+        metrics: Arc::default(),
+        outage_max_ms: plan.outage_max_ms,
+        headroom_bytes: None,
+        history_budget: history_budget.unwrap_or(HistoryBudget::None),
+        archive_budget: history_budget.unwrap_or(HistoryBudget::Bytes(u64::MAX)),
+        bulk_load: BulkLoad::new(plan.bulk_batch_bytes),
+        scrub_start: seed,
+        origin_source: pipelines.outcomes.source(),
+        corruption: opened.damage,
+        has_state: opened.has_state,
+        has_admission_control: plan.admission_control,
+        auto_join: None,
+        departures: None,
+        supported_levels: member.has_new_release.then(|| Arc::clone(&registry.levels)),
+        direct_rounds: member.has_new_release.then(|| Arc::clone(&direct_rounds)),
+        read_leases: member
+            .has_new_release
+            .then_some(RecoveredPromise { promise_ms: writer.promise_ms, recovered_at: 0 }),
+    };
+    let mut applier = opened.applier;
+    if let Some(operations) = plan.large_above {
+        applier.staged_operations_max = operations;
+    }
+    let replica = Replica::with_options(core, opened.log, applier, options);
+    let oversized = replica.oversized_batch_bytes();
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
-    replica.maintenance.archive_budget =
-        HistoryBudget::Bytes(plan.lasting_history.map_or(u64::MAX, |plan| plan.budget_bytes));
-    if let Some(plan) = plan.lasting_history {
-        replica.maintenance.history_budget = HistoryBudget::Bytes(plan.budget_bytes);
+    if plan.lasting_history.is_some() {
         opened.store.history().set_limit(u64::MAX);
     }
     // Each process cuts strings at other offsets.

@@ -3,6 +3,7 @@
 
 use crate::raft::{Message, Settings};
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::controller::departures::PublishedDepartures;
 use crate::replica::event::{Event, MembershipRequest};
 use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
 use crate::runtime::mailbox::bounded;
@@ -115,11 +116,15 @@ fn voters_after(leading: &mut LeaderFixture, ms: u64) -> usize {
     leading.node.replica.membership().config().voters.len()
 }
 
+fn drain_before_removals(leading: &mut LeaderFixture) -> PublishedDepartures {
+    leading.node.replica.controller.departures.published.get_or_insert_default().clone()
+}
+
 #[test]
 fn a_live_member_is_removed_once_it_has_drained_or_has_had_its_time() {
     for has_drained in [true, false] {
         let mut leading = LeaderFixture::with(Settings::default());
-        let asked = leading.node.replica.drain_before_removals();
+        let asked = drain_before_removals(&mut leading);
         voters_after(&mut leading, 500);
         let verdict = execute(&mut leading, MembershipCommand::Remove { member: THIRD, accepts_less: true });
         assert!(matches!(verdict, CommandVerdict::Waits(_)), "{verdict:?}");
@@ -135,7 +140,7 @@ fn a_live_member_is_removed_once_it_has_drained_or_has_had_its_time() {
 #[test]
 fn a_drained_member_stays_if_the_majority_has_come_to_need_it() {
     let mut leading = LeaderFixture::with(Settings::default());
-    let asked = leading.node.replica.drain_before_removals();
+    let asked = drain_before_removals(&mut leading);
     voters_after(&mut leading, 500);
     execute(&mut leading, MembershipCommand::Remove { member: SECOND, accepts_less: true });
     assert_eq!(*asked.lock(), [SECOND]);
@@ -149,7 +154,7 @@ fn a_drained_member_stays_if_the_majority_has_come_to_need_it() {
 #[test]
 fn a_removal_that_was_refused_during_its_drain_is_not_carried_out_later() {
     let mut leading = LeaderFixture::with(Settings::default());
-    leading.node.replica.drain_before_removals();
+    drain_before_removals(&mut leading);
     voters_after(&mut leading, 500);
     let command = MembershipCommand::Remove { member: SECOND, accepts_less: true };
     execute(&mut leading, command.clone());

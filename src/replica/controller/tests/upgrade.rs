@@ -19,7 +19,7 @@ fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
     let mut leading = LeaderFixture::with(Settings::default());
     let levels = Arc::new(SupportedLevels::default());
     leading.hangs = true;
-    leading.node.replica.enable_admission_control();
+    leading.node.replica.admission_control = true;
     leading.node.replica.enable_upgrades(Arc::clone(&levels));
     levels.set(SECOND, 4);
     (leading, levels)
