@@ -6,9 +6,9 @@
 
 use crate::runtime::gather::{Gather, Gatherer, Turn};
 use crate::runtime::mailbox::Waker;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// How long direct writes wait for the entries of an executor.
@@ -101,11 +101,6 @@ impl Gate {
         self.executed.fetch_add(clients, SeqCst);
     }
 
-    /// The Raft thread calls this when it takes the entries of an executor.
-    pub(crate) fn take_executed(&self) -> usize {
-        self.executed.swap(0, SeqCst)
-    }
-
     fn close(&self, gather: Gather) {
         self.wanted.store(gather.count, SeqCst);
         self.closed_until.store((gather.until - self.epoch).as_nanos() as u64, SeqCst);
@@ -137,18 +132,18 @@ enum GateState {
 
 /// The Raft thread's side of the gate. It reads no clock.
 #[derive(Debug)]
-pub(crate) struct Gatekeeper<'a> {
-    gate: &'a Gate,
+pub(crate) struct Gatekeeper {
+    gate: Arc<Gate>,
     gatherer: Gatherer,
     state: GateState,
     /// The requests that were taken while the gate was opening.
     taken: usize,
 }
 
-impl<'a> Gatekeeper<'a> {
-    pub(crate) fn new(gate: &'a Gate, waker: Waker) -> Gatekeeper<'a> {
+impl Gatekeeper {
+    pub(crate) fn new(gate: &Arc<Gate>, waker: Waker) -> Gatekeeper {
         gate.raft.get_or_init(|| waker);
-        Gatekeeper { gate, gatherer: Gatherer::default(), state: GateState::Open, taken: 0 }
+        Gatekeeper { gate: Arc::clone(gate), gatherer: Gatherer::default(), state: GateState::Open, taken: 0 }
     }
 
     /// Opens the gate if that is due. Returns for how long requests stay in the Raft thread's inbox at most, or `None`
@@ -172,6 +167,11 @@ impl<'a> Gatekeeper<'a> {
                 None
             }
         }
+    }
+
+    /// Returns the number of clients behind the entries that the Raft thread takes from an executor.
+    pub(crate) fn take_executed(&self) -> usize {
+        self.gate.executed.swap(0, SeqCst)
     }
 
     /// Records a turn, before its replies are sent. The arguments are those of [`Turn`].

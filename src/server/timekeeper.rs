@@ -1,12 +1,10 @@
 //! Gives the replica the agreed time, and publishes the replica's clocks to the other threads.
 
-use crate::peers::Peers;
 use crate::replica::Replica;
-use crate::replica::agreed_time::agreed_offset;
 use crate::replica::time::ClockSample;
-use crate::runtime::clocks::wall_clock_offset;
+use crate::server::raft_host::RaftHost;
 use crate::service::cluster::clock::PublishedTime;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the wall clocks are compared, and the leader time is published.
 const INTERVAL_MS: u64 = 100;
@@ -23,27 +21,38 @@ impl Timekeeper {
         &mut self,
         replica: &mut Replica<C>,
         last_tick: Duration,
-        peers: &Peers,
+        host: &impl RaftHost<C>,
         time: &PublishedTime,
     ) {
         let now = last_tick.as_millis() as u64;
         let is_new_leader = replica.is_leader() && replica.leader_time().is_none();
         if now >= self.compare_at || is_new_leader {
             self.compare_at = now + INTERVAL_MS;
-            let voters = &replica.node().config().voters;
-            let readings: Vec<_> = voters.iter().filter_map(|voter| peers.clock_of(*voter)).collect();
-            time.publish_agreed_offset(agreed_offset(&readings, voters.len(), wall_clock_offset()));
+            time.publish_agreed_offset(host.agreed_offset(&replica.node().config().voters));
         }
         replica.clock.real.agreed = time.agreed_offset().map(|offset| now.saturating_add_signed(offset));
     }
 
     /// Must follow each flush.
-    pub(super) fn publish<C: Clone>(&mut self, replica: &mut Replica<C>, last_tick: Duration, time: &PublishedTime) {
+    pub(super) fn publish<C: Clone>(
+        &mut self,
+        replica: &mut Replica<C>,
+        last_tick: Duration,
+        host: &impl RaftHost<C>,
+        time: &PublishedTime,
+    ) {
         if let Some(outage) = replica.clock.real.uncounted.take() {
-            *time.uncounted_outage.lock() = Some((outage, Instant::now()));
+            *time.uncounted_outage.lock() = Some((outage, host.now()));
         }
         time.publish_known(replica.known_time());
-        let Some(sample) = replica.clock_sample() else { return };
+        if let Some(sample) = replica.clock_sample() {
+            self.publish_if_due(sample, last_tick, time);
+        }
+        time.publish_fresh(replica.fresh_at());
+        time.publish_last_fresh(replica.age.fresh_at);
+    }
+
+    fn publish_if_due(&mut self, sample: ClockSample, last_tick: Duration, time: &PublishedTime) {
         let ClockSample { leader, offsets, .. } = self.published;
         if sample.leader.term != leader.term
             || sample.offsets != offsets

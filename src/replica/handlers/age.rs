@@ -7,8 +7,13 @@ impl<C: Clone> Replica<C> {
     /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is
     /// suspended.
     pub fn set_clock(&mut self, now: u64) {
-        self.age.now = now;
-        self.set_lease_clock(now);
+        self.set_clocks(now, now);
+    }
+
+    /// Like [`Replica::set_clock`], with one clock for the age of the state and another for read leases.
+    pub(crate) fn set_clocks(&mut self, age_ms: u64, lease_ms: u64) {
+        self.age.now = age_ms;
+        self.set_lease_clock(lease_ms);
     }
 
     /// Returns the time, by the clock of [`Replica::set_clock`], at which the applied state was up to date: it contains

@@ -16,7 +16,7 @@ fn woken(inboxes: &[Receiver<()>; 3]) -> [bool; 3] {
 }
 
 /// Returns a keeper that has answered `CLIENTS` clients, and waits for all but one of them.
-fn after_commit<'a>(gate: &'a Gate, inbox: &Receiver<()>, now: Instant) -> Gatekeeper<'a> {
+fn after_commit(gate: &Arc<Gate>, inbox: &Receiver<()>, now: Instant) -> Gatekeeper {
     let mut keeper = Gatekeeper::new(gate, inbox.waker());
     keeper.end_turn(CLIENTS, 1, 0, now);
     keeper.end_turn(0, 1, 1, now);
@@ -25,7 +25,7 @@ fn after_commit<'a>(gate: &'a Gate, inbox: &Receiver<()>, now: Instant) -> Gatek
 
 #[test]
 fn the_clients_of_all_inboxes_open_the_gate_and_the_executors_go_first() {
-    let gate = Gate::default();
+    let gate = Arc::new(Gate::default());
     let inboxes = inboxes(&gate);
     let now = Instant::now();
     let mut keeper = after_commit(&gate, &inboxes[0], now);
@@ -49,7 +49,7 @@ fn the_clients_of_all_inboxes_open_the_gate_and_the_executors_go_first() {
 
 #[test]
 fn plain_writes_wake_no_executor() {
-    let gate = Gate::default();
+    let gate = Arc::new(Gate::default());
     let inboxes = inboxes(&gate);
     let now = Instant::now();
     let mut keeper = after_commit(&gate, &inboxes[0], now);
@@ -61,7 +61,7 @@ fn plain_writes_wake_no_executor() {
 
 #[test]
 fn direct_writes_wait_for_a_script_only_once_and_the_gate_stays_open_for_its_executor() {
-    let gate = Gate::default();
+    let gate = Arc::new(Gate::default());
     let inboxes = inboxes(&gate);
     let mut now = Instant::now();
     let mut keeper = after_commit(&gate, &inboxes[0], now);
@@ -78,7 +78,7 @@ fn direct_writes_wait_for_a_script_only_once_and_the_gate_stays_open_for_its_exe
 
 #[test]
 fn a_handover_opens_the_gate() {
-    let gate = Gate::default();
+    let gate = Arc::new(Gate::default());
     let inboxes = inboxes(&gate);
     let now = Instant::now();
     let mut keeper = after_commit(&gate, &inboxes[0], now);
@@ -95,7 +95,7 @@ fn a_handover_opens_the_gate() {
 fn the_last_client_is_awaited_for_a_tenth_of_the_commit_time() {
     const TENTH: Duration = Duration::from_micros(300);
     for does_return in [true, false] {
-        let gate = Gate::default();
+        let gate = Arc::new(Gate::default());
         let inboxes = inboxes(&gate);
         let mut now = Instant::now();
         let mut keeper = Gatekeeper::new(&gate, inboxes[0].waker());

@@ -164,4 +164,6 @@ impl PublishedTime {
 }
 
 #[cfg(test)]
+mod fixture;
+#[cfg(test)]
 mod tests;

@@ -97,7 +97,7 @@ fn expect_reads(world: &mut World, isolated: u64) {
 
 /// Whether one of the nodes that are not isolated leads in their highest term and can serve reads.
 pub(crate) fn serves_reads(world: &World, isolated: u64) -> bool {
-    let replicas: Vec<_> = world.processes(isolated).map(|process| &process.replica).collect();
+    let replicas: Vec<_> = world.processes(isolated).map(|process| process.replica()).collect();
     let term = replicas.iter().map(|replica| replica.node().term()).max();
     replicas.iter().any(|replica| replica.serving() > 0 && Some(replica.serving()) == term)
 }

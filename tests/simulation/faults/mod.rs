@@ -71,7 +71,7 @@ impl World {
 
     /// Returns the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
-        let cores = self.processes(0).map(|process| process.replica.node());
+        let cores = self.processes(0).map(|process| process.replica().node());
         let leader = cores.filter(|core| core.is_leader()).max_by_key(|core| core.term());
         leader.map(|core| position_of(core.id()))
     }

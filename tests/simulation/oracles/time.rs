@@ -79,9 +79,9 @@ impl World {
         for (node, member) in self.members.iter().enumerate() {
             let awake = member.paused_until <= self.now && member.rolled_back.is_none();
             let Some(process) = member.process.as_ref().filter(|_| awake) else { continue };
-            let Some(age) = age_at(clock, process.fresh_at).filter(|age| *age <= clock) else { continue };
+            let Some(age) = age_at(clock, process.time.fresh_at()).filter(|age| *age <= clock) else { continue };
             let then = clock - age;
-            let promised = if process.fresh_at & LEADS == 0 {
+            let promised = if process.time.fresh_at() & LEADS == 0 {
                 self.counts.peeks += 1;
                 // A leader cannot know about a newer leader that it has not heard from.
                 let led =

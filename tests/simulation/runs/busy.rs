@@ -21,11 +21,11 @@ fn calm_nodes() -> (World, usize) {
 }
 
 pub(super) fn core(world: &World, node: usize) -> &Node {
-    world.members[node].running().replica.node()
+    world.members[node].running().replica().node()
 }
 
 fn age(world: &World, node: usize) -> u64 {
-    let fresh_at = world.members[node].running().fresh_at;
+    let fresh_at = world.members[node].running().time.fresh_at();
     age_at(world.now / MILLISECOND, fresh_at).expect("it has a state")
 }
 

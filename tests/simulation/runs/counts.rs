@@ -24,7 +24,7 @@ macro_rules! counts {
 }
 
 counts! {
-    /// Inputs of all Raft cores: events, ticks and rounds.
+    /// Inputs of all Raft cores: events, ticks and turns.
     events: "core events",
     messages: "messages sent",
     lost: "messages lost unnoticed",
@@ -43,8 +43,8 @@ counts! {
     merges: "merges" COVERED,
     /// Merges during which the Raft thread handled other events.
     merges_disturbed: "of these disturbed" COVERED,
-    /// Rounds of Raft threads during a merge.
-    merge_rounds: "rounds while merging",
+    /// Turns of Raft threads during a merge.
+    merge_rounds: "turns while merging",
     /// Files that were removed because the manifest no longer lists them.
     discarded: "files discarded" COVERED,
     snapshots_begun: "snapshots begun",
@@ -147,10 +147,11 @@ counts! {
     watched: "writes under WATCH" COVERED,
     /// Times that held batches paused the writes.
     backpressure: "pauses of writes" COVERED,
-    /// Rounds in which a leader waited for requests in flight.
-    drain_waits: "rounds of draining" COVERED,
-    /// Step-downs after a complete drain.
-    handovers: "drained handovers" COVERED,
+    /// Turns in which a leader waited for requests in flight.
+    quiescing_turns: "turns of quiescing" COVERED,
+    gathering_turns: "turns that gather writes" COVERED,
+    /// Step-downs with no request in flight.
+    handovers: "quiesced handovers" COVERED,
     /// States of followers whose age was known.
     peeks: "ages of states" COVERED,
     upgrades: "upgrades of the level",
@@ -159,8 +160,8 @@ counts! {
     segments_without_fill: "segments without fill" COVERED,
     /// Deaths while a batch was written to such a segment.
     marked_batches_interrupted: "their batches interrupted" COVERED,
-    /// Rounds of a Raft thread that ended within an entry, and the backups and power cuts at such a moment.
-    partial_rounds: "rounds within an entry",
+    /// Turns of a Raft thread that ended within an entry, and the backups and power cuts at such a moment.
+    partial_rounds: "turns within an entry",
     partial_backups: "backups within an entry",
     partial_power_cuts: "power cuts within an entry",
     past_reads: "reads at earlier revisions" COVERED,

@@ -153,7 +153,7 @@ fn play(world: &mut World) -> RunReport {
     for node in 0..world.members.len() {
         let process = world.members[node].process.as_ref();
         if process.is_some_and(|process| {
-            process.store.applied() == world.oracle.commit() && !process.replica.is_without_state()
+            process.store.applied() == world.oracle.commit() && !process.replica().is_without_state()
         }) {
             world.read_back(node);
         }
@@ -200,7 +200,7 @@ pub(crate) fn agree(world: &World, isolated: u64) -> bool {
     (0..world.members.len()).filter(here).all(|node| {
         let process = world.members[node].process.as_ref();
         process.is_some_and(|process| {
-            let core = process.replica.node();
+            let core = process.replica().node();
             process.store.applied() == commit && core.last().index == commit && core.floor().term == 0
         })
     })
@@ -208,7 +208,7 @@ pub(crate) fn agree(world: &World, isolated: u64) -> bool {
 
 /// Whether all nodes that are not isolated have repaired the corruption that they know of, without an operator.
 fn is_repaired(world: &World, isolated: u64) -> bool {
-    world.processes(isolated).all(|process| process.replica.position().damage.is_none())
+    world.processes(isolated).all(|process| process.replica().position().damage.is_none())
 }
 
 /// Returns the mask of the nodes that stay isolated after healing: at most the largest minority.
@@ -242,7 +242,7 @@ fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
         let (corrupt, intact): (Vec<usize>, Vec<usize>) =
             rest.iter().partition(|node| world.members[**node].is_corrupt());
         let [corrupt] = corrupt[..] else { return None };
-        let end = |node: usize| world.members[node].process.as_ref().map(|process| process.replica.node().last());
+        let end = |node: usize| world.members[node].process.as_ref().map(|process| process.replica().node().last());
         // The corrupt node may believe that its log reached further than it did.
         let believed = world.members[corrupt].believed_end()?;
         let may_lead = |node: &usize| end(*node) >= Some(believed) && world.oracle.could_lead(*node, &rest);
@@ -263,7 +263,7 @@ pub(crate) fn wait_for(world: &mut World, what: &str, done: impl Fn(&World) -> b
 
 /// Like [`wait_for`], with a timeout that has begun at `since`.
 pub(crate) fn wait_since(world: &mut World, since: Time, what: &str, done: impl Fn(&World) -> bool) -> Time {
-    let longest = world.processes(0).map(|process| process.replica.node().last().index).max();
+    let longest = world.processes(0).map(|process| process.replica().node().last().index).max();
     let ticks = HEALING_TICKS + TICKS_PER_ENTRY * longest.unwrap_or(0);
     while !done(world) {
         // Entries may be lost permanently.
@@ -294,7 +294,7 @@ pub(crate) fn describe(world: &World) -> String {
     let mut text = format!("{} committed", world.oracle.commit());
     for (node, member) in world.members.iter().enumerate() {
         let state = match &member.process {
-            Some(process) => format!("{:?}", process.replica.position()),
+            Some(process) => format!("{:?}", process.replica().position()),
             None if member.repairing.is_some() => "repairs its log".to_owned(),
             None => "down".to_owned(),
         };

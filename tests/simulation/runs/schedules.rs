@@ -55,8 +55,8 @@ fn a_lowered_vote_floor_survives_a_restart() {
         world.members[victim].disk.overwrite(&name, 0, &[0; 4096]).expect("an existing file");
     }
     world.schedule(world.now, SimEvent::Start(victim));
-    let floor = |world: &World| world.members[victim].process.as_ref().map(|process| process.replica.node().floor());
-    let end = world.members[leader].running().replica.node().last();
+    let floor = |world: &World| world.members[victim].process.as_ref().map(|process| process.replica().node().floor());
+    let end = world.members[leader].running().replica().node().last();
     let began = world.now;
     while floor(&world).is_none_or(|floor| floor > end) {
         assert!(world.now < began + 10 * SECOND, "the floor is not lowered: {:?}", floor(&world));
@@ -84,7 +84,7 @@ fn three_full_nodes() -> World {
     }
     fill(&mut world);
     world.quiet = false;
-    let has_space = |world: &World, node: usize| world.members[node].running().replica.position().no_room.is_none();
+    let has_space = |world: &World, node: usize| world.members[node].running().replica().position().no_room.is_none();
     let began = world.now;
     wait_since(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_space(world, node)));
     world.quiet = true;
@@ -179,7 +179,8 @@ fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     world.die(gone, Death::Kill, None);
     world.die(other, Death::Kill, None);
     world.quiet = false;
-    let last = |world: &World| world.members[ahead].process.as_ref().map(|process| process.replica.node().last().index);
+    let last =
+        |world: &World| world.members[ahead].process.as_ref().map(|process| process.replica().node().last().index);
     let before = last(&world);
     while last(&world) == before {
         world.run_until(world.now + 100);

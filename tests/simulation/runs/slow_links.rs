@@ -40,7 +40,7 @@ fn elect(world: &mut World, old_term: u64) -> Election {
     let leader = loop {
         let mut processes = world.members.iter().map(|member| member.process.as_ref());
         if let Some(leader) =
-            processes.position(|process| process.is_some_and(|process| process.replica.serving() > old_term))
+            processes.position(|process| process.is_some_and(|process| process.replica().serving() > old_term))
         {
             break leader;
         }
@@ -128,7 +128,7 @@ fn a_silent_leader_no_longer_counts_in_the_nearest_majority() {
 #[test]
 fn leadership_is_transferred_to_a_distant_voter_under_load() {
     let (mut world, first, far) = one_distant_follower();
-    world.members[first.leader].running_mut().replica.begin_handover(Some(number_of(far)));
+    world.members[first.leader].running_mut().replica_mut().begin_handover(Some(number_of(far)));
     let second = elect(&mut world, first.term);
     assert_eq!((second.leader, second.term), (far, first.term + 1));
 }

@@ -1,11 +1,12 @@
 //! Admission control as the server wires it, and its invariants: no request overtakes a held batch, and a leader that
-//! reports a complete drain has answered every request that it admitted.
+//! has quiesced has answered every request that it admitted.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use apexkv::raft::EntryId;
-use apexkv::replica::admission::{AdmissionControl, AdmissionState};
+use apexkv::replica::admission::AdmissionControl;
 use apexkv::replica::controller::commands::MembershipCommand;
 use apexkv::replica::event::{ClientBatch, Event, MembershipRequest, Request, Slot};
 use apexkv::replica::outcome::{Outcome, Reply};
@@ -18,7 +19,7 @@ use crate::simulation::world::node::number_of;
 type RequestId = (u64, Slot);
 
 /// The reservation of a batch. It is released when the last of its requests is answered.
-pub(crate) struct Permit(Rc<AdmissionControl>);
+pub(crate) struct Permit(Arc<AdmissionControl>);
 
 impl Drop for Permit {
     fn drop(&mut self) {
@@ -28,7 +29,7 @@ impl Drop for Permit {
 
 /// The requests in flight in one process.
 pub(crate) struct Traffic {
-    admission: Rc<AdmissionControl>,
+    pub(super) admission: Arc<AdmissionControl>,
     /// Admitted and not answered.
     in_flight: BTreeMap<RequestId, Rc<Permit>>,
     /// The writes that the replica has received but neither proposed nor answered, with their arrival numbers.
@@ -41,12 +42,9 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// See [`AdmissionControl::set_oversized`].
-    pub(crate) fn new(oversized: usize) -> Traffic {
-        let admission = Rc::new(AdmissionControl::new(usize::MAX));
-        admission.set_oversized(oversized);
+    pub(crate) fn new() -> Traffic {
         Traffic {
-            admission,
+            admission: Arc::new(AdmissionControl::new(usize::MAX)),
             in_flight: BTreeMap::new(),
             writes: BTreeMap::new(),
             barriers: BTreeMap::new(),
@@ -57,13 +55,17 @@ impl Traffic {
 
     /// Returns a permit, or `None` if the sender must wait.
     pub(crate) fn enter(&self, writes: bool) -> Option<Permit> {
-        self.admission.try_enter(1, writes).ok().map(|()| Permit(Rc::clone(&self.admission)))
+        self.admission.try_enter(1, writes).ok().map(|()| Permit(Arc::clone(&self.admission)))
     }
 
     /// Keeps the permit until these requests are answered.
     pub(crate) fn hold(&mut self, permit: Permit, client: u64, slots: impl Iterator<Item = Slot>) {
         let permit = Rc::new(permit);
         self.in_flight.extend(slots.map(|slot| ((client, slot), Rc::clone(&permit))));
+    }
+
+    pub(super) fn unanswered(&self) -> Vec<RequestId> {
+        self.in_flight.keys().copied().collect()
     }
 
     pub(crate) fn release(&mut self, client: u64, slot: Slot) {
@@ -94,7 +96,7 @@ impl Traffic {
     }
 
     /// Records the replies of one flush. The writes that remain are held.
-    fn answered(&mut self, replies: &[Reply<u64>]) {
+    pub(super) fn answered(&mut self, replies: &[Reply<u64>]) {
         for reply in replies {
             let request = (reply.client, reply.slot);
             self.in_flight.remove(&request);
@@ -109,32 +111,6 @@ impl Traffic {
 }
 
 impl World {
-    /// Performs the Raft thread's admission steps after a flush, in the same order. Returns whether another flush is
-    /// due.
-    pub(crate) fn publish_admission(&mut self, node: usize, replies: &[Reply<u64>]) -> bool {
-        let Some(process) = &mut self.members[node].process else { return false };
-        let (replica, traffic) = (&mut process.replica, &mut process.traffic);
-        if let Some(term) = replica.take_handover() {
-            let open: Vec<&RequestId> = traffic.in_flight.keys().collect();
-            assert!(open.is_empty(), "{node} ends term {term} after a complete drain, and has not answered {open:?}");
-            self.counts.handovers += 1;
-        }
-        let state = replica.admission();
-        assert!(replica.is_leader() || state == AdmissionState::Open, "{node} does not lead, and is {state:?}");
-        self.counts.backpressure +=
-            u64::from(state == AdmissionState::WritesPaused && traffic.admission.state() != state);
-        traffic.admission.set_state(state);
-        let drained = replica.is_quiescing() && replica.note_in_flight(traffic.admission.in_flight());
-        assert!(
-            !drained || traffic.in_flight.is_empty(),
-            "{node} ends its drain with {:?} in flight",
-            traffic.in_flight.keys()
-        );
-        self.counts.drain_waits += u64::from(replica.is_quiescing());
-        traffic.answered(replies);
-        drained
-    }
-
     /// Requests a leadership transfer to a node, as an operator would.
     pub(crate) fn order_transfer(&mut self, to: usize) {
         let Some(leader) = self.leader() else { return };

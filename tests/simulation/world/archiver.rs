@@ -27,7 +27,7 @@ pub(crate) struct Archiver {
     base: Option<(u64, Vec<u8>)>,
     running: Option<RunningBase>,
     /// Whether any node has been allowed to give up entries.
-    may_have_gap: bool,
+    pub(super) may_have_gap: bool,
 }
 
 struct RunningBase {
@@ -106,11 +106,10 @@ fn live_keys(model: &Model, index: u64) -> BTreeMap<Vec<u8>, u64> {
 }
 
 impl World {
-    /// Publishes the archiver's position, as the host does. It must precede each flush.
+    /// Publishes the archiver's position, as the thread `vitals` does.
     pub(super) fn publish_archived(&mut self, node: usize) {
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.plan.has_archiver) else { return };
         process.shared.surroundings.update(|surroundings| surroundings.archived = Some(self.archiver.reported));
-        self.archiver.may_have_gap |= process.replica.must_shorten_history();
     }
 
     /// Lets the archiver take a step after a flush of this node.
@@ -118,10 +117,9 @@ impl World {
         if !self.plan.has_archiver {
             return;
         }
-        self.publish_archived(node);
         self.continue_base();
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.is_readable(node)) else { return };
-        let replica = &process.replica;
+        let replica = process.replica();
         let archiver = &mut self.archiver;
         // ReadIndex would fail at a leader that is behind the archiver.
         let is_current = archiver.position.is_none_or(|position| position.index <= process.store.applied());

@@ -266,9 +266,7 @@ impl World {
     /// Returns the time as a node's connection threads and executor see it.
     pub(crate) fn sample(&self, node: usize) -> ClockSample {
         let local = self.members[node].local(self.now) / 1000;
-        let (mut sample, at) = self.members[node].process.as_ref().map(|process| process.time).unwrap_or_default();
-        sample.leader.age = local.saturating_sub(at);
-        sample
+        self.members[node].process.as_ref().map(|process| process.time.sample_at(local)).unwrap_or_default()
     }
 
     /// Allocates a slot on a connection. Its upper 32 bits are the number of the operation.

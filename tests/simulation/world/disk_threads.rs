@@ -11,7 +11,7 @@ use apexkv::storage::log::jobs::{Discarded, Job, MergeJob};
 use crate::simulation::world::node::MergerJob;
 use crate::simulation::world::{ProcessEvent, World};
 
-/// The share of merge steps that are followed by a round of the Raft thread, per mille.
+/// The share of merge steps that are followed by a turn of the Raft thread, per mille.
 const DISTURBED: u64 = 150;
 
 impl World {
@@ -106,7 +106,7 @@ impl World {
         let merged = merger.merge(job, &mut |_| {
             if self.random.per_mille(DISTURBED) && self.members[node].process.is_some() {
                 self.counts.merge_rounds += 1;
-                self.round(node);
+                self.turn(node);
             }
         });
         if rounds != self.counts.merge_rounds {

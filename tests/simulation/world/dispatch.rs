@@ -38,7 +38,7 @@ impl World {
     pub(crate) fn expire_on_access(&mut self, node: usize, keys: impl Iterator<Item = u64>) {
         let Some(process) = &self.members[node].process else { return };
         let Some((term, time)) = process.read_queue.overdue() else { return };
-        assert_eq!(Some((term, time)), process.replica.leader_time(), "{node} publishes a time that is not its own");
+        assert_eq!(Some((term, time)), process.replica().leader_time(), "{node} publishes a time that is not its own");
         let time = self.sample(node).expiry_time(time);
         let (mut records, mut count) = (Vec::new(), 0);
         for key in keys.map(key_bytes) {
@@ -55,7 +55,7 @@ impl World {
     /// Sets and deletes the watched key, and sends writes that require it to have been absent since a recent index.
     pub(crate) fn send_watched(&mut self, node: usize) {
         let Some(process) = &self.members[node].process else { return };
-        let (applied, published) = (process.store.applied(), process.time.0.leader.term);
+        let (applied, published) = (process.store.applied(), process.time.sample_at(0).leader.term);
         let term = Some(published.saturating_sub(self.random.below(6) / 5)).filter(|term| *term > 0);
         let (mut records, count) = (Vec::new(), self.random.between((1, 3)));
         for number in 1..=count {

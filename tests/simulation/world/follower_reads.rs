@@ -120,7 +120,7 @@ impl World {
         let Request { link: Link { follower, leader, .. }, term, .. } = *request;
         let process = self.members[leader].running_mut();
         let position = process.position.latest();
-        let overdue = || process.read_queue.overdue().map(|(_, time)| process.time.0.expiry_time(time));
+        let overdue = || process.read_queue.overdue().map(|(_, time)| process.time.sample_at(0).expiry_time(time));
         let point = match judge(number_of(follower), term, &position, &process.read_queue, &process.store, overdue) {
             Verdict::Refused => None,
             Verdict::Confirmed(point) => Some(point),

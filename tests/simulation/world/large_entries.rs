@@ -70,7 +70,7 @@ impl World {
         let history = process.store.history();
         let unpublished = history.read(applied + 1, u64::MAX, |change| panic!("{node} shows {change:?} at {applied}"));
         assert!(unpublished.is_ok(), "{node} has compacted an entry before its end");
-        let replica = &process.replica;
+        let replica = process.replica();
         let is_readable = !member.is_corrupt() && !self.failing.contains(&node) && !replica.snapshots.is_installing();
         if !is_readable || !self.random.per_mille(10) {
             return;

@@ -1,5 +1,6 @@
 //! Nodes that withhold hints for the history, while its revisions are compacted now and then.
 
+use apexkv::replica::Replica;
 use apexkv::storage::files::reserved::is_reserved;
 use apexkv::storage::index::history_range::{KeyRange, RangeAt};
 
@@ -22,21 +23,28 @@ impl LastingHistory {
 }
 
 impl World {
-    /// Publishes the compact revision, as the host does. It must precede each flush.
+    /// Publishes the compact revision, as the thread `vitals` does.
     pub(super) fn compact_history(&mut self, node: usize) {
         let (Some(plan), Some(process)) = (self.plan.lasting_history, &self.members[node].process) else { return };
         let revision = process.store.applied().saturating_sub(plan.kept) / plan.compact_every * plan.compact_every;
         process.shared.surroundings.update(|surroundings| surroundings.compact_revision = revision);
         self.lasting_history.compact_revision = self.lasting_history.compact_revision.max(revision);
-        self.lasting_history.was_shortened |= process.replica.must_shorten_history();
+    }
+
+    /// Excuses the revisions that this replica may give up in its present state.
+    pub(super) fn note_shortened_history(&mut self, replica: &Replica<u64>) {
+        let has_readers = self.plan.lasting_history.is_some() || self.plan.has_archiver;
+        if has_readers && replica.must_shorten_history() {
+            self.lasting_history.was_shortened = true;
+            self.archiver.may_have_gap = true;
+        }
     }
 
     /// Checks that the history reaches back to the compact revision, and now and then reads one of its revisions.
     pub(super) fn check_lasting_history(&mut self, node: usize) {
         let member = &self.members[node];
         let Some(process) = member.process.as_ref().filter(|_| self.plan.lasting_history.is_some()) else { return };
-        self.lasting_history.was_shortened |= process.replica.must_shorten_history();
-        if member.is_corrupt() || member.rolled_back.is_some() || process.replica.is_without_state() {
+        if member.is_corrupt() || member.rolled_back.is_some() || process.replica().is_without_state() {
             return;
         }
         let is_partial = self.is_partial(node);

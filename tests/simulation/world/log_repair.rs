@@ -272,7 +272,7 @@ impl World {
         let Some(requests) = &mut repairing.requests else {
             repairing.known_members.learn(match &self.members[peer].repairing {
                 Some(other) => other.known_members.tell(&self.bootstrap).members,
-                None => self.members[peer].running().replica.committed_membership().clone(),
+                None => self.members[peer].running().replica().committed_membership().clone(),
             });
             match self.data_status(peer) {
                 Some(status) => {

@@ -203,7 +203,7 @@ impl World {
         let node = self.random.below(self.members.len() as u64) as usize;
         let awake = self.members[node].paused_until <= self.now;
         let process = self.members[node].process.as_ref().filter(|_| awake)?;
-        Some(process.replica.committed_membership().clone())
+        Some(process.replica().committed_membership().clone())
     }
 
     /// Tells a joining node its id, and starts it as a member.
@@ -271,12 +271,12 @@ impl World {
     pub(crate) fn follow_members(&mut self, node: usize) {
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
-        let (effective, committed) = (process.replica.membership_entry(), process.replica.committed_membership());
+        let (effective, committed) = (process.replica().membership_entry(), process.replica().committed_membership());
         if process.followed == Some((effective.id, committed.id)) {
             return;
         }
-        process.followed = Some((effective.id, committed.id));
         member.known = Some(effective.clone());
+        process.followed = Some((effective.id, committed.id));
         self.link_members(node);
     }
 
@@ -330,7 +330,7 @@ impl World {
 
     /// Returns the newest membership that any node knows to be committed.
     pub(crate) fn newest_members(&self) -> Option<MembershipEntry> {
-        self.processes(0).map(|process| process.replica.committed_membership()).max_by_key(|entry| entry.id).cloned()
+        self.processes(0).map(|process| process.replica().committed_membership()).max_by_key(|entry| entry.id).cloned()
     }
 
     /// Cancels the operators' pending removals, and mounts all disks.

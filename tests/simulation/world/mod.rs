@@ -6,6 +6,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `node`, `process` | a member: its disk, and the lifecycle of its process |
+//! | `raft_host` | the host of a member's real Raft turn |
 //! | `disk_threads` | a member's preparer, hinter and merger |
 //! | `network` | links between members |
 //! | `transfers` | snapshot transfers |
@@ -14,7 +15,7 @@
 //! | `log_repair` | a node fetches the lost entries of its log from its peers |
 //! | `clients`, `operations` | connections, pipelined batches, and the record of each operation |
 //! | `executors`, `counters` | a member's executors, and clients whose commands run there |
-//! | `admission` | the hold queue, and the drain before a leadership transfer |
+//! | `admission` | the hold queue, and quiescing before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `large_entries` | entries that are applied in parts, and the threads that wait for their end |
 //! | `lasting_history` | hints that are withheld until a compaction, and reads at earlier revisions |
@@ -51,6 +52,7 @@ pub(crate) mod operations;
 pub(crate) mod pipelines;
 pub(crate) mod process;
 pub(crate) mod queues;
+mod raft_host;
 pub(crate) mod read_leases;
 mod read_only;
 pub(crate) mod repair;

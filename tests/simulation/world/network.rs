@@ -3,8 +3,10 @@
 //! The peer checks, the link registry and the frames are the real code. A real link reports losses to its sender; a
 //! harsher mode also loses and duplicates messages silently.
 
+use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -138,8 +140,9 @@ impl World {
         latency + if self.now < until { extra } else { 0 }
     }
 
-    /// Tells a node the round trips of its open links, as the node stats do once a second.
-    pub(crate) fn measure_round_trips(&mut self, node: usize) {
+    /// Returns the round trips of a node's open links, which the node stats measure once a second.
+    pub(crate) fn round_trips(&self, node: usize) -> BTreeMap<NodeId, Duration> {
+        let mut round_trips = BTreeMap::new();
         for peer in 0..self.members.len() {
             if self.network.is_unmeasured || self.now < self.blocked_until(node, peer) {
                 continue;
@@ -147,12 +150,11 @@ impl World {
             let delays = [self.network.slow[node][peer], self.network.slow[peer][node]];
             let extra: Time = delays.iter().filter(|(until, _)| self.now < *until).map(|(_, extra)| extra).sum();
             let round_trip = self.plan.latency.0 + self.plan.latency.1 + extra;
-            if let Some(process) = &mut self.members[node].process
-                && process.registry.alive(number_of(peer))
-            {
-                process.replica.record_round_trip(number_of(peer), round_trip / MILLISECOND);
+            if self.members[node].running().registry.alive(number_of(peer)) {
+                round_trips.insert(number_of(peer), Duration::from_micros(round_trip));
             }
         }
+        round_trips
     }
 
     pub(crate) fn is_blocked(&self, from: usize, to: usize) -> bool {

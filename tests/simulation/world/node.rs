@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::simulation::plan::WallClock;
 use apexkv::error::{Error, Result};
@@ -17,7 +18,6 @@ use apexkv::peers::wire::handshake::{
 };
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
-use apexkv::replica::age::NO_STATE;
 use apexkv::replica::bulk_load::BulkLoad;
 use apexkv::replica::direct_rounds::DirectRounds;
 use apexkv::replica::event::Event;
@@ -26,8 +26,10 @@ use apexkv::replica::options::{RecoveredPromise, ReplicaOptions};
 use apexkv::replica::position::{Position, PublishedPosition};
 use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::replica::start::recovered;
-use apexkv::replica::time::ClockSample;
+use apexkv::runtime::gate::{Gate, Gatekeeper};
 use apexkv::runtime::mailbox::{Receiver, Sender, two_lanes};
+use apexkv::server::raft_turn::{Published, ReplicaDriver};
+use apexkv::service::cluster::clock::PublishedTime;
 use apexkv::service::limits::Limits;
 use apexkv::service::session::{CollectionIds, SharedState};
 use apexkv::storage::Options;
@@ -83,25 +85,29 @@ pub(crate) struct RaftInbox {
     /// Client requests. All other events may overtake them.
     second: Sender<Event<u64>>,
     events: Receiver<Event<u64>>,
+    gate: Arc<Gate>,
 }
 
 impl RaftInbox {
     fn new() -> RaftInbox {
         let (first, second, events) = two_lanes();
-        RaftInbox { first, second, events }
+        RaftInbox { first, second, events, gate: Arc::default() }
     }
 
     pub(crate) fn push(&self, event: Event<u64>) {
+        if let Event::Client(_) = event {
+            self.gate.count_request();
+        }
         let lane = if let Event::Client(_) | Event::Backup(_) = event { &self.second } else { &self.first };
         lane.send(event).expect("the inbox holds its own receiver");
     }
 
-    pub(crate) fn take(&self) -> Option<Event<u64>> {
-        self.events.try_recv().ok()
+    pub(crate) fn take(&self, takes_requests: bool) -> Option<Event<u64>> {
+        self.events.drain(takes_requests).next()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.events.is_empty()
+    pub(crate) fn has_event(&self, takes_requests: bool) -> bool {
+        self.events.len() > if takes_requests { 0 } else { self.events.second_len() }
     }
 }
 
@@ -139,7 +145,8 @@ pub(crate) struct LinkOut {
 /// A running process.
 pub(crate) struct NodeProcess {
     pub(crate) incarnation: u64,
-    pub(crate) replica: Replica<u64>,
+    /// `None` during a turn.
+    pub(super) driver: Option<Box<ReplicaDriver<u64>>>,
     pub(crate) writer: LogWriter,
     pub(crate) preparer: Preparer,
     pub(crate) hinter: Hinter,
@@ -157,7 +164,7 @@ pub(crate) struct NodeProcess {
     /// The effective and committed membership entries for which the links were last updated.
     pub(crate) followed: Option<(EntryId, EntryId)>,
     pub(crate) name: String,
-    pub(crate) position: PublishedPosition,
+    pub(crate) position: Arc<PublishedPosition>,
     pub(crate) registry: Registry,
     pub(crate) inbox: RaftInbox,
     pub(crate) identity: Identity,
@@ -174,8 +181,8 @@ pub(crate) struct NodeProcess {
     pub(crate) scrubbing: Option<ScrubJob>,
     /// A node receives one snapshot at a time.
     pub(crate) arriving: Option<Arriving>,
-    /// The newest leader time that the Raft thread has published, and the local millisecond when it did.
-    pub(crate) time: (ClockSample, u64),
+    /// The times that the Raft turn has published. `shared.time` gets a copy that the real clock cannot age.
+    pub(crate) time: Arc<PublishedTime>,
     pub(crate) shared: Arc<SharedState>,
     pub(crate) executors: NodeExecutors,
     /// The requests of the clients with leases and sessions.
@@ -184,14 +191,8 @@ pub(crate) struct NodeProcess {
     /// `None` if the plan has no watchers.
     pub(crate) watches: Option<NodeWatches>,
     pub(crate) has_new_release: bool,
-    /// The freshness of the state, as the Raft thread has published it.
-    pub(crate) fresh_at: u64,
-    /// For how many milliseconds the Raft thread meant to wait after its last round.
-    pub(crate) planned_wait: u64,
     /// This node's timestamps that leaders have echoed, with the terms of those leaders.
     pub(crate) stamps: BTreeMap<u64, u64>,
-    /// Local milliseconds that have been passed to the replica.
-    pub(crate) ticked: u64,
     pub(crate) wake_at: Option<Time>,
     pub(crate) attempts: u64,
     pub(crate) links: BTreeMap<(usize, LinkClass), LinkOut>,
@@ -389,7 +390,7 @@ pub(crate) fn assemble(
     let others = known_members.members().filter(|peer| peer.number != number_of(node) && peer.id != member.name);
     let links =
         others.flat_map(|peer| CLASSES.map(|class| ((position_of(peer.number), class), LinkOut::default()))).collect();
-    let position = PublishedPosition::default();
+    let position = Arc::new(PublishedPosition::default());
     position.publish(Arc::new(Position {
         term: hard_state.term,
         last,
@@ -427,7 +428,6 @@ pub(crate) fn assemble(
         applier.staged_operations_max = operations;
     }
     let replica = Replica::with_options(core, opened.log, applier, options);
-    let oversized = replica.oversized_batch_bytes();
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
     if plan.lasting_history.is_some() {
         opened.store.history().set_limit(u64::MAX);
@@ -436,11 +436,22 @@ pub(crate) fn assemble(
     let limits = Limits { piece_bytes: 5 + seed as usize % 60, ..Limits::default() };
     // A random first id would keep a seed from repeating its run.
     let shared = Arc::new(SharedState { limits, collection_ids: CollectionIds(seed.into()), ..SharedState::default() });
+    let read_queue = Arc::default();
+    let time = Arc::default();
+    let traffic = Traffic::new();
+    let published = Published {
+        shared: Arc::clone(&shared),
+        read_queue: Arc::clone(&read_queue),
+        admission: Arc::clone(&traffic.admission),
+        position: Arc::clone(&position),
+        time: Arc::clone(&time),
+    };
+    let gatekeeper = Gatekeeper::new(&inbox.gate, inbox.events.waker());
     let process = NodeProcess {
         executors: NodeExecutors::new(&shared, &opened.store),
         shared,
         incarnation: member.incarnations,
-        replica,
+        driver: Some(Box::new(ReplicaDriver::new(replica, published, gatekeeper, Duration::ZERO))),
         writer,
         preparer,
         hinter,
@@ -448,9 +459,9 @@ pub(crate) fn assemble(
         scrubber,
         snapshots: opened.snapshots,
         store: opened.store,
-        read_queue: Arc::default(),
+        read_queue,
         direct_rounds,
-        traffic: Traffic::new(oversized),
+        traffic,
         watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,
         reported_membership: seen,
         followed: None,
@@ -467,15 +478,12 @@ pub(crate) fn assemble(
         merger_jobs: VecDeque::new(),
         scrubbing: None,
         arriving: None,
-        time: (ClockSample::default(), 0),
+        time,
         coordination: Requests::default(),
         pipelines,
         watches,
         has_new_release: member.has_new_release,
-        fresh_at: NO_STATE,
-        planned_wait: 0,
         stamps: BTreeMap::new(),
-        ticked: 0,
         wake_at: None,
         attempts: 0,
         links,
@@ -491,6 +499,18 @@ pub(crate) fn assemble(
 type Admitted = std::result::Result<(), IdentityError>;
 
 impl NodeProcess {
+    pub(crate) fn driver(&self) -> &ReplicaDriver<u64> {
+        self.driver.as_ref().expect("no turn is in progress")
+    }
+
+    pub(crate) fn replica(&self) -> &Replica<u64> {
+        self.driver().replica()
+    }
+
+    pub(crate) fn replica_mut(&mut self) -> &mut Replica<u64> {
+        self.driver.as_mut().expect("no turn is in progress").replica_mut()
+    }
+
     /// Judges the hello of a peer that has dialed this node.
     pub(crate) fn admit(&self, bootstrap: &BootstrapRecord, peer: usize, hello: &Hello) -> Result<Admitted> {
         self.watermarks.admit(this_node(&self.name, bootstrap), Some(number_of(peer)), hello, &self.position)

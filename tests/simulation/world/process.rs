@@ -1,32 +1,25 @@
-//! The lifecycle of a node's process: start, rounds of the Raft thread, jobs of the disk threads, and death.
+//! The lifecycle of a node's process: start, wake-ups of the Raft thread, jobs of the disk threads, and death.
 //!
 //! The seed determines the order of the work, and how much of it is done when the process dies.
 
 use crate::simulation::world::follower_reads::ReadStep;
-use std::sync::Arc;
 
 use apexkv::error::{Error, Result};
-use apexkv::executor::fixture::time;
-use apexkv::raft::EntryId;
 use apexkv::replica::actions::Actions;
 use apexkv::replica::control::Control;
-use apexkv::replica::event::{Event, ReplicaMessage, send_control};
+use apexkv::replica::event::{Event, send_control};
+use apexkv::server::raft_host::TurnWork;
+use apexkv::server::raft_turn::Exit;
 use apexkv::storage::disk::simulated::CrashPolicy;
 use apexkv::storage::log::jobs::{Completion, Job};
 use apexkv::storage::log::writer::LogWriter;
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
-use crate::simulation::world::dispatch::DISPATCHER;
-use crate::simulation::world::executors::{EXECUTOR, SOLO_EXECUTOR};
 use crate::simulation::world::log_repair::REQUEST_TIME;
 use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
-use crate::simulation::world::pipelines::{FENCES, PIPELINES};
-use crate::simulation::world::requests::DIRECT;
 use crate::simulation::world::{ProcessEvent, SimEvent, World};
 
-/// The maximum number of events that a Raft thread takes from its inbox before it flushes.
-const EVENTS_PER_ROUND: usize = 4096;
 /// How long a leader without admission control waits for a successor when it is asked to stop.
 const HANDOVER_TIMEOUT: Time = SECOND;
 /// How often a node persists changed peer watermarks.
@@ -221,7 +214,7 @@ impl World {
             && let Some(arriving) = process.arriving.take()
         {
             cut_power_at(received);
-            drop(arriving.writer.finish(process.replica.membership_entry().clone()));
+            drop(arriving.writer.finish(process.replica().membership_entry().clone()));
         }
     }
 
@@ -251,7 +244,7 @@ impl World {
         self.wake_by(node, self.now + delay);
     }
 
-    fn wake_by(&mut self, node: usize, at: Time) {
+    pub(super) fn wake_by(&mut self, node: usize, at: Time) {
         let Some(process) = &mut self.members[node].process else { return };
         if process.wake_at.is_none_or(|due| due > at) {
             process.wake_at = Some(at);
@@ -259,184 +252,17 @@ impl World {
         }
     }
 
-    /// Runs one round of a Raft thread, if this wake-up is still the current one.
+    /// Runs one turn of a Raft thread, if this wake-up is still the current one.
     pub(crate) fn wake(&mut self, node: usize) {
         let process = self.members[node].running_mut();
         if process.wake_at == Some(self.now) {
             process.wake_at = None;
-            self.round(node);
+            self.turn(node);
         }
     }
 
-    /// Runs the work of a Raft thread between two waits.
-    pub(crate) fn round(&mut self, node: usize) {
-        let clock = self.lease_clock(node);
-        let process = self.members[node].running_mut();
-        // This clock keeps running across restarts.
-        process.replica.set_clock(self.now / MILLISECOND);
-        // Read leases must cope with the speed of the node's own clock.
-        process.replica.set_lease_clock(clock);
-        for _ in 0..EVENTS_PER_ROUND {
-            let Some(event) = self.members[node].running().inbox.take() else { break };
-            self.feed(node, event);
-        }
-        self.pass_time(node);
-        self.publish_archived(node);
-        self.compact_history(node);
-        let process = self.members[node].running_mut();
-        process.replica.set_surroundings(process.shared.surroundings.latest());
-        let actions = process.replica.flush();
-        self.counts.events += 1;
-        self.note_proposals(node);
-        self.publish(node);
-        self.check_read_leases();
-        self.follow_members(node);
-        self.show_records(node);
-        let Some(process) = &self.members[node].process else { return };
-        if self.members[node].rolled_back.is_none() {
-            let state = (!process.replica.is_without_state() && !self.is_partial(node)).then_some(&*process.store);
-            self.oracle.observe(node, process.replica.node(), state, self.members[node].is_corrupt());
-            self.oracle.observe_level(node, process.replica.node().commit(), process.read_queue.level());
-            if state.is_some() {
-                self.oracle.observe_hash(node, process.store.applied(), process.replica.state_hash());
-            }
-        }
-        let position = process.replica.node();
-        let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
-        self.trace.note(&facts);
-        if self.is_partial(node) {
-            self.check_partial(node);
-        }
-        self.check_lasting_history(node);
-        self.archive(node);
-        self.publish_to_watches(node);
-        self.report_origins(node);
-        // This comes after the observations, because the end of a drain may stage a clock record that only the next
-        // flush makes readable.
-        let more = self.publish_admission(node, &actions.replies) || actions.more;
-        let process = self.members[node].running_mut();
-        let deadline = process.replica.ms_to_deadline();
-        process.planned_wait = if more { 0 } else { deadline };
-        self.carry_out(node, actions);
-        self.note_full_sender(node);
-        self.stop_if_asked(node);
-        self.maybe_cut_power_within_entry(node);
-        if more {
-            self.wake_soon(node);
-        } else {
-            let at = self.members[node].after(self.now, deadline * 1000);
-            self.wake_by(node, at);
-        }
-        if self.members[node].process.as_ref().is_some_and(|process| !process.inbox.is_empty()) {
-            self.wake_soon(node);
-        }
-    }
-
-    /// Shows the oracle the records of the entries that this node has written as leader since its last round.
-    fn show_records(&mut self, node: usize) {
-        let member = &self.members[node];
-        let Some(process) = member.process.as_ref().filter(|_| member.rolled_back.is_none()) else { return };
-        let core = process.replica.node();
-        let (last, base) = (core.last().index, core.outline().base().index);
-        let id = |index| EntryId { term: core.outline().term_of(index).unwrap_or(0), index };
-        let new = (base + 1..=last).rev().take_while(|index| self.oracle.lacks_record(id(*index))).count() as u64;
-        let mut records = Vec::new();
-        for slice in if new > 0 { process.replica.records(last + 1 - new, new) } else { Vec::new() } {
-            slice
-                .write_to(&mut records)
-                .unwrap_or_else(|error| panic!("{node} cannot read what it has just written: {error}"));
-        }
-        self.oracle.recorded(&records);
-    }
-
-    pub(crate) fn feed(&mut self, node: usize, event: Event<u64>) {
-        self.counts.events += 1;
-        let Some(process) = &mut self.members[node].process else { return };
-        if let Event::Client(batch) = &event {
-            process.traffic.arrives(batch);
-        }
-        if let Event::Note(_, ReplicaMessage::LeaderTime { term, stamp, .. }) = event {
-            process.stamps.entry(stamp).or_insert(term);
-        }
-        let floor = process.replica.node().floor();
-        process.replica.handle(event);
-        let core = process.replica.node();
-        self.counts.floors_lowered += u64::from(core.floor() < floor && core.floor().term > 0);
-        self.note_proposals(node);
-        self.note_leadership(node);
-    }
-
-    /// Tells the oracle about the client writes that have entered the log since the last call.
-    fn note_proposals(&mut self, node: usize) {
-        let Some(process) = &mut self.members[node].process else { return };
-        let before = process.last_proposal;
-        let new: Vec<_> = process.replica.waiting.writes().rev().take_while(|(entry, ..)| *entry > before).collect();
-        for (entry, &client, slot) in new.into_iter().rev() {
-            process.last_proposal = entry;
-            process.traffic.proposed((client, slot), entry);
-            match client {
-                DISPATCHER | DIRECT | PIPELINES | FENCES => {}
-                EXECUTOR | SOLO_EXECUTOR => self.oracle.scheduled(entry),
-                _ => self.oracle.proposed(entry, (slot >> 32) as usize),
-            }
-        }
-    }
-
-    fn pass_time(&mut self, node: usize) {
-        let local = self.members[node].local(self.now) / 1000;
-        let Some(process) = &mut self.members[node].process else { return };
-        let elapsed = local - process.ticked;
-        if elapsed > 0 {
-            process.ticked = local;
-            process.replica.grace = process.shared.long_work.grace(time(local));
-            process.replica.tick_after_wait(elapsed, process.planned_wait);
-            self.set_agreed_time(node);
-            self.counts.events += 1;
-            let is_new_second = local % 1000 < elapsed;
-            if is_new_second {
-                self.measure_round_trips(node);
-            }
-            self.note_leadership(node);
-        }
-    }
-
-    fn note_leadership(&mut self, node: usize) {
-        let member = &mut self.members[node];
-        let Some(process) = &mut member.process else { return };
-        let leads = process.replica.is_leader().then(|| process.replica.node().term());
-        if leads != process.leads {
-            process.leads = leads;
-            if leads.is_some() {
-                assert!(member.rolled_back.is_none(), "{node} leads although it was rolled back");
-                let floor = process.replica.node().floor();
-                assert!(floor.term == 0, "{node} leads although it lacks entries up to {floor}");
-                self.counts.elections += 1;
-                self.oracle.leads(node, process.replica.node());
-                self.check_read_leases();
-            } else {
-                self.oracle.follows(node);
-            }
-        }
-    }
-
-    /// Publishes the replica's position for handshakes, as the Raft thread does.
-    fn publish(&mut self, node: usize) {
-        let Some(process) = &mut self.members[node].process else { return };
-        process.read_queue.set_level(process.replica.level());
-        process.read_queue.set_serving(process.replica.serving());
-        process.read_queue.set_overdue(process.replica.overdue());
-        process.read_queue.lease().set_end(process.replica.read_lease_end());
-        process.position.publish(Arc::new(process.replica.position()));
-        self.counts.evicted += std::mem::take(&mut process.replica.evictor.evicted);
-        process.fresh_at = process.replica.fresh_at();
-        if let Some(sample) = process.replica.clock_sample() {
-            let has_skipped = sample.offsets.is_some_and(|offsets| offsets.skipped > process.store.skipped() + 1_000);
-            self.counts.outages_skipped += u64::from(has_skipped && sample.leader.term != process.time.0.leader.term);
-            process.time = (sample, process.ticked);
-        }
-    }
-
-    fn carry_out(&mut self, node: usize, actions: Actions<u64>) {
+    pub(super) fn carry_out(&mut self, node: usize, work: TurnWork<u64>) {
+        let TurnWork { actions, read_lease_messages, .. } = work;
         let Actions { fatal, send, notes, jobs, prepare, hint, merge, scrub, snapshots, discard, replies, .. } =
             actions;
         let (ask_peers, restart) = (actions.ask_peers, actions.begin_anew);
@@ -445,7 +271,7 @@ impl World {
         }
         let intact = self.members[node].rolled_back.is_none();
         let Some(process) = &mut self.members[node].process else { return };
-        let (incarnation, lease_messages) = (process.incarnation, process.replica.take_read_lease_messages());
+        let incarnation = process.incarnation;
         for job in &jobs {
             let Job::Install(installation) = job else { continue };
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
@@ -475,7 +301,7 @@ impl World {
         for (peer, note) in notes {
             self.send_note(node, peer, &note);
         }
-        for (peer, message) in lease_messages {
+        for (peer, message) in read_lease_messages {
             self.send_read_lease_message(node, peer, &message);
         }
         for snapshot in snapshots {
@@ -497,8 +323,10 @@ impl World {
             self.schedule_on(node, self.now + time, ProcessEvent::AskPeers);
         }
         if restart {
-            let corrupt =
-                self.members[node].process.as_ref().is_some_and(|process| process.replica.position().damage.is_some());
+            let corrupt = self.members[node]
+                .process
+                .as_ref()
+                .is_some_and(|process| process.replica().position().damage.is_some());
             self.counts.restarts_for_repair += u64::from(corrupt);
             self.die(node, Death::Kill, Some(MILLISECOND));
         }
@@ -508,12 +336,12 @@ impl World {
         self.members[node].process.as_ref().is_some_and(|process| process.incarnation == incarnation)
     }
 
-    fn stop_if_asked(&mut self, node: usize) {
+    pub(super) fn stop_if_asked(&mut self, node: usize) {
         let Some(process) = &self.members[node].process else { return };
         let Some((since, down)) = process.stopping else { return };
         let has_stopped = match self.plan.admission_control {
-            true => process.replica.has_stopped(),
-            false => !process.replica.is_leader() || self.plan.nodes < 2 || self.now > since + HANDOVER_TIMEOUT,
+            true => process.driver().exit() == Some(Exit::Stop),
+            false => !process.replica().is_leader() || self.plan.nodes < 2 || self.now > since + HANDOVER_TIMEOUT,
         };
         if has_stopped {
             self.die(node, Death::Kill, Some(down));
@@ -577,7 +405,7 @@ impl World {
                 Completion::Retired(_) => self.counts.retirements += 1,
                 Completion::Installed => {
                     self.counts.installations += 1;
-                    member.filled_by_snapshot |= process.replica.node().floor().term > 0;
+                    member.filled_by_snapshot |= process.replica().node().floor().term > 0;
                 }
                 _ => {}
             }

@@ -29,7 +29,7 @@ impl World {
     pub(crate) fn confirm_by_lease(&mut self, node: usize, term: u64) -> bool {
         let Some(process) = &self.members[node].process else { return false };
         let is_confirmed = process.read_queue.has_lease(term, || self.lease_clock(node));
-        let is_alone = process.replica.node().config().voters.len() == 1;
+        let is_alone = process.replica().node().config().voters.len() == 1;
         *(if is_alone { &mut self.counts.sole_voter_reads } else { &mut self.counts.lease_reads }) +=
             u64::from(is_confirmed);
         is_confirmed
@@ -56,7 +56,7 @@ impl World {
     /// Sends the operator's command to the leader, and again until that has the setting or the clients stop.
     pub(crate) fn order_read_leases(&mut self) {
         let leader = self.leader().and_then(|leader| Some((leader, self.members[leader].process.as_ref()?)));
-        let setting = leader.map(|(_, process)| process.replica.read_leases.promise_ms);
+        let setting = leader.map(|(_, process)| process.replica().read_leases.promise_ms);
         // An old release does not know the command.
         let leader = leader.filter(|(_, process)| process.has_new_release).map(|(leader, _)| leader);
         self.wanted_promise_ms = self.wanted_promise_ms.filter(|wanted| Some(*wanted) != setting && !self.quiet);
@@ -73,7 +73,7 @@ impl World {
 /// setting.
 pub(crate) fn holds_due_read_lease(world: &World) -> bool {
     let is_exempt = |leader: usize| {
-        let replica = &world.members[leader].running().replica;
+        let replica = world.members[leader].running().replica();
         replica.read_leases.promise_ms == 0 || replica.read_leases.given_up_term == replica.node().term()
     };
     world.members.iter().any(|member| member.is_corrupt())

@@ -82,7 +82,7 @@ impl SimulatedNode {
         };
         let is_stored = process.jobs.is_empty() && process.running.is_none();
         let intact = self.corruption.files.is_empty() && !self.corruption.in_manifest && !self.corruption.stale;
-        (self.corruption.quarantined && intact && is_stored).then(|| process.replica.node().floor())
+        (self.corruption.quarantined && intact && is_stored).then(|| process.replica().node().floor())
     }
 
     /// Forgets the corruption in files that no longer exist.
@@ -241,7 +241,7 @@ impl World {
     /// Counts the candidates that a node refuses only because of its vote floor.
     pub(crate) fn count_refusal(&mut self, node: usize, message: &Message) {
         let Some(process) = &self.members[node].process else { return };
-        let core = process.replica.node();
+        let core = process.replica().node();
         if let Message::PreVote { last, .. } | Message::Vote { last, .. } = message
             && *last >= core.last()
             && *last < core.floor()

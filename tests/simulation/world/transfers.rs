@@ -153,7 +153,7 @@ impl World {
     fn check_log_retained(&self, number: usize) {
         let SnapshotTransfer { from, term, snapshot, sender_was_full, .. } = &self.transfers[number];
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
-        let core = process.replica.node();
+        let core = process.replica().node();
         let base = core.outline().base().index;
         let kept = *sender_was_full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
         assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
@@ -169,7 +169,7 @@ impl World {
     /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if
     /// space is free by then.
     pub(crate) fn note_full_sender(&mut self, node: usize) {
-        if self.members[node].process.as_ref().is_some_and(|process| process.replica.preparing.is_disk_full()) {
+        if self.members[node].process.as_ref().is_some_and(|process| process.replica().preparing.is_disk_full()) {
             for transfer in self.transfers.iter_mut().filter(|transfer| transfer.from == node) {
                 transfer.sender_was_full = true;
             }

@@ -132,8 +132,8 @@ impl World {
 
     /// Tells the watches the age of the state and wakes the notifier, as the Raft thread does after a flush.
     pub(crate) fn publish_to_watches(&mut self, node: usize) {
-        let Some(NodeProcess { watches: Some(shared), fresh_at, .. }) = &self.members[node].process else { return };
-        shared.watches.note_age(self.watch_clock(), age_at(self.now / MILLISECOND, *fresh_at));
+        let Some(NodeProcess { watches: Some(shared), time, .. }) = &self.members[node].process else { return };
+        shared.watches.note_age(self.watch_clock(), age_at(self.now / MILLISECOND, time.fresh_at()));
         self.wake_notifier(node);
     }
 

@@ -12,6 +12,7 @@ use apexkv::service::fault::Fault;
 use apexkv::service::replies::format::Encoded;
 use apexkv::storage::files::feature::Feature;
 use apexkv::storage::files::membership::LEVEL_MAX;
+use apexkv::storage::index::own_origins::OriginReport;
 use apexkv_client::protocol::Status;
 
 use crate::simulation::oracles::pipelines::{OwnKeys, PipelineCommand};
@@ -86,7 +87,7 @@ impl World {
     }
 
     fn send_pipeline(&mut self, node: usize, connection: usize, left: Duration) {
-        let core = self.members[node].running().replica.node();
+        let core = self.members[node].running().replica().node();
         let term = core.term();
         let Some(leader) = core.leader().map(position_of) else { return };
         let link = (leader != node).then(|| self.forward_link(node, leader));
@@ -111,7 +112,7 @@ impl World {
     fn watch_link(&mut self, node: usize, connection: usize, batch: usize) {
         let SentBatch { term, forwarded: Some(Forwarded { link, .. }), .. } = self.sent_batches[batch] else { return };
         let current = self.forward_link(node, link.to);
-        if current != link && self.members[node].running_mut().replica.node().term() == term {
+        if current != link && self.members[node].running_mut().replica().node().term() == term {
             self.ask_for_fence(current, term);
         }
         if self.reports_progress(link) {
@@ -137,12 +138,9 @@ impl World {
     }
 
     /// Reports what a node has applied, as its Raft thread does. Its connections act at once, the worst case.
-    pub(crate) fn report_origins(&mut self, node: usize) {
-        let Some(process) = &mut self.members[node].process else { return };
-        if let Some(report) = process.replica.applier.origins.take_report() {
-            process.pipelines.outcomes.learn(report);
-            self.settle_pipelines(node);
-        }
+    pub(crate) fn report_origins(&mut self, node: usize, report: OriginReport) {
+        self.pipelines_of(node).outcomes.learn(report);
+        self.settle_pipelines(node);
     }
 
     fn settle_pipelines(&mut self, node: usize) {

@@ -79,7 +79,7 @@ impl World {
             deadline: Deadline::timeout_ms(now, sent.requests[0].timeout_ms),
             numbered: first.map(|first| NumberedBatch::new(first, sent.requests.iter().map(Request::writes))),
             dispatched: 0,
-            arrived: process.ticked,
+            arrived: process.driver().last_tick_ms(),
         });
         let left = process.shared.long_work.time_left(run.deadline, now);
         let start = run.dispatched;

@@ -72,7 +72,7 @@ impl World {
     pub(super) fn reports_progress(&mut self, id: LinkId) -> bool {
         let is_heard = self.open_link(id).is_some_and(|link| !link.is_silent) && !self.is_blocked(id.to, id.from);
         let leader = self.members[id.to].process.as_ref().filter(|process| process.read_queue.serving() > 0);
-        is_heard && leader.is_some_and(|process| !process.replica.grace.timeouts.is_zero())
+        is_heard && leader.is_some_and(|process| !process.replica().grace.timeouts.is_zero())
     }
 
     pub(super) fn ask_for_fence(&mut self, id: LinkId, term: u64) {
