@@ -4,6 +4,7 @@ use crate::raft::{Config, EntryId, LogTerms, Node, NodeId, Settings};
 use crate::replica::Replica;
 use crate::replica::actions::Actions;
 use crate::replica::event::{ClientBatch, Event, Request};
+use crate::replica::outcome::Busy;
 use crate::replica::permissions::Permissions;
 use crate::replica::start::{Limits, recovered};
 use crate::storage::Options;
@@ -123,4 +124,11 @@ impl Fixture {
 /// A batch from root, with a timeout of one second.
 pub(super) fn batch(requests: Vec<Request>, records: Vec<u8>) -> ClientBatch<()> {
     ClientBatch { requests, ..ClientBatch::writes((), [], records, 1_000, Permissions::Root) }
+}
+
+impl<C> Replica<C> {
+    /// Why the first held batch waits.
+    pub(crate) fn hold_reason(&self) -> Option<&Busy> {
+        self.held.blocker().map(|refusal| &refusal.busy)
+    }
 }

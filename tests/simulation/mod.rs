@@ -20,6 +20,7 @@
 //! | `APEXKV_SEEDS`, `APEXKV_FIRST` | the number of seeds to run, and the first one |
 //! | `APEXKV_THREADS` | the number of threads |
 //! | `APEXKV_FAILURES` | stops after this many seeds have failed |
+//! | `APEXKV_SHRINK` | the number of runs that may be spent on shrinking a failing schedule |
 //! | `APEXKV_PROGRESS=1` | shows a progress bar on a terminal, and periodic lines elsewhere |
 
 mod faults;

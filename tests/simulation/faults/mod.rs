@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `corruption` | bit rot, misdirected and lost writes, wiped and rolled-back disks, and which peers can detect them |
 //! | `full` | all disks are full while leaders die |
+//! | `scarce` | a backlog fills the disks or the index, and is deleted again |
 
 pub(crate) mod corruption;
 pub(crate) mod full;
+pub(crate) mod scarce;
 
 use crate::simulation::plan::WallClock;
 use apexkv::replica::event::Event;
@@ -140,7 +142,8 @@ impl World {
                 self.members[node].disk.inject(fault);
             }
             Fault::FullDisk { node, time } => {
-                let free = self.random.below(self.plan.segment_bytes);
+                let (free, _) = self.members[node].disk.free_bytes_and_size();
+                let free = free.min(self.random.below(self.plan.segment_bytes));
                 self.members[node].disk.set_free_bytes(Some(free));
                 self.members[node].full_until = self.now + time;
                 self.schedule(self.now + time, SimEvent::FreeSpace(node));
@@ -157,17 +160,20 @@ impl World {
         }
     }
 
-    /// Asks a process to shut down gracefully.
+    /// Asks a process to shut down gracefully. If nodes drain, its main thread does that first.
     fn ask_to_stop(&mut self, node: usize, down: Time) {
         if let Some(process) = &mut self.members[node].process {
             process.stopping.get_or_insert((self.now, down));
-            self.post(node, Event::Shutdown);
+            if !self.plan.drains {
+                self.post(node, Event::Shutdown);
+            }
         }
     }
 
     pub(crate) fn free_space(&mut self, node: usize) {
-        if self.now >= self.members[node].full_until {
-            self.members[node].disk.set_free_bytes(None);
+        let member = &mut self.members[node];
+        if self.now >= member.full_until {
+            member.resize_disk(member.disk_bytes);
         }
     }
 

@@ -65,6 +65,8 @@ counts! {
     disks_back: "disks mounted again",
     /// Nodes that learned that they were removed.
     removed: "nodes removed",
+    removals_after_drain: "removals after a drain",
+    removals_after_timeout: "removals after its timeout",
     /// Starts that were refused because of corrupt files.
     starts_refused: "starts refused",
     /// Nodes that were taken out of service because their disk was stale.
@@ -138,6 +140,17 @@ counts! {
     lists: "lists of all keys" COVERED,
     expired: "values expired" COVERED,
     evicted: "keys evicted" COVERED,
+    evicted_for_memory: "of these for memory",
+    refused_for_headroom: "producers refused for headroom",
+    refused_for_index: "producers refused for the index",
+    /// Turns in which deletes, or the writes after an eviction, were held until merges had freed space.
+    paced_removals: "turns that pace deletes",
+    waits_for_merges: "turns that await merges",
+    /// Batches of the executors under each of the `SpaceRules`.
+    batches_with_accounting: "batches with accounting",
+    batches_on_full_disks: "batches on full disks",
+    batches_without_pieces: "batches without new pieces",
+    backlogs_drained: "full backlogs deleted",
     read_only_times: "times that the cluster was found read-only" COVERED,
     outages_skipped: "outages that TTLs counted",
     uncounted_outages: "outages in which TTLs paused",
@@ -152,6 +165,7 @@ counts! {
     gathering_turns: "turns that gather writes" COVERED,
     /// Step-downs with no request in flight.
     handovers: "quiesced handovers" COVERED,
+    draining_handovers: "of these by a draining node" COVERED,
     /// States of followers whose age was known.
     peeks: "ages of states" COVERED,
     upgrades: "upgrades of the level",

@@ -22,6 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 use crate::simulation::faults::full::endure_full_disks;
+use crate::simulation::faults::scarce::{endure_backlog, expect_producer};
 use crate::simulation::oracles::time::all_have_expired;
 use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
@@ -115,6 +116,9 @@ fn play(world: &mut World) -> RunReport {
         world.oracle.operations[mark..].iter().any(|operation| operation.committed)
     });
     world.quiet = true;
+    if world.plan.scarcity.is_some() {
+        expect_producer(world);
+    }
     let agreed_after = wait_for(world, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
         wait_for(world, "leaves a pipeline waiting", |world| pipelines_are_answered(world, isolated));
@@ -143,12 +147,14 @@ fn play(world: &mut World) -> RunReport {
     if !world.members.iter().any(|member| member.is_corrupt()) {
         come_to_rest(world);
     }
-    if world.plan.fills_disks
-        && isolated == 0
+    let is_whole = isolated == 0
         && !world.plan.corrupts_all
-        && !world.members.iter().any(|member| member.gone || member.is_corrupt())
-    {
+        && !world.members.iter().any(|member| member.gone || member.is_corrupt());
+    if is_whole && world.plan.fills_disks {
         endure_full_disks(world);
+    }
+    if is_whole && let Some(scarcity) = world.plan.scarcity {
+        endure_backlog(world, scarcity);
     }
     for node in 0..world.members.len() {
         let process = world.members[node].process.as_ref();

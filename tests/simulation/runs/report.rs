@@ -98,6 +98,8 @@ impl SwarmProgress {
             ("disks that came back", self.counts.disks_back),
             ("new members", self.counts.admitted),
             ("removed members", self.counts.removed),
+            ("removals after a drain", self.counts.removals_after_drain),
+            ("drains that time out", self.counts.removals_after_timeout),
             ("corrupt logs", self.counts.repairs_begun),
         ];
         kinds.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
@@ -110,6 +112,21 @@ impl SwarmProgress {
 
     pub(crate) fn missing_within_entries(&self) -> Vec<&'static str> {
         let counted = [("backups", self.counts.partial_backups), ("power cuts", self.counts.partial_power_cuts)];
+        counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+    }
+
+    pub(crate) fn missing_shortages(&self) -> Vec<&'static str> {
+        let counted = [
+            ("refusals in the headroom", self.counts.refused_for_headroom),
+            ("refusals for the index", self.counts.refused_for_index),
+            ("paced deletes", self.counts.paced_removals),
+            ("waits for merges", self.counts.waits_for_merges),
+            ("evictions for memory", self.counts.evicted_for_memory),
+            ("batches with accounting", self.counts.batches_with_accounting),
+            ("batches on full disks", self.counts.batches_on_full_disks),
+            ("batches without new pieces", self.counts.batches_without_pieces),
+            ("deleted backlogs", self.counts.backlogs_drained),
+        ];
         counted.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 

@@ -14,10 +14,11 @@ const SEEDS: u64 = 80;
 const SEEDS_WITH_CHANGES: u64 = 200;
 /// The number of seeds with read leases, usually and with `APEXKV_THOROUGH=1`.
 const SEEDS_WITH_READ_LEASES: (u64, u64) = (30, 200);
-/// The same for seeds with pipelines, with large entries, and with wrong wall clocks.
+/// The same for seeds with pipelines, with large entries, with wrong wall clocks, and with scarce space.
 const SEEDS_WITH_PIPELINES: (u64, u64) = (12, 200);
 const SEEDS_WITH_LARGE_ENTRIES: (u64, u64) = (12, 200);
 const SEEDS_WITH_WALL_CLOCKS: (u64, u64) = (30, 500);
+const SEEDS_WITH_SCARCE_SPACE: (u64, u64) = (12, 200);
 /// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
 /// The test stops after this many failing seeds, because the others would likely fail for the same reason.
@@ -28,6 +29,7 @@ const NO_PANIC: &str = "no thread panics while it holds the lock";
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
+        Plan { scarcity: Some(_), .. } => "no_shortage",
         Plan { wrong_wall_clocks: Some(_), .. } => "no_wall_clock",
         Plan { large_above: Some(_), .. } => "no_large_entry",
         Plan { pipelines: Some(_), .. } => "no_pipeline",
@@ -36,7 +38,7 @@ fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
         _ => "no_seed",
     };
     let command = format!("APEXKV_SEED={seed} cargo test --lib swarm::{test} -- --nocapture");
-    let small = shrink(plan, SHRINKING_RUNS);
+    let small = shrink(plan, setting("APEXKV_SHRINK").unwrap_or(SHRINKING_RUNS));
     let message = run(&small).err().map_or_else(|| failure.message.clone(), |failure| failure.message);
     let faults: Vec<String> = small.faults.iter().map(|(at, fault)| format!("  {:>9} µs  {fault:?}", at)).collect();
     format!(
@@ -107,6 +109,13 @@ fn no_wall_clock_violates_anything() {
     try_seeds(rounds(usual, thorough), Plan::with_wall_clocks, usual, SwarmProgress::missing_outages);
 }
 
+/// A producer fills small disks and a small index. It never gets the headroom, and is accepted once space returns.
+#[test]
+fn no_shortage_violates_anything() {
+    let (usual, thorough) = SEEDS_WITH_SCARCE_SPACE;
+    try_seeds(rounds(usual, thorough), Plan::with_scarce_space, thorough, SwarmProgress::missing_shortages);
+}
+
 /// Runs many seeds. `missing` returns the events that no seed has covered; after `enough` seeds, none may be left.
 fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, enough: u64, missing: fn(&SwarmProgress) -> Vec<&'static str>) {
     if let Some(seed) = fixed_seed() {
@@ -164,10 +173,9 @@ fn the_same_seed_gives_the_same_run() {
     let rolls_back =
         |fault: &Fault| matches!(fault, Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. });
     let corrupt = (0..).filter(|seed| Plan::of(*seed).faults.iter().any(|(_, fault)| rolls_back(fault))).take(3);
-    for seed in [3, 5, 8].into_iter().chain(corrupt) {
-        let trace =
-            || run(&Plan::of(seed)).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
-        assert_eq!(trace(), trace(), "seed {seed}");
+    for plan in [3, 5, 8].into_iter().chain(corrupt).map(Plan::of).chain([Plan::with_scarce_space(3)]) {
+        let trace = || run(&plan).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
+        assert_eq!(trace(), trace(), "seed {}", plan.seed);
     }
 }
 

@@ -3,6 +3,7 @@
 //! Batches enter a node's inbox as a connection thread would send them. The oracle checks replies as soon as they
 //! exist, because the shortest intervals give the strictest checks.
 
+use crate::simulation::world::backlog::PRODUCER;
 use crate::simulation::world::follower_reads::READ_POINTS;
 use apexkv::storage::files::expiry_field::mark_evictable;
 use std::collections::BTreeMap;
@@ -377,6 +378,7 @@ impl World {
             DIRECT => return self.answer_direct(node, reply.slot, &reply.outcome),
             PIPELINES => return self.answer_pipelined_write(node, reply.slot, &reply.outcome),
             READ_POINTS => return self.confirm_read_point(reply.slot, &reply.outcome),
+            PRODUCER => return self.answer_producer(reply.slot, &reply.outcome),
             FENCES => return,
             _ => {}
         }

@@ -29,7 +29,7 @@ impl World {
 
     /// Completes the preparer's current job.
     pub(crate) fn prepared(&mut self, node: usize) {
-        let full = self.members[node].full_until > self.now;
+        let full = self.members[node].may_be_full(self.now);
         let process = self.members[node].running_mut();
         let Some(bytes) = process.preparing.take() else { return };
         let prepared = process.preparer.prepare(bytes);
@@ -60,7 +60,7 @@ impl World {
                 self.queue_job(node, Job::Hint(hinted));
             }
             Err(PrepareError::Full(reason)) => {
-                assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
+                assert!(member.may_be_full(self.now), "{node} is out of space on a disk that is not full: {reason}");
                 self.post(node, Event::NotHinted { retry: true });
             }
             Err(PrepareError::Fatal(error @ Error::Corrupt { .. })) => {
@@ -121,7 +121,7 @@ impl World {
                 self.queue_job(node, Job::Merge(merged));
             }
             Err(PrepareError::Full(reason)) => {
-                assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
+                assert!(member.may_be_full(self.now), "{node} is out of space on a disk that is not full: {reason}");
                 self.post(node, Event::NotMerged { damaged: None });
             }
             Err(PrepareError::Fatal(Error::Corrupt { file, .. })) => {

@@ -28,7 +28,7 @@ struct Bound {
 /// The writes of all dispatchers.
 #[derive(Debug, Default)]
 pub(crate) struct Dispatch {
-    last: Slot,
+    pub(super) last: Slot,
     bound: BTreeMap<Slot, Bound>,
 }
 

@@ -1,5 +1,5 @@
-//! An operator who keeps changing which keys may be evicted, and hosts that read that setting late. The disks have no
-//! room, so the leader evicts all that it may.
+//! An operator who keeps changing which keys may be evicted, and hosts that read that setting late. Unless the disks are
+//! measured, they have no room, so the leader evicts all that it may.
 
 use std::sync::Arc;
 
@@ -24,7 +24,9 @@ impl World {
             let settings = vec![(EVICTED_PREFIX.into(), setting.version)];
             process.shared.surroundings.update(|surroundings| {
                 surroundings.eviction_rules = Some(Arc::new(EvictionRules { settings, prefixes: vec![prefix.into()] }));
-                surroundings.disk_room = Some(0);
+                if self.plan.scarcity.is_none() {
+                    surroundings.disk_room = Some(0);
+                }
             });
             return;
         }

@@ -116,6 +116,10 @@ impl ExecutorHost for Host<'_> {
         let world = self.world.get_mut();
         world.publish_time(self.node);
         let process = world.members[self.node].running();
+        let rules = process.shared.space.rules();
+        world.counts.batches_with_accounting += u64::from(rules.needs_accounting);
+        world.counts.batches_on_full_disks += u64::from(rules.accepts_only_removals);
+        world.counts.batches_without_pieces += u64::from(rules.forbids_new_pieces);
         Some(BatchStart::read(&process.read_queue, &process.store, || world.sample(self.node)))
     }
 

@@ -93,7 +93,7 @@ impl World {
         let may =
             known.chain([&newest]).all(|known| self.can_spare(number_of(node), &known.membership.config().voters));
         // Together with this loss, a pending removal could cost the majority before the leader notices.
-        let may = may && !self.members[node].gone && self.changes.leaving.is_empty();
+        let may = may && !self.members[node].gone && self.changes.leaving.is_empty() && !self.has_departures();
         if may {
             self.changes.lost_at = self.now;
         }
@@ -354,5 +354,5 @@ pub(crate) fn membership_is_settled(world: &World) -> bool {
         request.wish == JoinMode::Wait && membership.members.iter().all(|member| member.id != request.id)
     };
     let all_in = world.changes.joining.iter().all(|machine| may_wait(&machine.request));
-    all_in && membership.members.iter().all(|member| is_here(member.number)) && all_vote
+    all_in && membership.members.iter().all(|member| is_here(member.number)) && all_vote && !world.has_departures()
 }

@@ -8,6 +8,9 @@
 //! | `node`, `process` | a member: its disk, and the lifecycle of its process |
 //! | `raft_host` | the host of a member's real Raft turn |
 //! | `disk_threads` | a member's preparer, hinter and merger |
+//! | `vitals` | a member's measurements and stats |
+//! | `drains` | members that drain before a stop or their removal |
+//! | `backlog` | a producer and a consumer, on small disks and with a small index |
 //! | `network` | links between members |
 //! | `transfers` | snapshot transfers |
 //! | `members` | machines join, lose their disks, and are removed |
@@ -32,11 +35,13 @@
 
 pub(crate) mod admission;
 mod archiver;
+pub(crate) mod backlog;
 pub(crate) mod blocking;
 pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
+mod drains;
 mod eviction;
 mod executors;
 mod follower_reads;
@@ -60,6 +65,7 @@ pub(crate) mod requests;
 pub(crate) mod sessions;
 pub(crate) mod transfers;
 pub(crate) mod upgrade;
+mod vitals;
 pub(crate) mod wall_clocks;
 pub(crate) mod watchers;
 
@@ -114,6 +120,7 @@ pub(crate) enum ProcessEvent {
     /// A process with corruption asks its peers for their data status.
     AskPeers,
     FlushWatermarks,
+    Vitals,
     /// The next step in the repair of a log.
     Repair,
     Dial {
@@ -172,6 +179,7 @@ pub(crate) enum SimEvent {
     LeaseClient,
     SessionClient(usize),
     QueueClient,
+    Backlog,
     /// A request of one of these clients arrives.
     Request {
         node: usize,
@@ -253,6 +261,7 @@ pub(crate) struct World {
     pub(crate) transfers: Vec<SnapshotTransfer>,
     /// All batches of pipelines, finished ones included.
     pub(crate) sent_batches: Vec<SentBatch>,
+    pub(crate) backlog: backlog::Backlog,
     pub(crate) counters: Counters,
     pub(crate) dispatch: Dispatch,
     pub(crate) clients: Vec<SimulatedClient>,
@@ -325,6 +334,7 @@ impl World {
             network: Network::new(plan.nodes),
             transfers: Vec::new(),
             sent_batches: Vec::new(),
+            backlog: backlog::Backlog::default(),
             counters: Counters::default(),
             dispatch: Dispatch::default(),
             clients: vec![SimulatedClient::default(); plan.clients],
@@ -365,6 +375,12 @@ impl World {
         // The no-op before a change of the voters also ends the wait.
         if has_new_release && !world.plan.changes {
             world.oracle.levels.new_until = FIRST_UPGRADE_WAIT;
+        }
+        if let Some(scarcity) = world.plan.scarcity {
+            for member in &mut world.members {
+                member.resize_disk(Some(world.random.between(scarcity.disk_bytes)));
+            }
+            world.schedule(100_000, SimEvent::Backlog);
         }
         if world.plan.changes {
             world.schedule(0, SimEvent::Members);
@@ -462,6 +478,7 @@ impl World {
             SimEvent::Members => self.membership_tick(),
             SimEvent::Read { client, epoch } => self.read_now(client, epoch),
             SimEvent::LeaseClient => self.lease_turn(),
+            SimEvent::Backlog => self.backlog_turn(),
             SimEvent::QueueClient => self.queue_turn(),
             SimEvent::SessionClient(number) => self.session_turn(number),
             SimEvent::Request { node, request } => self.request_arrives(node, request.0, request.1),
@@ -502,6 +519,7 @@ impl World {
             ProcessEvent::Executor(kind) => self.executor_turn(node, incarnation, kind),
             ProcessEvent::Pipeline(step) => self.pipeline_step(node, step),
             ProcessEvent::FollowerRead(step) => self.read_step(node, step),
+            ProcessEvent::Vitals => self.vitals_step(node),
             ProcessEvent::Notify => self.notify(node),
             ProcessEvent::WatchRead(watcher) => self.read_watches(node, watcher),
         }

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::simulation::plan::WallClock;
+use crate::simulation::world::drains::NodeDrain;
+use crate::simulation::world::vitals::NodeVitals;
 use apexkv::error::{Error, Result};
 use apexkv::peers::members::identity::{IdentityError, ThisNode};
 use apexkv::peers::members::known_members::KnownMembers;
@@ -158,6 +160,8 @@ pub(crate) struct NodeProcess {
     pub(crate) read_queue: Arc<ReadIndexQueue<u64>>,
     pub(crate) direct_rounds: Arc<DirectRounds<u64>>,
     pub(crate) traffic: Traffic,
+    pub(super) vitals: NodeVitals,
+    pub(super) drain: NodeDrain,
     pub(crate) watermarks: Watermarks,
     /// The newest membership that another node has reported.
     pub(crate) reported_membership: MembershipEntry,
@@ -229,6 +233,12 @@ pub(crate) struct SimulatedNode {
     pub(crate) slow_until: Time,
     pub(crate) slow_extra: Time,
     pub(crate) full_until: Time,
+    /// The size of a small disk, without the files of fixed size. Those would dwarf its tiny segments.
+    pub(crate) disk_bytes: Option<u64>,
+    /// The size of the manifest, the hard state and the other files that bootstrap has made.
+    pub(crate) fixed_bytes: u64,
+    /// The size of the index that a small memory can hold.
+    pub(crate) index_capacity: Option<u64>,
     /// The local clock: its value in microseconds, the simulated time of that value, and its speed in thousandths.
     pub(crate) clock: (u64, Time, u64),
     pub(crate) wall_clock: WallClock,
@@ -252,6 +262,7 @@ impl SimulatedNode {
         SimulatedNode {
             name,
             known: None,
+            fixed_bytes: disk.used_bytes(),
             disk,
             process: None,
             repairing: None,
@@ -264,6 +275,8 @@ impl SimulatedNode {
             slow_until: 0,
             slow_extra: 0,
             full_until: 0,
+            disk_bytes: None,
+            index_capacity: None,
             clock: (0, 0, 1000),
             wall_clock: WallClock::default(),
             corruption: InjectedCorruption::default(),
@@ -281,6 +294,16 @@ impl SimulatedNode {
 
     pub(crate) fn running_mut(&mut self) -> &mut NodeProcess {
         self.process.as_mut().expect("the node runs")
+    }
+
+    /// `None` makes the disk unlimited.
+    pub(crate) fn resize_disk(&mut self, bytes: Option<u64>) {
+        self.disk_bytes = bytes;
+        self.disk.set_size(bytes.map(|bytes| bytes + self.fixed_bytes));
+    }
+
+    pub(crate) fn may_be_full(&self, now: Time) -> bool {
+        self.full_until > now || self.disk_bytes.is_some()
     }
 
     /// Whether the node's files may be incomplete or wrong.
@@ -401,12 +424,13 @@ pub(crate) fn assemble(
     let registry = Registry::new(Box::new(inbox.first.clone()));
     let direct_rounds = Arc::default();
     let pipelines = NodePipelines::new(seed);
+    let drain = NodeDrain::default();
     let history_budget = plan.lasting_history.map(|plan| HistoryBudget::Bytes(plan.budget_bytes));
     let options = ReplicaOptions {
         limits: plan.limits.clone(),
         metrics: Arc::default(),
         outage_max_ms: plan.outage_max_ms,
-        headroom_bytes: None,
+        headroom_bytes: plan.scarcity.and_then(|scarcity| scarcity.headroom_bytes),
         history_budget: history_budget.unwrap_or(HistoryBudget::None),
         archive_budget: history_budget.unwrap_or(HistoryBudget::Bytes(u64::MAX)),
         bulk_load: BulkLoad::new(plan.bulk_batch_bytes),
@@ -416,7 +440,7 @@ pub(crate) fn assemble(
         has_state: opened.has_state,
         has_admission_control: plan.admission_control,
         auto_join: None,
-        departures: None,
+        departures: plan.drains.then(|| Arc::clone(&drain.departures)),
         supported_levels: member.has_new_release.then(|| Arc::clone(&registry.levels)),
         direct_rounds: member.has_new_release.then(|| Arc::clone(&direct_rounds)),
         read_leases: member
@@ -462,6 +486,8 @@ pub(crate) fn assemble(
         read_queue,
         direct_rounds,
         traffic,
+        vitals: NodeVitals::default(),
+        drain,
         watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,
         reported_membership: seen,
         followed: None,

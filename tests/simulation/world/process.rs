@@ -68,6 +68,9 @@ impl World {
         if self.plan.has_follower_reads {
             self.schedule_read_step(node, 0, ReadStep::Read);
         }
+        if self.plan.drains || self.plan.scarcity.is_some() {
+            self.schedule_on(node, self.now, ProcessEvent::Vitals);
+        }
         if rolled_back {
             self.look_for_witnesses(node);
         }
@@ -92,7 +95,7 @@ impl World {
             member.disk.clear_faults();
             member.disk.kill();
             self.schedule(self.now + 100 * MILLISECOND, SimEvent::Start(node));
-        } else if member.full_until > self.now && is_shortage(error) {
+        } else if member.may_be_full(self.now) && is_shortage(error) {
             // The node must persist what it knows about its corrupt log before it can continue.
             assert!(member.is_corrupt(), "{node} needs space to start: {error}");
             member.disk.kill();

@@ -10,10 +10,12 @@ use apexkv::replica::admission::AdmissionState;
 use apexkv::replica::event::{Event, ReplicaMessage};
 use apexkv::replica::position::Position;
 use apexkv::server::raft_host::{RaftHost, TurnStep, TurnWork};
+use apexkv::service::cluster::drain::DrainPhase;
 use apexkv::storage::log::jobs::Job;
 
 use crate::simulation::plan::{MILLISECOND, Time};
 use crate::simulation::world::World;
+use crate::simulation::world::backlog::PRODUCER;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::executors::{EXECUTOR, SOLO_EXECUTOR};
 use crate::simulation::world::node::NodeProcess;
@@ -33,6 +35,7 @@ impl World {
             admission: process.traffic.admission.state(),
             evicted: driver.replica().evictor.evicted,
             time_term: process.time.sample_at(0).leader.term,
+            has_only_headroom: self.has_only_headroom(node),
         };
         let floor = driver.replica().node().floor();
         let mut host = Host { world: self, node, before, floor, jobs: Vec::new(), work: None };
@@ -79,6 +82,7 @@ struct BeforeTurn {
     evicted: u64,
     /// The term of the published leader time.
     time_term: u64,
+    has_only_headroom: bool,
 }
 
 struct Host<'a> {
@@ -129,8 +133,8 @@ impl RaftHost<u64> for Host<'_> {
         if is_new_second { self.world.round_trips(self.node) } else { BTreeMap::new() }
     }
 
-    fn has_drained(&self, _: NodeId) -> bool {
-        true
+    fn has_drained(&self, peer: NodeId) -> bool {
+        self.process().vitals.heard.get(&peer).is_some_and(|stats| stats.has_drained)
     }
 
     /// The simulated forwarding links read the leader's grace directly.
@@ -153,6 +157,8 @@ impl RaftHost<u64> for Host<'_> {
         assert!(open.is_empty(), "{node} ends term {term} after it has quiesced, and has not answered {open:?}");
         let role = process.position.latest().role;
         assert_eq!(role, Some(RoleName::Leader), "{node} publishes its step-down before it ends term {term}");
+        let is_draining = process.shared.drain.phase() == DrainPhase::Announced;
+        self.world.counts.draining_handovers += u64::from(is_draining);
         self.world.counts.handovers += 1;
     }
 
@@ -202,6 +208,7 @@ impl Host<'_> {
             process.last_proposal = entry;
             process.traffic.proposed((client, slot), entry);
             match client {
+                PRODUCER => assert!(!self.before.has_only_headroom, "a producer takes the headroom with {entry}"),
                 DISPATCHER | DIRECT | PIPELINES | FENCES => {}
                 EXECUTOR | SOLO_EXECUTOR => self.world.oracle.scheduled(entry),
                 _ => self.world.oracle.proposed(entry, (slot >> 32) as usize),
@@ -236,6 +243,8 @@ impl Host<'_> {
             self.show_records(replica);
             self.show_state(replica);
         }
+        self.world.check_removals(node, replica);
+        self.world.count_shortages(node, replica, replica.evictor.evicted - self.before.evicted);
         self.world.trace.note(&[0, node as u64, core.term(), core.commit(), core.durable(), core.last().index]);
         let admission = self.process().traffic.admission.state();
         assert!(core.is_leader() || admission == AdmissionState::Open, "{node} does not lead, and is {admission:?}");
@@ -245,7 +254,6 @@ impl Host<'_> {
             u64::from(admission == AdmissionState::WritesPaused && admission != self.before.admission);
         counts.quiescing_turns += u64::from(replica.is_quiescing());
         counts.uncounted_outages += u64::from(process.time.uncounted_outage.lock().take().is_some());
-        counts.evicted += replica.evictor.evicted - self.before.evicted;
         let sample = process.time.sample_at(0);
         let has_skipped = sample.offsets.is_some_and(|offsets| offsets.skipped > process.store.skipped() + 1_000);
         counts.outages_skipped += u64::from(has_skipped && sample.leader.term != self.before.time_term);

@@ -159,10 +159,11 @@ impl World {
         assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
     }
 
-    /// Gives a node's disk unlimited space again.
+    /// Gives a node's disk and its index unlimited space again.
     pub(crate) fn unfill_disk(&mut self, node: usize) {
         let member = &mut self.members[node];
-        member.disk.set_free_bytes(None);
+        member.resize_disk(None);
+        member.index_capacity = None;
         member.full_until = 0;
     }
 
@@ -297,7 +298,7 @@ impl World {
         match error {
             SnapshotError::Full(reason) => {
                 assert!(
-                    self.members[to].full_until > self.now,
+                    self.members[to].may_be_full(self.now),
                     "{to} is out of space on a disk that is not full: {reason}"
                 );
                 self.counts.snapshots_full += 1;

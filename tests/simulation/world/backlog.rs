@@ -1,0 +1,151 @@
+//! A producer that fills small disks and a small index with jobs and cache entries, and a consumer that deletes the
+//! jobs. The producer must never get the headroom.
+
+use apexkv::replica::Replica;
+use apexkv::replica::event::{ClientBatch, Event, Slot};
+use apexkv::replica::outcome::{Busy, Cause, Outcome};
+use apexkv::replica::permissions::Permissions;
+use apexkv::storage::files::expiry_field::mark_evictable;
+use apexkv::storage::files::feature::Feature;
+use apexkv::storage::files::record::{Operation, encode_operation};
+
+use crate::simulation::oracles::queues::DATABASE;
+use crate::simulation::plan::ScarcityPlan;
+use crate::simulation::world::dispatch::DISPATCHER;
+use crate::simulation::world::requests::{Message, Recipient, call_in};
+use crate::simulation::world::{SimEvent, World};
+
+/// The client id of the producer's plain writes.
+pub(crate) const PRODUCER: u64 = u64::MAX - 13;
+const JOBS: &str = "job";
+/// Some jobs are items of this list. The executor must tell its producers from its workers.
+const LIST: &[u8] = b"backlog";
+const CACHE_TTL_MS: u64 = 8_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum BacklogMode {
+    /// Both clients work, unless all clients are quiet.
+    #[default]
+    Mixed,
+    Producing,
+    Consuming,
+}
+
+#[derive(Default)]
+pub(crate) struct Backlog {
+    pub(crate) mode: BacklogMode,
+    /// The slots of the producer's last write, of the last one that took effect, and of the last one that was refused
+    /// for lack of space.
+    pub(crate) sent: Slot,
+    pub(crate) written: Slot,
+    pub(crate) refused: Slot,
+    /// The slot of the consumer's last delete.
+    deleting: Slot,
+}
+
+impl World {
+    pub(super) fn backlog_turn(&mut self) {
+        let Some(plan) = self.plan.scarcity else { return };
+        let pause = self.random.between(plan.think);
+        self.schedule(self.now + pause, SimEvent::Backlog);
+        let Some(node) = self.leader().filter(|leader| self.members[*leader].paused_until <= self.now) else { return };
+        match self.backlog.mode {
+            BacklogMode::Producing => self.produce(node, plan, false),
+            BacklogMode::Consuming => self.consume(node, 8),
+            BacklogMode::Mixed if self.quiet => {}
+            BacklogMode::Mixed => match self.random.below(100) {
+                0 => self.consume(node, 100),
+                1..8 => self.consume(node, 1),
+                8..12 => self.send_list_command(node, &[b"LPOP", LIST]),
+                12..24 => self.send_list_command(node, &[b"RPUSH", LIST, &[1; 100], &[2; 100]]),
+                _ => {
+                    let is_cached = self.plan.evicts && self.random.per_mille(800);
+                    self.produce(node, plan, is_cached);
+                }
+            },
+        }
+    }
+
+    fn send_list_command(&mut self, node: usize, parts: &[&[u8]]) {
+        self.send_request(node, Recipient::Queue(None), Message::Call(call_in(DATABASE, parts)));
+    }
+
+    /// Writes a new job, or a new cache entry.
+    fn produce(&mut self, node: usize, plan: ScarcityPlan, is_cached: bool) {
+        let Some(permit) = self.members[node].running().traffic.enter(true) else { return };
+        self.backlog.sent += 1;
+        let slot = self.backlog.sent;
+        let key = format!("{}{slot:0>width$}", if is_cached { "cache" } else { JOBS }, width = plan.key_bytes);
+        let key = key.as_bytes();
+        let value = &vec![7; self.random.between(plan.value_bytes) as usize];
+        let mut batch = ClientBatch::writes(PRODUCER, [slot], Vec::new(), 1_000, Permissions::Root);
+        if is_cached {
+            let sample = self.sample(node);
+            let life = mark_evictable(sample.real_field(sample.leader.deadline(CACHE_TTL_MS)));
+            self.oracle.expiries.record(self.now, life, CACHE_TTL_MS);
+            batch.timed = sample.leader.timed();
+            encode_operation(&mut batch.records, &Operation::SetWithLife { key, value, life });
+        } else {
+            encode_operation(&mut batch.records, &Operation::Set { key, value });
+        }
+        self.members[node].running_mut().traffic.hold(permit, PRODUCER, [slot].into_iter());
+        self.post(node, Event::Client(batch));
+    }
+
+    /// Deletes up to so many of the oldest jobs. Like a worker, the consumer waits for its last deletes.
+    fn consume(&mut self, node: usize, count_max: u64) {
+        let process = self.members[node].running();
+        if process.traffic.unanswered().contains(&(DISPATCHER, self.backlog.deleting)) {
+            return;
+        }
+        let count = self.random.between((1, count_max)) as usize;
+        let jobs = process.store.scan(JOBS.as_bytes(), b"", count, usize::MAX, true).entries;
+        let mut records = Vec::new();
+        for (key, _) in &jobs {
+            encode_operation(&mut records, &Operation::Remove { key });
+        }
+        self.dispatch(node, records, jobs.len() as u64, 0);
+        self.backlog.deleting = self.dispatch.last;
+    }
+
+    pub(crate) fn has_jobs(&self) -> bool {
+        self.oracle.model.state(JOBS.as_bytes(), self.oracle.commit()).next().is_some()
+    }
+
+    pub(super) fn answer_producer(&mut self, slot: Slot, outcome: &Outcome) {
+        match outcome {
+            Outcome::Written { .. } => self.backlog.written = slot,
+            Outcome::Busy(busy @ Busy { cause: Cause::Disk | Cause::Index | Cause::Majority, .. }) => {
+                self.backlog.refused = slot;
+                self.counts.refused_for_index += u64::from(busy.cause == Cause::Index);
+                self.counts.refused_for_headroom += u64::from(busy.contains("--headroom-bytes"));
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether a node's measurements leave a producer nothing but the headroom, by the rule in the manual.
+    pub(super) fn has_only_headroom(&self, node: usize) -> bool {
+        let Some(plan) = self.plan.scarcity else { return false };
+        let process = self.members[node].running();
+        let measured = process.shared.surroundings.latest();
+        let default = (4 * self.plan.segment_bytes).min(measured.majority_disk.size / 16);
+        let default = if Feature::Headroom.is_available_at(process.read_queue.level()) { default } else { 0 };
+        let mut capacities = measured.own_index_capacity.into_iter().chain(measured.peers_index_capacity);
+        measured.majority_disk.free < plan.headroom_bytes.unwrap_or(default)
+            || capacities.any(|capacity| process.store.index_bytes() >= capacity)
+    }
+
+    /// Counts the waits and the evictions that a shortage has caused in this turn.
+    pub(super) fn count_shortages(&mut self, node: usize, replica: &Replica<u64>, evicted: u64) {
+        if let Some(busy) = replica.hold_reason() {
+            self.counts.paced_removals += u64::from(busy.contains("deletes wait until merges"));
+            self.counts.waits_for_merges += u64::from(busy.contains("the space of evicted keys"));
+        }
+        let process = self.members[node].running();
+        self.counts.evicted += evicted;
+        if evicted > 0 && process.shared.surroundings.latest().disk_room > Some(4 * process.store.live_bytes()) {
+            self.counts.evicted_for_memory += evicted;
+        }
+    }
+}
