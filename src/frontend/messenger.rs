@@ -4,7 +4,7 @@
 use crate::connection::client::Host;
 use crate::error::Result;
 use crate::frontend::invalidator::Invalidator;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::limits::UNDELIVERED_BYTES_MAX;
 use crate::service::pubsub::MessagePath;
 use crate::service::replies::values::Values;
@@ -14,7 +14,6 @@ use crate::storage::index::store::Store;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// How often the thread looks at the settings and at the age of the state.
@@ -27,7 +26,6 @@ const TURN_BYTES: usize = 64 << 10;
 struct Undelivered {
     entries: VecDeque<MessageEntry>,
     bytes: usize,
-    is_stopping: bool,
 }
 
 impl Undelivered {
@@ -59,7 +57,7 @@ pub(crate) struct Messenger {
     shared: Arc<SharedState>,
     store: Arc<Store>,
     undelivered: Arc<Mutex<Undelivered>>,
-    thread: Option<JoinHandle<()>>,
+    thread: StoppableThread,
 }
 
 impl Messenger {
@@ -68,8 +66,8 @@ impl Messenger {
         let store = Arc::clone(&values.store);
         let undelivered = Arc::<Mutex<Undelivered>>::default();
         let queue = Arc::clone(&undelivered);
-        let thread = spawn("messenger", move || run(&host, &values, &queue))?;
-        Ok(Messenger { shared, store, undelivered, thread: Some(thread) })
+        let thread = StoppableThread::spawn("messenger", move |stop| run(&host, &values, &queue, &stop))?;
+        Ok(Messenger { shared, store, undelivered, thread })
     }
 
     /// For the Raft thread, with the entries that it has applied.
@@ -80,28 +78,16 @@ impl Messenger {
         } else if !self.shared.caches.is_behind(&self.store) {
             return;
         }
-        if let Some(thread) = &self.thread {
-            thread.thread().unpark();
-        }
+        self.thread.wake();
     }
 }
 
-impl Drop for Messenger {
-    fn drop(&mut self) {
-        self.undelivered.lock().is_stopping = true;
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            join_thread(thread);
-        }
-    }
-}
-
-fn run(host: &Host, values: &Values, undelivered: &Mutex<Undelivered>) {
+fn run(host: &Host, values: &Values, undelivered: &Mutex<Undelivered>, stop: &StopSignal) {
     let channels = &host.node.shared.channels;
     let mut supervisor = Supervisor::default();
     let mut invalidator = Invalidator::default();
     let mut supervise_at = Instant::now();
-    while !undelivered.lock().is_stopping {
+    while !stop.is_set() {
         if Instant::now() >= supervise_at {
             supervisor.check(host, values);
             supervise_at = Instant::now() + INTERVAL;

@@ -32,7 +32,7 @@ use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
 use crate::frontend::drain::Drain;
 use crate::frontend::listeners::Listeners;
-use crate::frontend::monitor::{Monitor, MonitoredNode};
+use crate::frontend::monitor::MonitoredNode;
 use crate::frontend::protocols::Listener;
 use crate::net::accept::Connections;
 use crate::net::tls::Tls;
@@ -43,7 +43,7 @@ use crate::runtime::allocator;
 use crate::runtime::mailbox::{two_lanes, unbounded};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StoppableThread, join_thread, spawn};
 use crate::service::budgets::memory::ClientMemory;
 use crate::service::cluster::drain::DrainPhase;
 use crate::service::cluster::node_view::NodeView;
@@ -114,7 +114,7 @@ pub(crate) struct Frontend {
     port: Arc<Port>,
     listeners: Vec<Listeners>,
     member_threads: Option<MemberThreads>,
-    monitor: Option<Monitor>,
+    monitor: Option<StoppableThread>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -194,7 +194,7 @@ impl Frontend {
 
     /// From now on, sends clients to other nodes while this one cannot serve them. `others` are the ids of those nodes.
     pub(crate) fn monitor(&mut self, position: Arc<PublishedPosition>, others: Vec<String>) -> Result<()> {
-        self.monitor = Some(Monitor::start(MonitoredNode { host: Arc::clone(&self.port.host), position, others })?);
+        self.monitor = Some(monitor::start(MonitoredNode { host: Arc::clone(&self.port.host), position, others })?);
         Ok(())
     }
 

@@ -6,13 +6,11 @@ use crate::forward::forwarder::Route;
 use crate::net::closed_ports::has_closed_port;
 use crate::raft::{RoleName, quorum};
 use crate::replica::position::PublishedPosition;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::cluster::standing::Standing;
 use crate::service::cluster::topology::Topology;
 use crate::storage::files::membership::Role;
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// How long a node may lack a leader before its standing changes. It counts from when Raft gives the leader up, and
@@ -22,9 +20,6 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// Without a leader, so that clients are welcome again as soon as there is one.
 const SHORT_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The running thread. Dropping it stops it.
-pub(super) struct Monitor(Option<(Sender<()>, JoinHandle<()>)>);
-
 /// What the thread looks at.
 pub(super) struct MonitoredNode {
     pub(super) host: Arc<Host>,
@@ -33,32 +28,19 @@ pub(super) struct MonitoredNode {
     pub(super) others: Vec<String>,
 }
 
-impl Monitor {
-    pub(super) fn start(node: MonitoredNode) -> Result<Monitor> {
-        node.host.node.shared.standing.publish(Standing::Leaderless);
-        let (stop, stopped) = crossbeam_channel::bounded(0);
-        let thread = spawn("standing", move || node.run(&stopped))?;
-        Ok(Monitor(Some((stop, thread))))
-    }
-}
-
-impl Drop for Monitor {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.0.take() {
-            drop(stop);
-            join_thread(thread);
-        }
-    }
+pub(super) fn start(node: MonitoredNode) -> Result<StoppableThread> {
+    node.host.node.shared.standing.publish(Standing::Leaderless);
+    StoppableThread::spawn("standing", move |stop| node.run(&stop))
 }
 
 impl MonitoredNode {
-    fn run(&self, stopped: &Receiver<()>) {
+    fn run(&self, stop: &StopSignal) {
         let standing = &self.host.node.shared.standing;
         let mut outage = Outage::default();
         let mut has_warned = false;
         let mut interval = SHORT_INTERVAL;
         let mut announced_users = 0;
-        while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+        while stop.sleep(interval) {
             let users = self.host.node.users.version();
             if users != announced_users && self.host.node.shared.bell.ring().is_ok() {
                 announced_users = users;

@@ -9,6 +9,7 @@ use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::etcd;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
+use crate::runtime::threads::StoppableThread;
 use crate::service::cluster::node_view::{RedisPersona, SentinelPort};
 use crate::service::replies::values::Values;
 use crate::service::session::ClientSession;
@@ -55,14 +56,14 @@ impl Protocols {
 
 /// The threads that redeliver popped items and expire fields, which only Redis clients have. Dropping them stops them.
 pub(super) struct Sweepers {
-    _redelivery: resp::Sweeper,
-    _fields: resp::Sweeper,
+    _redelivery: StoppableThread,
+    _fields: StoppableThread,
 }
 
 impl Sweepers {
     pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Sweepers> {
         Ok(Sweepers {
-            _redelivery: resp::Sweeper::start(Arc::clone(host), values.clone(), protocols.resp.removals())?,
+            _redelivery: resp::start_redelivery(Arc::clone(host), values.clone(), protocols.resp.removals())?,
             _fields: resp::field_sweep::start(Arc::clone(&host.node), values.clone())?,
         })
     }

@@ -15,7 +15,7 @@
 //! when it died are lost.
 
 use crate::error::Result;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::limits::{CHANNEL_BYTES_MAX, UNDELIVERED_BYTES_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::pubsub::keyspace::{EventSettings, KEYEVENT, KEYSPACE, channel};
@@ -32,7 +32,6 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// How often the thread looks at the setting while nothing wakes it. The events since the setting's own entry are late,
@@ -66,28 +65,32 @@ struct Progress {
 struct Signals {
     progress: Mutex<Progress>,
     is_enabled: AtomicBool,
-    is_stopping: AtomicBool,
 }
 
 /// The running thread. Dropping it stops it.
 pub(crate) struct KeyspaceEvents {
     signals: Arc<Signals>,
-    thread: Option<JoinHandle<()>>,
+    thread: StoppableThread,
 }
 
 impl KeyspaceEvents {
     pub(crate) fn start(values: Values, shared: Arc<SharedState>) -> Result<KeyspaceEvents> {
         let signals = Arc::<Signals>::default();
-        let publisher = Publisher {
-            values,
-            shared,
-            signals: Arc::clone(&signals),
-            leadership: Leadership::default(),
-            position: 0,
-            settings: EventSettings::default(),
-            lists: VecDeque::new(),
-        };
-        Ok(KeyspaceEvents { signals, thread: Some(spawn("keyspace-events", move || publisher.run())?) })
+        let publisher_signals = Arc::clone(&signals);
+        let thread = StoppableThread::spawn("keyspace-events", move |stop| {
+            let publisher = Publisher {
+                values,
+                shared,
+                signals: publisher_signals,
+                stop,
+                leadership: Leadership::default(),
+                position: 0,
+                settings: EventSettings::default(),
+                lists: VecDeque::new(),
+            };
+            publisher.run();
+        })?;
+        Ok(KeyspaceEvents { signals, thread })
     }
 
     /// For the Raft thread, after it has applied entries as the leader. Wakes the thread only while notifications are
@@ -106,21 +109,8 @@ impl KeyspaceEvents {
             progress.lists.push_back(entry.clone());
         }
         drop(progress);
-        if has_applied
-            && self.signals.is_enabled.load(SeqCst)
-            && let Some(thread) = &self.thread
-        {
-            thread.thread().unpark();
-        }
-    }
-}
-
-impl Drop for KeyspaceEvents {
-    fn drop(&mut self) {
-        self.signals.is_stopping.store(true, SeqCst);
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            join_thread(thread);
+        if has_applied && self.signals.is_enabled.load(SeqCst) {
+            self.thread.wake();
         }
     }
 }
@@ -129,6 +119,7 @@ struct Publisher {
     values: Values,
     shared: Arc<SharedState>,
     signals: Arc<Signals>,
+    stop: StopSignal,
     leadership: Leadership,
     /// The last revision that is done.
     position: u64,
@@ -143,15 +134,11 @@ fn warn_of_loss() {
 
 impl Publisher {
     fn run(mut self) {
-        while !self.is_stopping() {
+        while !self.stop.is_set() {
             std::thread::park_timeout(POLL_INTERVAL);
             self.take_progress();
             self.step();
         }
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.signals.is_stopping.load(SeqCst)
     }
 
     fn take_progress(&mut self) {
@@ -186,7 +173,7 @@ impl Publisher {
 
     fn publish_up_to(&mut self, last: u64) {
         while let Some(entry) = self.lists.pop_front_if(|entry| entry.index <= last) {
-            if self.settings.has_redis_names && !self.is_stopping() {
+            if self.settings.has_redis_names && !self.stop.is_set() {
                 self.visit_changes(entry.index - 1, |change| self.derive(change));
                 self.position = entry.index - 1;
                 self.publish_list(&entry);
@@ -205,7 +192,7 @@ impl Publisher {
             let read = history.read(done + 1, last, |change| {
                 visit(change);
                 done = change.revision();
-                if self.is_stopping() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                if self.stop.is_set() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
             if read.is_ok() {
                 break;

@@ -2,12 +2,10 @@
 //! not depend on the number of watches.
 
 use crate::error::Result;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::cluster::clock::machine_time;
 use crate::watch::node::Watches;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// How often [`Watches::supervise`] runs, in milliseconds.
@@ -19,16 +17,14 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// The running thread. Dropping it stops it.
 pub(crate) struct Notifier {
     watches: Arc<Watches>,
-    is_stopping: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    thread: StoppableThread,
 }
 
 impl Notifier {
     pub(crate) fn start(watches: Arc<Watches>) -> Result<Notifier> {
-        let mut notifier = Notifier { watches: Arc::clone(&watches), is_stopping: Arc::default(), thread: None };
-        let is_stopping = Arc::clone(&notifier.is_stopping);
-        notifier.thread = Some(spawn("notifier", move || run(&watches, &is_stopping))?);
-        Ok(notifier)
+        let notified = Arc::clone(&watches);
+        let thread = StoppableThread::spawn("notifier", move |stop| run(&notified, &stop))?;
+        Ok(Notifier { watches, thread })
     }
 
     pub(crate) fn watches(&self) -> &Arc<Watches> {
@@ -37,20 +33,8 @@ impl Notifier {
 
     /// Wakes the thread if entries were applied while there are watches. Never blocks.
     pub(crate) fn wake_if_behind(&self) {
-        if self.watches.has_unread()
-            && let Some(thread) = &self.thread
-        {
-            thread.thread().unpark();
-        }
-    }
-}
-
-impl Drop for Notifier {
-    fn drop(&mut self) {
-        self.is_stopping.store(true, SeqCst);
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            join_thread(thread);
+        if self.watches.has_unread() {
+            self.thread.wake();
         }
     }
 }
@@ -63,9 +47,9 @@ pub(crate) fn refresh(watches: &Watches) -> u64 {
     now
 }
 
-fn run(watches: &Watches, is_stopping: &AtomicBool) {
+fn run(watches: &Watches, stop: &StopSignal) {
     let mut supervise_at = 0;
-    while !is_stopping.load(SeqCst) {
+    while !stop.is_set() {
         let mut is_unwatched = false;
         if watches.has_unread() {
             is_unwatched = !watches.notify();

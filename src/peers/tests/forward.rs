@@ -13,6 +13,7 @@ use crate::peers::wire::handshake::{
     TAKES_CLIENT_DEADLINES, TAKES_CRASH_REPORTS,
 };
 use crate::peers::*;
+use crate::runtime::mailbox::RecvTimeoutError;
 use crate::runtime::mailbox::{Receiver, unbounded};
 use crate::storage::files::membership::{Membership, Role};
 

@@ -10,14 +10,13 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command, KeySpec};
 use crate::keyspace::database::stored_keys;
-use crate::protocols::resp::blocking::sweeper::Sweeper;
+use crate::runtime::threads::StoppableThread;
 use crate::service::replies::format::ReplyFormat;
 use crate::service::replies::reply::Reply;
 use crate::service::replies::values::Values;
 use crate::storage::files::reserved::{FIELD_TIMERS, database_key, split_field_timer};
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::protocol::Status;
-use crossbeam_channel::RecvTimeoutError;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,11 +35,12 @@ static SWEEP: Command = Command::new("apexkv.sweep", 2, KeySpec::None, WRITE, |t
 const HAS_CHANGED: ReplyFormat =
     ReplyFormat::new(|_, _, reply| if matches!(reply, Reply::Int(1)) { Status::Ok } else { Status::NotFound }, 0);
 
-pub(crate) fn start(node: Arc<NodeContext>, values: Values) -> Result<Sweeper> {
+/// Starts the thread. The executor must still run when the handle is dropped.
+pub(crate) fn start(node: Arc<NodeContext>, values: Values) -> Result<StoppableThread> {
     let mut sweep = FieldSweep { node, values, position: Box::default() };
-    Sweeper::spawn("field-expiry", move |stopped| {
+    StoppableThread::spawn("field-expiry", move |stop| {
         let mut pause = INTERVAL;
-        while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+        while stop.sleep(pause) {
             let has_backlog = sweep.round();
             pause = if has_backlog { Duration::ZERO } else { INTERVAL };
         }

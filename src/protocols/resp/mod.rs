@@ -88,7 +88,7 @@ use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use blocking::sweeper::Sweeper;
+pub(crate) use blocking::sweeper::start as start_redelivery;
 pub(crate) use forwarded::decode as decode_forwarded;
 pub(crate) use parse::begins_redis;
 pub(crate) use state::RespOptions;

@@ -8,11 +8,9 @@ use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::runtime::promise::Waker;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// How often the open calls are checked for cancellation.
@@ -27,50 +25,34 @@ fn reply(services: &Services, path: &ReturnPath, mut result: std::result::Result
 
 /// The thread that runs the calls of other nodes. Dropping this stops it.
 pub(crate) struct ForwardedCalls {
-    inbox: Arc<Inbox>,
-    thread: Option<JoinHandle<()>>,
+    _thread: StoppableThread,
 }
 
-#[derive(Default)]
-struct Inbox {
-    calls: Mutex<Vec<InboundCall>>,
-    is_closed: AtomicBool,
-}
+type Inbox = Mutex<Vec<InboundCall>>;
 
 impl ForwardedCalls {
     /// Starts the thread. Also returns the function with which the links pass it their calls.
     pub(crate) fn start(services: Arc<Services>) -> Result<(ForwardedCalls, ServeCalls)> {
         let inbox = Arc::<Inbox>::default();
         let receiver = Arc::clone(&inbox);
-        let sender = Arc::clone(&inbox);
-        let handle = spawn("etcd-forwarded", move || run(&services, &receiver))?;
+        let handle = StoppableThread::spawn("etcd-forwarded", move |stop| run(&services, &receiver, &stop))?;
         let thread = handle.thread().clone();
         let serve: ServeCalls = Box::new(move |calls| {
-            sender.calls.lock().append(calls);
+            inbox.lock().append(calls);
             thread.unpark();
         });
-        Ok((ForwardedCalls { inbox, thread: Some(handle) }, serve))
+        Ok((ForwardedCalls { _thread: handle }, serve))
     }
 }
 
-impl Drop for ForwardedCalls {
-    fn drop(&mut self) {
-        self.inbox.is_closed.store(true, SeqCst);
-        if let Some(handle) = self.thread.take() {
-            handle.thread().unpark();
-            join_thread(handle);
-        }
-    }
-}
-
-fn run(services: &Arc<Services>, inbox: &Inbox) {
+fn run(services: &Arc<Services>, inbox: &Inbox, stop: &StopSignal) {
     let thread = std::thread::current();
     let wake: Waker = Arc::new(move || thread.unpark());
     let mut arrived = Vec::new();
     let mut open = Vec::new();
     let mut check_at = Instant::now();
-    while !inbox.is_closed.load(SeqCst) {
-        std::mem::swap(&mut arrived, &mut inbox.calls.lock());
+    while !stop.is_set() {
+        std::mem::swap(&mut arrived, &mut inbox.lock());
         for InboundCall { peer, term, id, context, deadline, principal, request, path } in arrived.drain(..) {
             let origin = Origin::Peer { peer, term, id, deadline };
             let sender = Sender { services: Arc::clone(services), principal, origin, wake: Arc::clone(&wake) };

@@ -14,7 +14,7 @@ use crate::keyspace::database::stored_keys;
 use crate::protocols::resp::blocking::ages::ReceiptAges;
 use crate::protocols::resp::blocking::removals::PendingRemovals;
 use crate::protocols::resp::legacy_relay::Remote;
-use crate::runtime::threads::{join_thread, spawn};
+use crate::runtime::threads::{StopSignal, StoppableThread};
 use crate::service::fault::FaultKind;
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::replies::format::{ReplyFormat, ReplyWriter};
@@ -23,45 +23,23 @@ use crate::service::replies::values::Values;
 use crate::storage::files::reserved::RECEIPTS;
 use crate::storage::index::store::Store;
 use apexkv_client::protocol::Status;
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The pause between two rounds. Ages are sums of it, so the time in which this process does not run is left out.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// The running thread. Dropping it stops it; the executor must still run then.
-pub(crate) struct Sweeper(Option<(Sender<()>, JoinHandle<()>)>);
-
-impl Sweeper {
-    pub(crate) fn start(host: Arc<Host>, values: Values, removals: Arc<PendingRemovals>) -> Result<Sweeper> {
-        Sweeper::spawn("redelivery", move |stopped| run(&host, &values, &removals, stopped))
-    }
-
-    /// `work` must end once its channel is disconnected.
-    pub(crate) fn spawn(name: &str, work: impl FnOnce(&Receiver<()>) + Send + 'static) -> Result<Sweeper> {
-        let (stop, stopped) = crossbeam_channel::bounded(0);
-        let thread = spawn(name, move || work(&stopped))?;
-        Ok(Sweeper(Some((stop, thread))))
-    }
+/// Starts the thread. The executor must still run when the handle is dropped.
+pub(crate) fn start(host: Arc<Host>, values: Values, removals: Arc<PendingRemovals>) -> Result<StoppableThread> {
+    StoppableThread::spawn("redelivery", move |stop| run(&host, &values, &removals, &stop))
 }
 
-impl Drop for Sweeper {
-    fn drop(&mut self) {
-        if let Some((stop, thread)) = self.0.take() {
-            drop(stop);
-            join_thread(thread);
-        }
-    }
-}
-
-fn run(host: &Arc<Host>, values: &Values, removals: &PendingRemovals, stopped: &Receiver<()>) {
-    let is_running = || stopped.try_recv() == Err(TryRecvError::Empty);
+fn run(host: &Arc<Host>, values: &Values, removals: &PendingRemovals, stop: &StopSignal) {
+    let is_running = || !stop.is_set();
     let mut ages = ReceiptAges::default();
-    while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+    while stop.sleep(INTERVAL) {
         if !matches!(host.route(), Route::Local(_) | Route::Link(..)) {
             continue;
         }
