@@ -18,6 +18,7 @@
 //! | `lease`, `session`, `token_key` | the requests for leases, sessions and logins, in the steps of `blocking` |
 //! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
 //! | `own_calls` | the commands of a leader's background threads |
+//! | `field_sweep` | the thread that expires the fields of hashes |
 //! | `admin` | membership requests, and pinning the state for a backup |
 //! | `backup`, `archiver` | reads a pinned state; the requests of continuous backups |
 
@@ -28,6 +29,7 @@ pub(crate) mod blocking;
 mod emit;
 mod execute;
 pub(crate) mod expire;
+pub(crate) mod field_sweep;
 pub(crate) mod follower_read;
 pub(crate) mod lease;
 pub(crate) mod node;

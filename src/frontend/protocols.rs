@@ -3,6 +3,7 @@
 
 use crate::connection::client::Host;
 use crate::connection::protocol::Protocol;
+use crate::dispatch::field_sweep;
 use crate::error::Result;
 use crate::forward::inbound::DecodeBatch;
 use crate::net::tls::HANDSHAKE_BYTE;
@@ -64,7 +65,7 @@ impl Sweepers {
     pub(super) fn start(host: &Arc<Host>, values: &Values, protocols: &Protocols) -> Result<Sweepers> {
         Ok(Sweepers {
             _redelivery: resp::start_redelivery(Arc::clone(host), values.clone(), protocols.resp.removals())?,
-            _fields: resp::field_sweep::start(Arc::clone(&host.node), values.clone())?,
+            _fields: field_sweep::start(Arc::clone(&host.node), values.clone())?,
         })
     }
 }

@@ -15,7 +15,6 @@
 //! | `revocation` | closes a connection whose login no longer works |
 //! | `select` | the database of a connection |
 //! | `blocking/` | waiting in BLPOP and the like |
-//! | `field_sweep` | the thread that expires the fields of hashes |
 //! | `acl`, `client`, `command_table`, `monitor`, `slowlog` | ACL, CLIENT, COMMAND, MONITOR and SLOWLOG |
 //! | `own_tools` | APEXKV, for `apexkv-client` |
 //! | `command_docs/` | COMMAND DOCS: the syntax and a summary of each command |
@@ -34,7 +33,6 @@ mod command_docs;
 mod command_table;
 mod config;
 mod encode;
-pub(crate) mod field_sweep;
 mod forwarded;
 mod info;
 mod legacy_relay;
