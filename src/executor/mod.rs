@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `job` | the jobs that the scheduler runs, and their outcomes |
 //! | `scheduler` | which commands run together, and what happens when their entry is answered; no threads or clocks |
+//! | `client_turn` | runs one client's commands in a batch, and says why the next command must wait |
 //! | `ran` | one run of a job: its result, and what its entry records of it |
 //! | `entries` | turns groups into records |
 //! | `numbered` | which replies to forwarded requests the entries record |
@@ -24,6 +25,7 @@
 //! | `pace` | reports long work, and lets its replies out before the next batch |
 //! | `reservations`, `reserved_keys` | the keys that a command reserves after conflicts, and the writers that wait for them |
 
+mod client_turn;
 mod cold_jobs;
 pub(crate) mod entries;
 #[cfg(any(test, fuzzing))]

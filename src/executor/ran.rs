@@ -4,7 +4,7 @@ use crate::executor::entries::warn_of_lost_events;
 use crate::executor::job::{FinalAbort, Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::numbered::NumberedRequest;
 use crate::keyspace::overlay::{Overlay, RunEffects};
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{Reason, Stop, Txn};
 use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::service::budgets::senders::ConnectionId;
@@ -51,7 +51,7 @@ pub(super) fn run_job<J: Job>(
         for (database, name) in hashes.iter().filter_map(|key| split_database(key)) {
             Txn::new(overlay, permissions, shared).in_database(database).sweep_fields(name)?;
         }
-        return Err("the command runs again once the due fields of a hash are removed".into());
+        return Err(Stop::Rerun(Reason::DueFields));
     }
     if overlay.effects().are_visible() && job.numbered().is_some_and(NumberedRequest::follows_unrecorded) {
         return Err(Stop::Abort(Fault::NO_LEADER));
@@ -72,12 +72,38 @@ pub(super) fn note_long_abort<J>(task: &mut ScheduledJob<J>, fault: &Fault, term
     task.has_aborted = true;
 }
 
+/// The result of a run that stays in its batch.
+pub(super) enum RunResult<O> {
+    Reply(Result<O, Fault>),
+    /// The run has only removed due fields. The job runs again after the group's entry.
+    Swept,
+    /// The run has torn reads, so its whole group runs again.
+    Torn,
+}
+
+impl<O> RunResult<O> {
+    fn reply(&self) -> Option<Result<&O, &Fault>> {
+        match self {
+            RunResult::Reply(reply) => Some(reply.as_ref()),
+            RunResult::Swept | RunResult::Torn => None,
+        }
+    }
+
+    pub(super) fn output(&self) -> Option<&O> {
+        self.reply()?.ok()
+    }
+
+    fn lacks_leader(&self) -> bool {
+        matches!(self, RunResult::Reply(Err(fault)) if fault.lacks_leader())
+    }
+}
+
 /// A job that has run. Its result is valid if its group commits.
 pub(super) struct RanCommand<J: Job> {
     pub(super) client: u64,
     /// `None` once the client was told that the deadline has passed.
     pub(super) task: Option<ScheduledJob<J>>,
-    pub(super) result: Result<J::Output, Fault>,
+    pub(super) result: RunResult<J::Output>,
     pub(super) effects: RunEffects,
     /// See [`Job::is_patient`].
     pub(super) is_patient: bool,
@@ -85,8 +111,6 @@ pub(super) struct RanCommand<J: Job> {
     pub(super) is_recorded: bool,
     /// Whether the result is the error of SCRIPT KILL.
     is_killed: bool,
-    /// Whether the run has ended early, so that its group must run again.
-    pub(super) has_torn_reads: bool,
 }
 
 impl<J: Job> RanCommand<J> {
@@ -94,12 +118,12 @@ impl<J: Job> RanCommand<J> {
     pub(super) fn new(
         client: u64,
         task: ScheduledJob<J>,
-        result: Result<J::Output, Fault>,
+        result: RunResult<J::Output>,
         mut effects: RunEffects,
         earlier: Option<usize>,
     ) -> RanCommand<J> {
         let is_patient = task.job.is_patient();
-        let is_returned = result.as_ref().is_err_and(Fault::lacks_leader);
+        let is_returned = result.lacks_leader();
         if is_patient && !is_returned {
             // The earlier commands could not be resent if this one were answered before them.
             effects.cell = effects.cell.or(earlier);
@@ -112,7 +136,11 @@ impl<J: Job> RanCommand<J> {
             Some(_) if is_killed => is_recorded = true,
             // Only the last run of a job has its reply.
             Some(request) if !effects.runs_again => {
-                let bytes = || result.as_ref().map_or_else(|fault| fault.text.len(), J::memory);
+                let bytes = || match result.reply() {
+                    Some(Ok(output)) => J::memory(output),
+                    Some(Err(fault)) => fault.text.len(),
+                    None => 0,
+                };
                 is_recorded = effects.are_visible() || (effects.cell.is_some() && request.reserve_read(bytes()));
                 if !is_recorded {
                     request.note_unrecorded();
@@ -120,16 +148,7 @@ impl<J: Job> RanCommand<J> {
             }
             _ => {}
         }
-        RanCommand {
-            client,
-            task: Some(task),
-            result,
-            effects,
-            is_patient,
-            is_recorded,
-            is_killed,
-            has_torn_reads: false,
-        }
+        RanCommand { client, task: Some(task), result, effects, is_patient, is_recorded, is_killed }
     }
 
     /// Whether the command needs an entry even without changes, because the client's node would otherwise resend.
@@ -175,14 +194,14 @@ impl<J: Job> RanCommand<J> {
         let lacks_leader = match outcome {
             Outcome::NotLeader { .. } => true,
             Outcome::Busy(busy) => busy.cause == Cause::Leader,
-            _ => has_succeeded && self.result.as_ref().is_err_and(Fault::lacks_leader),
+            _ => has_succeeded && self.result.lacks_leader(),
         };
         let is_partial = task.has_begun && !(lacks_leader && task.job.may_restart());
         let verdict = match self.result {
-            Ok(output) if has_succeeded => {
+            RunResult::Reply(Ok(output)) if has_succeeded => {
                 JobOutcome::Done { output, version, is_shared, term, messages: self.effects.messages }
             }
-            Err(fault) if has_succeeded && !(is_partial && lacks_leader) => JobOutcome::Error(fault),
+            RunResult::Reply(Err(fault)) if has_succeeded && !(is_partial && lacks_leader) => JobOutcome::Error(fault),
             _ => JobOutcome::Failed(match outcome {
                 _ if is_partial => Outcome::Unknown(PARTLY),
                 // UNKNOWN makes the node of a numbered request ask its log.
@@ -202,7 +221,8 @@ pub(super) fn origins<J: Job>(commands: &[RanCommand<J>], bytes_max: usize) -> V
     for command in commands.iter().filter(|command| command.is_recorded) {
         let job = &command.task.as_ref().expect("it has just run").job;
         let id = job.numbered().expect("only a numbered job is recorded").id();
-        recorded.push((id, job, command.result.as_ref()));
+        let reply = command.result.reply().expect("a sweep is not recorded, and a torn run gets no entry");
+        recorded.push((id, job, reply));
     }
     recorded.sort_unstable_by_key(|(id, ..)| (id.source, id.number));
     let mut origins: Vec<OriginReplies> = Vec::new();

@@ -1,50 +1,36 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets
 //! or clocks.
 
-use crate::executor::cold_jobs::start_load;
+use crate::executor::client_turn::{BatchState, ClientQueue, ClientTurn, Obstacle, TurnContext, TurnEnd};
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::executor::loader::LoadBudget;
 use crate::executor::numbered::reply_bytes_max;
-use crate::executor::ran::{PARTLY, RanCommand, note_long_abort, origins, run_job};
+use crate::executor::ran::{PARTLY, RanCommand, RunResult, origins};
 use crate::executor::reservations::{KeyReservation, KeyReservations, LONG_CONFLICTS_MAX, ReadRanges, Repetition};
 use crate::executor::reserved_keys::OtherExecutor;
 use crate::executor::source::{BatchSource, BatchStart, listed_events};
-use crate::keyspace::cells::{Cells, GROUP_BYTES_MAX, Key};
-use crate::keyspace::cold_reads::ColdReads;
-use crate::keyspace::overlay::{Base, Overlay, OwnedMessage};
-use crate::keyspace::past_state::{ReadChecks, has_read_one_state};
-use crate::keyspace::txn::Stop;
+use crate::keyspace::cells::{Cells, Key};
+use crate::keyspace::overlay::OwnedMessage;
+use crate::keyspace::past_state::has_read_one_state;
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Cause, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::waiting::LEADERSHIP_LOST;
 use crate::runtime::deadline::Deadline;
 use crate::runtime::memory;
-use crate::service::limits::{USERS_PER_ENTRY_MAX, timeout_ms};
+use crate::service::limits::timeout_ms;
 use crate::service::session::SharedState;
-use crate::storage::files::expiry_field::ExpiryTime;
 use crate::storage::files::reserved::READ_ONLY;
 use crate::storage::files::space_use::mark_upkeep;
 use crate::storage::index::prefixes::Prefixes;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// A batch ends when its records have this many bytes: the log takes or refuses all of them together.
-const BATCH_BYTES_MAX: usize = GROUP_BYTES_MAX;
-/// A batch ends when its replies have this many bytes.
-const BATCH_REPLY_BYTES_MAX: u64 = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: u64 = 32 << 20;
-/// A command that has waited for more than this many different keys in a row is starved.
-const WAITS_MAX: u32 = 8;
-/// A transaction that lists keys is starved after more waits than this, even for the same key.
-const LISTING_WAITS_MAX: u32 = 1;
-/// After so many early ends, a command runs unchecked. It may need more time than a brief reservation gives.
-const TORN_RUNS_MAX: u32 = 3;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
 const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
@@ -84,7 +70,7 @@ impl Repetition {
         node: &dyn BatchSource,
     ) -> Repetition {
         let has_aborted = |command: &RanCommand<J>| {
-            command.result.is_err() && command.task.as_ref().is_some_and(|task| task.has_aborted)
+            command.result.output().is_none() && command.task.as_ref().is_some_and(|task| task.has_aborted)
         };
         if commands.iter().any(has_aborted) {
             Repetition::Futile
@@ -96,53 +82,9 @@ impl Repetition {
     }
 }
 
-/// The commands of one client.
-struct ClientQueue<J> {
-    waiting: VecDeque<ScheduledJob<J>>,
-    in_flight: bool,
-    /// How many times in a row the client's first commands have failed with a conflict.
-    conflicts: u32,
-    /// The last busy key that the first command has met, and the number of such keys.
-    waits: Option<(Key, u32)>,
-    /// When the client last got a reply.
-    progress: Option<Instant>,
-}
-
 /// Returns the deadline of a job whose client last got a reply at `progress`.
 fn deadline_of<J>(task: &ScheduledJob<J>, progress: Option<Instant>) -> Deadline {
     progress.map_or(task.deadline, |progress| task.deadline.after_progress(progress))
-}
-
-/// The state of one batch while its commands run.
-struct BatchState<J: Job> {
-    cells: Cells,
-    ran: Vec<(RanCommand<J>, Permissions)>,
-    /// Clients whose next command waits for a key.
-    blocked: Vec<(Key, u64)>,
-    users: BTreeSet<Box<[u8]>>,
-    reply_bytes: usize,
-    has_run: bool,
-    is_closed: bool,
-}
-
-impl<J: Job> BatchState<J> {
-    fn new(level: u32) -> BatchState<J> {
-        BatchState {
-            cells: Cells::new(level),
-            ran: Vec::new(),
-            blocked: Vec::new(),
-            users: BTreeSet::new(),
-            reply_bytes: 0,
-            has_run: false,
-            is_closed: false,
-        }
-    }
-
-    fn is_full(&self, node: &dyn BatchSource) -> bool {
-        let is_large =
-            self.cells.bytes >= BATCH_BYTES_MAX || self.reply_bytes as u64 >= memory::scaled(BATCH_REPLY_BYTES_MAX);
-        self.is_closed || is_large || self.users.len() >= USERS_PER_ENTRY_MAX || (self.has_run && node.is_late())
-    }
 }
 
 /// All commands of the executor.
@@ -236,9 +178,7 @@ impl<J: Job> Scheduler<J> {
 
     /// Adds a command. The commands of a client take effect in the order in which they are added.
     pub(crate) fn add(&mut self, client: u64, task: ScheduledJob<J>) {
-        let new =
-            || ClientQueue { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: None };
-        let queue = self.queues.entry(client).or_insert_with(new);
+        let queue = self.queues.entry(client).or_insert_with(ClientQueue::new);
         if queue.waiting.is_empty() && !queue.in_flight {
             self.turns.push_back(client);
         }
@@ -294,145 +234,42 @@ impl<J: Job> Scheduler<J> {
             queue.progress = Some(self.now);
         }
         let is_loading = queue.waiting.front().is_some_and(ScheduledJob::is_loading);
-        let is_reserved = queue.waits.as_ref().is_some_and(|(key, _)| self.other.has_reserved(key, self.now));
+        let is_reserved = queue.awaited_key().is_some_and(|key| self.other.has_reserved(key, self.now));
         if must_read_replies || is_loading || is_reserved {
             self.parked.push(client);
             // No write must wait for a client that does not read, and the executors must not wait for each other.
             self.reservations.release(client);
             return;
         }
-        let busy = |key: &[u8]| match self.busy.get_key_value(key) {
-            Some((key, _)) => Some(Arc::clone(key)),
-            None => self.other.has_reserved(key, self.now).then(|| Key::from(key)),
+        let context = TurnContext {
+            start,
+            shared,
+            now: self.now,
+            busy: &self.busy,
+            other: &self.other,
+            reservations: &self.reservations,
+            load_budget: &self.load_budget,
         };
-        let mut group = None;
-        let mut has_answered = false;
-        while let Some(task) = queue.waiting.front_mut()
-            && group.is_none_or(|cell| batch.cells.has_capacity(cell))
-        {
-            if batch.is_full(node) || (task.retry > Retry::Together && batch.has_run) {
-                batch.is_closed = true;
-                if group.is_none() {
-                    self.turns.push_front(client);
+        let finished_before = finished.len();
+        let end = ClientTurn::new(client, queue, batch, node, context).run(finished);
+        // A client with commands in a group continues when that group is answered.
+        if queue.in_flight {
+            return;
+        }
+        match end {
+            TurnEnd::Done => {}
+            TurnEnd::NextBatch => self.turns.push_front(client),
+            TurnEnd::Loading => self.parked.push(client),
+            TurnEnd::Blocked(wait) => {
+                let has_waited_too_often = queue.count_wait(&wait);
+                if has_waited_too_often || (wait.has_run && node.is_late()) {
+                    self.starved.get_or_insert(client);
                 }
-                break;
-            }
-            let permissions = task.job.permissions();
-            let follows = |key: &[u8]| task.job.may_follow() && batch.cells.chain_end(key).is_some();
-            let claimed = |key: &[u8]| batch.cells.claimed(key).filter(|_| !follows(key));
-            let busy_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| claimed(key)));
-            let runs = busy_key.is_none();
-            let is_first = !batch.has_run;
-            let mut has_listed = false;
-            let mut has_torn_reads = false;
-            let mut abort = None;
-            let mut cold_reads = ColdReads::default();
-            let ran = match busy_key {
-                Some(key) => Err(key),
-                None => {
-                    let expired_at =
-                        if task.retry == Retry::WithoutExpiry { ExpiryTime::default() } else { start.expired_at };
-                    let can_confirm = start.term > 0;
-                    let is_checked = can_confirm && task.torn_runs < TORN_RUNS_MAX;
-                    let read_checks = is_checked.then(|| ReadChecks::since(start.applied));
-                    let mut base =
-                        Base { source: node, busy: &busy, now: start.time, expired_at, can_confirm, read_checks };
-                    let mut overlay = Overlay::new(&mut batch.cells, &mut base, group, shared);
-                    // Other writers wait for a reserved key, so its run must come to an end.
-                    if group.is_some() || !self.reservations.has_row(client) {
-                        overlay.cold_reads.replace(task.cold_reads(group.is_some(), &self.load_budget, self.now));
-                    }
-                    let mut result = run_job(task, &mut overlay, &permissions, shared, start.term);
-                    cold_reads = overlay.cold_reads.take();
-                    if cold_reads.has_ended_run() {
-                        shared.cold_loads.fetch_add(1, Relaxed);
-                        result = Err(Stop::KeyBusy(Key::default()));
-                    }
-                    if let Err(Stop::Abort(fault)) = &result
-                        && !fault.lacks_leader()
-                    {
-                        abort = Some(fault.clone());
-                    }
-                    batch.has_run = true;
-                    has_torn_reads = overlay.has_torn_reads;
-                    has_listed = overlay.has_listed();
-                    if let Some(key) = overlay.listed_among(self.busy.keys()) {
-                        result = Err(Stop::KeyBusy(Arc::clone(key)));
-                    }
-                    overlay.finish(result)
-                }
-            };
-            if has_torn_reads {
-                task.torn_runs += 1;
-            } else if let Some(fault) = abort
-                && node.long_run_time().is_some()
-            {
-                note_long_abort(task, &fault, start.term);
-            }
-            if has_listed {
-                task.retry = task.retry.max(Retry::Alone);
-            }
-            let (result, effects) = match ran {
-                Ok(ran) => ran,
-                Err(_) if cold_reads.has_ended_run() => {
-                    start_load(&mut queue.waiting, cold_reads, node, &self.load_budget, self.now);
-                    queue.progress = Some(self.now);
-                    if group.is_none() {
-                        self.parked.push(client);
-                    }
-                    break;
-                }
-                // The listing begins the next batch.
-                Err(_) if has_listed && !is_first => continue,
-                // If the client already has commands in a group, it continues when that group is answered.
-                Err(_) if group.is_some() => break,
-                Err(key) => {
-                    let waits = match queue.waits.take() {
-                        None => 1,
-                        Some((last, waits)) if last == key && !has_listed => waits,
-                        Some((_, waits)) => waits + 1,
-                    };
-                    let waits_max = if has_listed { LISTING_WAITS_MAX } else { WAITS_MAX };
-                    let is_starved = waits > waits_max || (runs && node.is_late());
-                    if is_starved && self.starved.is_none() {
-                        self.starved = Some(client);
-                    }
-                    queue.waits = Some((Arc::clone(&key), waits));
-                    batch.blocked.push((key, client));
-                    break;
-                }
-            };
-            let task = queue.waiting.pop_front().expect("it has just run");
-            batch.is_closed = task.retry > Retry::Together;
-            batch.reply_bytes += result.as_ref().map_or(0, J::memory);
-            queue.waits = None;
-            let result = result.map_err(|stop| match stop {
-                Stop::Error(fault) | Stop::Abort(fault) => fault,
-                other => unreachable!("the overlay view never ends a command with {other:?}"),
-            });
-            let mut ran = RanCommand::new(client, task, result, effects, group);
-            ran.has_torn_reads = has_torn_reads;
-            if ran.effects.cell.is_none() {
-                has_answered = true;
-                queue.progress = Some(self.now);
-                ran.finish(&Outcome::Proceed, false, start.term, finished);
-                continue;
-            }
-            if let Permissions::User(record) = &permissions
-                && !batch.users.contains(&record.key)
-            {
-                batch.users.insert(record.key.clone());
-            }
-            group = group.or(ran.effects.cell);
-            // The client's later commands must not take effect before the last run of this one.
-            let runs_again = ran.effects.runs_again;
-            batch.ran.push((ran, permissions));
-            if runs_again {
-                break;
+                batch.blocked.push((wait.obstacle, client));
             }
         }
-        queue.in_flight = group.is_some();
-        if has_answered && group.is_none() {
+        let has_answered = finished.len() > finished_before;
+        if has_answered {
             if queue.waiting.is_empty() {
                 self.queues.remove(&client);
             }
@@ -469,7 +306,7 @@ impl<J: Job> Scheduler<J> {
                 footprint.list_events(settings);
             }
             let needs_entry = footprint.writes() || start.term == 0 || commands.iter().any(RanCommand::needs_origin);
-            let has_torn_reads = commands.iter().any(|command| command.has_torn_reads);
+            let has_torn_reads = commands.iter().any(|command| matches!(command.result, RunResult::Torn));
             // A listing is validated here even if it gets an entry, so that the Raft thread has little left to search.
             let valid_at = if has_torn_reads {
                 None
@@ -528,8 +365,7 @@ impl<J: Job> Scheduler<J> {
                     self.busy.insert(Arc::clone(key), Vec::new());
                 }
             }
-            let replies: usize =
-                commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
+            let replies: usize = commands.iter().filter_map(|command| command.result.output()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
             let compared = footprint.solo.map(|solo| solo.compared.clone()).unwrap_or_default();
@@ -543,7 +379,11 @@ impl<J: Job> Scheduler<J> {
             let group = CommandGroup { commands, keys, compared, ranges, has_entry, is_alone, repetition, term, bytes };
             self.open.insert(slot, group);
         }
-        for (key, client) in blocked {
+        for (obstacle, client) in blocked {
+            let Obstacle::Key(key) = obstacle else {
+                self.turns.push_back(client);
+                continue;
+            };
             match self.busy.get_mut(&key) {
                 Some(waiting) => waiting.push(client),
                 None if self.other.has_reserved(&key, self.now) => self.parked.push(client),

@@ -44,7 +44,7 @@ impl ColdReads {
         }
     }
 
-    pub(crate) fn has_ended_run(&self) -> bool {
+    fn has_ended_run(&self) -> bool {
         !self.missing.is_empty()
     }
 

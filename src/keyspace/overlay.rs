@@ -16,11 +16,11 @@ use crate::keyspace::presence::{DatabasePresence, Presence};
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::solo_entry::{SoloEntry, changed_keys, used_keys};
 use crate::keyspace::txn::{
-    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop,
+    AtomicWrite, CommandResult, EntryValue, ExpiryWork, Growth, KeyEntry, KeyspaceView, Names, NewValue, Reason, Stop,
 };
 use crate::replica::time::ClockSample;
 use crate::service::budgets::senders::{ConnectionId, Senders};
-use crate::service::fault::FaultKind;
+use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WRITE_BYTES_MAX, entry_bytes_max};
 use crate::service::pubsub::keyspace::EventSettings;
 use crate::service::pubsub::{ChannelMessage, MessagePath};
@@ -32,12 +32,12 @@ use crate::storage::files::expiry_field::ExpiryTime;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::put_chain::ChainLink;
 use crate::storage::files::record::{Change, Op, Operation};
-use crate::storage::files::reserved::{FIELD_TIMERS, LISTED, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::files::reserved::{FIELD_TIMERS, RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::files::summary;
 use crate::storage::index::prefixes::Prefixes;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -103,12 +103,31 @@ impl RunEffects {
     }
 }
 
+/// How a run has ended. A run with [`RunEffects`] stays in its batch; any other run is undone.
+pub(crate) enum RunEnd<T> {
+    Replied(Result<T, Fault>, RunEffects),
+    /// A sweep of due fields has replaced the run. The command runs again after the sweep's entry.
+    Swept(RunEffects),
+    /// The run has torn reads. It keeps its read set and its group, and that group must fail with a conflict.
+    Torn(RunEffects),
+    /// The command runs again once these values are loaded.
+    Cold(ColdReads),
+    /// See [`Reason::Listing`].
+    NeedsOwnBatch,
+    /// See [`Reason::Overtaken`].
+    Overtaken,
+    /// The command runs again once no other group uses the key.
+    KeyBusy {
+        key: Key,
+        has_listed: bool,
+    },
+}
+
 /// The due fields that a run has removed from large stored hashes.
 #[derive(Default)]
 struct FieldExpiry {
     hashes: Vec<Key>,
     bytes: usize,
-    has_ended_run: bool,
 }
 
 /// One run of a command, transaction or script.
@@ -133,8 +152,9 @@ pub(crate) struct Overlay<'a, 'b> {
     cached_bytes: usize,
     has_listed: bool,
     field_expiry: FieldExpiry,
-    /// Whether [`KeyspaceView::check_reads`] has ended the run, which must then count as a conflict.
-    pub(crate) has_torn_reads: bool,
+    /// Why this view has ended the run. The job's result may not say so: some callers go on after the error, to collect
+    /// all cold values.
+    rerun: OnceCell<Reason>,
     /// Whether the run reads the applied state itself, where an overdue key still exists.
     is_solo: bool,
     pub(crate) allows_optional_writes: bool,
@@ -167,7 +187,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             cached_bytes: 0,
             has_listed: false,
             field_expiry: FieldExpiry::default(),
-            has_torn_reads: false,
+            rerun: OnceCell::new(),
             is_solo: false,
             allows_optional_writes: true,
             cold_reads: RefCell::default(),
@@ -176,7 +196,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
     }
 
-    /// Has the run count what it adds and frees.
+    /// Enables space accounting for this run.
     pub(crate) fn open_balance(&mut self) {
         self.balance = Some(Balance::default());
     }
@@ -204,6 +224,16 @@ impl<'a, 'b> Overlay<'a, 'b> {
         &self.effects
     }
 
+    /// Returns why this view has ended the run, if it has.
+    pub(crate) fn rerun_reason(&self) -> Option<Reason> {
+        self.rerun.get().copied()
+    }
+
+    /// Returns the error that ends the run. The first reason of a run counts.
+    fn end_run(&self, reason: Reason) -> Stop {
+        Stop::Rerun(*self.rerun.get_or_init(|| reason))
+    }
+
     /// Whether it is a transaction that has listed keys, or has stopped because that needs a batch of its own.
     pub(crate) fn has_listed(&self) -> bool {
         self.has_listed
@@ -222,37 +252,56 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     /// If due fields have ended the run: begins a new run in its place, and returns the stored keys of their hashes.
     pub(crate) fn restart_for_sweep(&mut self) -> Option<Vec<Key>> {
-        if !self.field_expiry.has_ended_run {
+        if self.rerun_reason() != Some(Reason::DueFields) {
             return None;
         }
+        self.rerun.take();
         self.undo();
         self.cells.runs += 1;
         self.effects.runs_again = true;
         Some(std::mem::take(&mut self.field_expiry).hashes)
     }
 
-    /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with
-    /// the key to wait for if the command must run again later.
-    pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
+    /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise.
+    pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> RunEnd<T> {
         self.elements.drop_headless(self.cells);
+        if self.rerun_reason() == Some(Reason::ColdValue) {
+            result = Err(Stop::Rerun(Reason::ColdValue));
+        }
+        let has_listed = self.has_listed;
+        let end = match result {
+            Err(Stop::KeyBusy(key)) => RunEnd::KeyBusy { key, has_listed },
+            Err(Stop::Rerun(Reason::ColdValue)) => RunEnd::Cold(self.cold_reads.take()),
+            Err(Stop::Rerun(Reason::Listing)) => RunEnd::NeedsOwnBatch,
+            Err(Stop::Rerun(Reason::Overtaken)) => RunEnd::Overtaken,
+            _ => {
+                self.keep_or_roll_back(&mut result);
+                match self.join_group() {
+                    Ok(()) => return self.end_in_batch(result),
+                    Err(key) => RunEnd::KeyBusy { key, has_listed },
+                }
+            }
+        };
+        self.undo();
+        end
+    }
+
+    /// Rolls back the changes of an aborted run. Also aborts a run whose changes do not fit into an entry.
+    fn keep_or_roll_back<T>(&mut self, result: &mut Result<T, Stop>) {
         // A refusal for the feature level reads no key, but the level lags until a leader has applied all earlier
         // entries. Only then does it have the time of its term.
-        if matches!(&result, Err(Stop::Error(fault)) if matches!(fault.kind, FaultKind::Failed)) {
+        if matches!(result, Err(Stop::Error(fault)) if matches!(fault.kind, FaultKind::Failed)) {
             self.anchor().is_timed = true;
         }
-        let has_reply = matches!(result, Ok(_) | Err(Stop::Error(_)));
-        if has_reply && let Err(too_large) = self.check_size() {
+        let keeps_changes = matches!(result, Ok(_) | Err(Stop::Error(_) | Stop::Rerun(Reason::DueFields)));
+        if keeps_changes && let Err(too_large) = self.check_size() {
             let runs_again = self.remove_expired_first();
             if !runs_again {
-                result = Err(too_large);
+                *result = Err(too_large);
             }
         }
-        match &result {
-            Ok(_) | Err(Stop::Error(_)) => {}
-            Err(Stop::KeyBusy(key)) => {
-                self.undo();
-                return Err(Arc::clone(key));
-            }
+        match result {
+            Ok(_) | Err(Stop::Error(_) | Stop::Rerun(Reason::DueFields)) => {}
             Err(Stop::Abort(fault)) if fault.lacks_leader() => self.undo(),
             Err(stop) => {
                 self.abort();
@@ -265,6 +314,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
                 }
             }
         }
+    }
+
+    /// Merges the groups of the run's cells. Fails with a shared key if the merged group would be too large.
+    fn join_group(&mut self) -> Result<(), Key> {
         self.admit_expired_events();
         let mut size = self.elements.size;
         size.bytes += (self.logged_bytes + self.effects.events.len()) as isize;
@@ -272,10 +325,23 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if self.effects.cell.is_some()
             && let Err(shared) = self.cells.join(&self.touched, size, self.earlier)
         {
-            self.undo();
             return Err(Arc::clone(&self.cells.all[shared].key));
         }
-        Ok((result, self.effects))
+        Ok(())
+    }
+
+    fn end_in_batch<T>(&mut self, result: Result<T, Stop>) -> RunEnd<T> {
+        let effects = std::mem::take(&mut self.effects);
+        // A torn run lacks a cell only if its command goes back to the client's node.
+        if self.rerun_reason() == Some(Reason::TornReads) && effects.cell.is_some() {
+            return RunEnd::Torn(effects);
+        }
+        match result {
+            Ok(output) => RunEnd::Replied(Ok(output), effects),
+            Err(Stop::Error(fault) | Stop::Abort(fault)) => RunEnd::Replied(Err(fault), effects),
+            Err(Stop::Rerun(Reason::DueFields)) => RunEnd::Swept(effects),
+            Err(other) => unreachable!("no run stays in its batch after {other:?}"),
+        }
     }
 
     /// The entry will announce the overdue keys that the run has met. Those events too must yield on a full disk.
@@ -600,8 +666,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         let expiry = &mut self.field_expiry;
         expiry.hashes.push(Arc::clone(stored_key));
         expiry.bytes += bytes;
-        expiry.has_ended_run = expiry.bytes >= bytes_max;
-        if expiry.has_ended_run { Err(Stop::KeyBusy(Arc::clone(stored_key))) } else { Ok(()) }
+        if expiry.bytes >= bytes_max { Err(self.end_run(Reason::DueFields)) } else { Ok(()) }
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
@@ -618,10 +683,9 @@ impl KeyspaceView for Overlay<'_, '_> {
         if !checks.find_torn_reads(&used, self.cells, store, run_time) {
             return Ok(());
         }
-        self.has_torn_reads = true;
-        // Without a cell, the run would have no group to conflict, and its client would get this error.
+        // Without a cell, the run would have no group to conflict.
         self.anchor();
-        Err(Stop::Abort("the script has read keys from different states".into()))
+        Err(self.end_run(Reason::TornReads))
     }
 
     fn meter(&mut self) -> Result<&mut Meter, Stop> {
@@ -647,7 +711,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         } else {
             is_admitted = cold_reads.admit(key, located, self.base.source);
         }
-        if is_admitted { Ok(()) } else { Err(Stop::KeyBusy(key[..].into())) }
+        if is_admitted { Ok(()) } else { Err(self.end_run(Reason::ColdValue)) }
     }
 
     fn put(&mut self, key: &[u8], value: Option<NewValue>) -> Result<(), Stop> {
@@ -766,7 +830,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.has_listed = true;
         // The run would not see the keys that other groups of the batch have added.
         if self.cells.runs > 1 {
-            return Err(Stop::KeyBusy(LISTED.into()));
+            return Err(self.end_run(Reason::Listing));
         }
         if self.cells.listed.covers(prefix) {
             return Ok(());

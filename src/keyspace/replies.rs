@@ -1,6 +1,6 @@
 //! Makes a reply outlast its command: its stored values are either copied, or verified and pinned.
 
-use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, Reason, Stop, Txn};
 use crate::service::limits::{RECORDED_REPLY_BYTES_MAX, REPLY_LENGTH_MAX};
 use crate::service::replies::fields::split_fields;
 use crate::service::replies::format::{pin_fields, reply_too_long, unreadable};
@@ -71,15 +71,15 @@ fn read_values(
     reply: Reply<'_>,
     mut read: impl FnMut(&StoredValue<'_>, StoredShape) -> CommandResult<'static>,
 ) -> CommandResult<'static> {
-    let mut busy = None;
+    let mut cold = None;
     let reply = reply.into_owned(&mut |stored, shape| match read(&stored, shape) {
-        Err(stop @ Stop::KeyBusy(_)) => {
-            busy = Some(stop);
+        Err(stop @ Stop::Rerun(Reason::ColdValue)) => {
+            cold = Some(stop);
             Ok(Reply::Nil)
         }
         other => other,
     });
-    busy.map_or(reply, Err)
+    cold.map_or(reply, Err)
 }
 
 /// Apart from stored values, no encoding is longer than the reply in memory.

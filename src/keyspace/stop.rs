@@ -11,12 +11,29 @@ pub(crate) enum Stop {
     /// An error reply for the whole transaction or script, which has no effect.
     Abort(Fault),
     /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is
-    /// answered. Also for a key whose value must first be loaded from the disk.
+    /// answered.
     KeyBusy(Arc<[u8]>),
+    /// The executor runs the transaction again, although no key is busy.
+    Rerun(Reason),
     /// Only the overlay view can do this.
     NeedsExecutor,
     /// The blind view has encoded the write. The reply follows when its entry is applied.
     Proposed,
+}
+
+/// Why the executor undoes a run and repeats it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// A value must first be loaded into the page cache.
+    ColdValue,
+    /// A transaction lists keys, and so needs a batch of its own.
+    Listing,
+    /// Newer entries have replaced the state that an etcd write was reading.
+    Overtaken,
+    /// So many fields of hashes are due that a sweep must remove them first.
+    DueFields,
+    /// A script has read keys from different states.
+    TornReads,
 }
 
 impl<F: Into<Fault>> From<F> for Stop {

@@ -12,7 +12,7 @@
 //! the node closes the connection, if more pieces have changed meanwhile than the history holds.
 
 use crate::keyspace::elements::Element;
-use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, NewValue, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, NewValue, Reason, Stop, Txn};
 use crate::service::limits::entry_bytes_max;
 use crate::service::replies::reply::{PENDING_VERSION, Reply, StoredValue};
 use crate::storage::files::feature::Feature;
@@ -270,7 +270,7 @@ impl Txn<'_> {
                     let stored =
                         StoredValue { key, located: located.clone(), range: part.start as u32..part.end as u32 };
                     match self.view.load(&stored) {
-                        Err(stop @ Stop::KeyBusy(_)) => cold = Some(stop),
+                        Err(stop @ Stop::Rerun(Reason::ColdValue)) => cold = Some(stop),
                         loaded => overwrite(&mut value, start - range.start, &loaded?),
                     }
                 }

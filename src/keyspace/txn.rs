@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 pub(crate) use crate::keyspace::entry::{EntryValue, Growth, KeyEntry, Names, NewValue, WRONG_TYPE};
-pub(crate) use crate::keyspace::stop::Stop;
+pub(crate) use crate::keyspace::stop::{Reason, Stop};
 
 /// The error for a reserved key.
 pub(crate) const RESERVED: &str =
@@ -80,7 +80,7 @@ pub(crate) trait KeyspaceView {
     fn load(&self, _stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    /// Fails with [`Stop::KeyBusy`] if the run must not wait for the disk to read this value.
+    /// Fails with [`Reason::ColdValue`] if the run must not wait for the disk to read this value.
     fn admit_read(&self, _stored: &StoredValue<'_>) -> Result<(), Stop> {
         Ok(())
     }

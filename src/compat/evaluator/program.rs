@@ -79,6 +79,7 @@ impl Halt {
                 FaultKind::Forbidden { .. } => Halt::Denied,
                 _ => Halt::Refused(error_line(&fault).into_owned()),
             },
+            Stop::Rerun(reason) => unreachable!("{reason:?} needs a store, and the source of a procedure has none"),
             Stop::NeedsExecutor | Stop::Proposed => unreachable!("the overlay view never ends a command with {stop:?}"),
         }
     }

@@ -10,7 +10,7 @@ use crate::executor::loader::Load;
 use crate::executor::scheduler::Scheduler;
 use crate::executor::source::BatchStart;
 use crate::executor::source::StoreSource;
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{Reason, Stop, Txn};
 use crate::replica::event::{Request, Slot};
 use crate::replica::listed::void_if_stale;
 use crate::replica::outcome::Outcome;
@@ -407,4 +407,21 @@ fn an_abort_with_more_reads_than_fit_into_an_entry_is_confirmed_and_writes_nothi
     assert!(matches!(leader.in_flight[..], [(_, None)]));
     assert_eq!(leader.results(), [None]);
     assert_eq!(leader.values.store.keys(), 0);
+}
+
+#[test]
+fn an_overtaken_run_is_undone_and_repeated_after_the_other_clients() {
+    let mut leader = Leader::new(2);
+    let runs = Cell::new(0);
+    leader.add(move |txn| {
+        runs.set(runs.get() + 1);
+        if runs.get() == 3 {
+            return Ok(3);
+        }
+        txn.put(b"undone", Vec::new(), 0)?;
+        Err(Stop::Rerun(Reason::Overtaken))
+    });
+    leader.add(|_| Ok(0));
+    assert_eq!(leader.results(), [Some(0), Some(3)]);
+    assert!(leader.values.store.lookup(b"undone").is_none());
 }

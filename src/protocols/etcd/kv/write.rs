@@ -14,7 +14,7 @@ use super::decide::{self, Changes, Decision};
 use super::scan::{Halt, Scanner};
 use super::{access, reply, shape};
 use crate::executor::solo::SoloProcedure;
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{Reason, Stop, Txn};
 use crate::protocols::etcd::call::ReplyMessage;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
 use crate::protocols::etcd::status::{Code, Status, denial};
@@ -25,7 +25,7 @@ use crate::service::replies::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
 use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::{NEVER, WATCH_FLOOR};
+use crate::storage::files::reserved::WATCH_FLOOR;
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
@@ -208,8 +208,7 @@ fn propose(
             Ok(Err(Status::new(Code::ResourceExhausted, text)))
         }
         Err(Halt::NoMemory) => Err(Stop::beyond_limit("the call needs more than --command-memory; use smaller ranges")),
-        // This key is never busy, so the job runs again in the next batch.
-        Err(Halt::Overtaken) => Err(Stop::KeyBusy(NEVER.into())),
+        Err(Halt::Overtaken) => Err(Stop::Rerun(Reason::Overtaken)),
     }
 }
 
